@@ -303,6 +303,7 @@ fn start(
         state_server: handles.state_server.clone(),
         readiness: Arc::new(Readiness::new(store, keys.vote_keys(), config.clone())),
         subscriptions: Arc::new(Semaphore::new(limits::SUBSCRIPTIONS)),
+        reading: Arc::default(),
         tls,
     };
     log_start(&handles.shared, api, peer);

@@ -168,6 +168,15 @@ pub(crate) fn in_call<T>(task: impl Future<Output = T>) -> impl Future<Output = 
     }
 }
 
+/// Like [`in_call`], for `work` that runs on another thread.
+pub(crate) fn on_thread<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let call = CALL.try_with(Arc::clone).ok();
+    move || match call {
+        Some(call) => CALL.sync_scope(call, work),
+        None => work(),
+    }
+}
+
 /// The name under which `key` is registered, or was last registered.
 pub(crate) fn name_of(state: &LedgerState, key: &PublicKey) -> Option<String> {
     let text = |leaf: &[u8]| String::from_utf8_lossy(leaf).into_owned();

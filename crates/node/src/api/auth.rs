@@ -1,21 +1,25 @@
 //! Authorizes requests to a private ledger, which only registered keys may read.
 
 use crate::api::access_log;
+use crate::api::delivery::BLOCK_STREAMS;
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
+use crate::pipeline::channel::lock;
 use crate::pipeline::shared::{Shared, wall_millis};
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderValue, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use futures_util::{FutureExt, StreamExt};
-use http_body_util::{BodyExt, BodyStream, StreamBody};
+use futures_util::stream;
+use http_body::{Body as _, Frame};
+use http_body_util::StreamBody;
 use quorate_proof::AccessToken;
 use quorate_types::{ErrorCode, PublicKey, RegistryMode};
-use std::sync::Arc;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// Routes that need no access token, since they reveal nothing of the ledger's content. Even the
 /// routes that submit transactions reveal nothing: they tell an unregistered sender only that it is
@@ -34,43 +38,51 @@ const PUBLIC_ROUTES: [&str; 12] = [
     "/quorate.v1.Ledger/GetHandovers",
     "/quorate.v1.Ledger/GetMembers",
 ];
-/// Routes that stream new blocks for as long as the client listens. The node ends such a stream
-/// when the access token of the request expires. The client then asks again with a new token.
-const ENDLESS_ROUTES: [&str; 2] = ["/v1/events", "/quorate.v1.Ledger/Subscribe"];
-/// How often a node checks that a client which is streaming blocks may still read the ledger.
+/// How often a node checks that the client of a waiting call or a stream may still read the ledger.
 const REGISTRY_CHECK: Duration = Duration::from_millis(500);
 /// Path prefixes of further routes that need no access token: the gRPC services for health and
 /// reflection, and the explanations of error codes.
 const PUBLIC_BEGINNINGS: [&str; 2] = ["/grpc.", "/v1/errors/"];
 
+/// The key of a valid access token, and when that token expires.
+type Reader = (PublicKey, u64);
+
 /// Forwards `request` to `next` if the route is public or the caller has read access. Refuses any
-/// other request, and gives the reason.
+/// other request, and gives the reason. A call can take long, and the client chooses how long. So
+/// the right is checked again while the call waits, and before its answer leaves.
 pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if is_public(path) {
         return next.run(request).await;
     }
-    let (is_endless, is_grpc) = (ENDLESS_ROUTES.contains(&path), is_grpc(request.headers()));
-    if !is_private(&shared) {
-        let response = next.run(request).await;
-        // Anyone may read now, but the ledger may become private while a client is still streaming
-        // blocks. So wrap the stream's body to end it at that moment. An error response needs no
-        // wrapper, because it ends by itself.
-        return match is_endless && response.status().is_success() {
-            true => response.map(|body| end_after(body, became_private(shared), is_grpc)),
-            false => response,
-        };
-    }
-    match may_read(&shared, request.headers()) {
-        Ok((key, left)) if is_endless => {
+    let (is_stream, is_grpc) = (BLOCK_STREAMS.contains(&path), is_grpc(request.headers()));
+    let (token, mut reader) = (request.headers().get(header::AUTHORIZATION).cloned(), None);
+    let mut may_read = || {
+        // The token is verified once, as soon as the ledger is private.
+        if reader.is_none() && is_private(&shared) {
+            let (key, _) = *reader.insert(verify(&shared, token.as_ref())?);
             access_log::reader(key, || access_log::name_of(&shared.state.read(), &key));
-            let end = lost_right(shared, key, left);
-            next.run(request).await.map(|body| end_after(body, end, is_grpc))
+            return Ok(());
         }
-        Ok((key, _)) => {
-            access_log::reader(key, || access_log::name_of(&shared.state.read(), &key));
-            next.run(request).await
+        lost_right(&shared, reader).map_or(Ok(()), |why| Err(why.to_owned()))
+    };
+    let answered = async {
+        may_read()?;
+        let mut answer = pin!(next.run(request));
+        loop {
+            let response = tokio::time::timeout(REGISTRY_CHECK, &mut answer).await;
+            may_read()?;
+            if let Ok(response) = response {
+                return Ok::<_, String>(response);
+            }
         }
+    };
+    match answered.await {
+        // An error needs no watching, because it ends by itself.
+        Ok(response) if is_stream && response.status().is_success() && !response.body().is_end_stream() => {
+            response.map(|body| end_when(body, move || lost_right(&shared, reader), is_grpc))
+        }
+        Ok(response) => response,
         Err(why) => {
             access_log::refused(&why);
             if is_grpc { refusal(&why).into_http() } else { Problem::unauthenticated(why).into_response() }
@@ -92,54 +104,79 @@ fn is_private(shared: &Shared) -> bool {
     shared.state.read().registry_mode() == RegistryMode::Private
 }
 
-/// Polls until the ledger becomes private. The caller then ends a stream that began without an
-/// access token. Returns the error message for that stream's client.
-async fn became_private(shared: Arc<Shared>) -> &'static str {
-    while !is_private(&shared) {
-        tokio::time::sleep(REGISTRY_CHECK).await;
-    }
-    "the ledger has become private; ask again with an access token"
-}
-
-/// Completes when the reader's token expires, or shortly after the ledger removes or freezes `key`.
-/// Returns the reason why the reader lost access.
-async fn lost_right(shared: Arc<Shared>, key: PublicKey, left: Duration) -> &'static str {
-    let removed = async {
-        while shared.state.read().is_registered(&key) {
-            tokio::time::sleep(REGISTRY_CHECK).await;
+/// Says why a client may not read any more, or returns `None` if it may. `reader` is `None` if the
+/// client needed no token so far.
+fn lost_right(shared: &Shared, reader: Option<Reader>) -> Option<&'static str> {
+    let state = shared.state.read();
+    match reader {
+        _ if state.registry_mode() != RegistryMode::Private => None,
+        None => Some("the ledger has become private; ask again with an access token"),
+        Some((key, _)) if !state.is_registered(&key) => Some("the ledger has removed or frozen this key"),
+        Some((_, until_ms)) => {
+            (wall_millis() >= until_ms).then_some("the access token has expired; ask again with a new one")
         }
-    };
-    match tokio::time::timeout(left, removed).await {
-        Ok(()) => "the ledger has removed or frozen this key",
-        Err(_) => "the access token has expired; ask again with a new one",
     }
 }
 
-/// Wraps `body` so that the stream ends when the future `end` completes. The future's output says
-/// why the stream ended. For a gRPC client, this text is sent in the response's trailers.
-fn end_after(body: Body, end: impl Future<Output = &'static str> + Send + 'static, is_grpc: bool) -> Body {
-    let (ended, mut why) = oneshot::channel();
-    // Ignore a failed `send`, which only means that the client has disconnected.
-    let end = end.map(|reason| ended.send(reason).is_ok());
-    let frames = BodyStream::new(body).take_until(Box::pin(end));
-    let trailers = async move {
-        let mut trailers = HeaderMap::new();
-        let reason = why.try_recv().ok().filter(|_| is_grpc)?;
-        refusal(reason).add_header(&mut trailers).is_ok().then_some(Ok(trailers))
-    };
-    Body::new(StreamBody::new(frames).with_trailers(trailers))
+/// The body of a stream, which a task can end while the client is not reading.
+struct Watched {
+    /// The body, or why it was ended. `Err(None)` once the client has been told.
+    body: Result<Body, Option<&'static str>>,
+    reader: Option<Waker>,
 }
 
-/// Returns the key of a request's access token, and how long the token is still valid.
+/// Wraps `body` so that the stream ends once `lost` gives a reason. For a gRPC client, the reason is
+/// sent in the response's trailers. `lost` is asked before each message. A task asks it too, and
+/// drops `body` with all that it holds, because nobody polls a stream whose client does not read.
+fn end_when(
+    body: Body,
+    lost: impl Fn() -> Option<&'static str> + Clone + Send + 'static,
+    is_grpc: bool,
+) -> Body {
+    let watched = Arc::new(Mutex::new(Watched { body: Ok(body), reader: None }));
+    let (weak, is_lost) = (Arc::downgrade(&watched), lost.clone());
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(REGISTRY_CHECK).await;
+            let Some(watched) = weak.upgrade() else { return };
+            let Some(why) = is_lost() else { continue };
+            let mut watched = lock(&watched);
+            if watched.body.is_ok() {
+                watched.body = Err(Some(why));
+            }
+            return watched.reader.take().into_iter().for_each(Waker::wake);
+        }
+    });
+    let frames = stream::poll_fn(move |context| {
+        let mut watched = lock(&watched);
+        if let Ok(body) = &mut watched.body {
+            let Poll::Ready(frame) = Pin::new(body).poll_frame(context) else {
+                watched.reader = Some(context.waker().clone());
+                return Poll::Pending;
+            };
+            let is_data = matches!(&frame, Some(Ok(frame)) if frame.is_data());
+            match lost().filter(|_| is_data) {
+                Some(why) => watched.body = Err(Some(why)),
+                None => return Poll::Ready(frame),
+            }
+        }
+        let why = watched.body.as_mut().err().and_then(Option::take).filter(|_| is_grpc);
+        let mut trailers = HeaderMap::new();
+        let is_told = why.is_some_and(|why| refusal(why).add_header(&mut trailers).is_ok());
+        Poll::Ready(is_told.then(|| Ok(Frame::trailers(trailers))))
+    });
+    Body::new(StreamBody::new(frames))
+}
+
+/// Verifies the header `token` of a request.
 ///
 /// # Errors
 /// If the request is not authorized to read. The error message gives the reason.
-fn may_read(shared: &Shared, headers: &HeaderMap) -> Result<(PublicKey, Duration), String> {
-    let value = headers.get(header::AUTHORIZATION).ok_or("the request has no access token")?;
+fn verify(shared: &Shared, token: Option<&HeaderValue>) -> Result<Reader, String> {
+    let value = token.ok_or("the request has no access token")?;
     let value = value.to_str().map_err(|_| "the access token is not text")?;
     let token = AccessToken::from_header(value).map_err(|error| error.to_string())?;
-    let now = wall_millis();
-    token.verify(&shared.trust.ledger(), now).map_err(|error| error.to_string())?;
+    token.verify(&shared.trust.ledger(), wall_millis()).map_err(|error| error.to_string())?;
     // Look up the key in the latest executed state, so that a removed key loses its access at once.
     if !shared.state.read().is_registered(&token.key) {
         return Err(format!(
@@ -147,7 +184,7 @@ fn may_read(shared: &Shared, headers: &HeaderMap) -> Result<(PublicKey, Duration
             quorate_crypto::public_key_to_text(&token.key)
         ));
     }
-    Ok((token.key, Duration::from_millis(token.until_ms.saturating_sub(now))))
+    Ok((token.key, token.until_ms))
 }
 
 #[cfg(test)]

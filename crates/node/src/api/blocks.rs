@@ -2,23 +2,48 @@
 //! is certified.
 
 use crate::api::access_log;
+use crate::api::budget::Call;
 use crate::api::service::{Service, with_blocks};
+use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
+use axum::body::Body;
+use axum::http::HeaderMap;
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt};
+use http_body::Frame;
+use http_body_util::StreamBody;
+use prost::Message;
 use quorate_api::{certificate_to, header_to, transaction_to, v1};
 use quorate_crypto::{header_hash, transaction_id};
 use quorate_types::{Seq, TransactionResult, limits};
 use serde_json::json;
-use std::sync::Arc;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
+use std::sync::{Arc, Mutex};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinSet;
 use tonic::Status;
 
-/// For each subscriber, the node reads up to this many blocks from disk in advance.
-const BLOCKS_READ_AHEAD: usize = 2;
+/// Encodes a block for a subscriber. It gets the blocks in order, but may get one several times.
+type Encode = Arc<Mutex<Box<dyn FnMut(v1::Block) -> Vec<u8> + Send>>>;
+
+/// One stream of blocks.
+struct Subscription {
+    service: Service,
+    call: Arc<Call>,
+    next: Seq,
+    without_outputs: bool,
+    encode: Encode,
+    _place: Place,
+}
+
+/// One of a node's places for subscribers.
+pub(crate) struct Place {
+    shared: Arc<Shared>,
+    _permit: OwnedSemaphorePermit,
+}
 
 impl Service {
-    /// The block at `asked.height`, or the newest block if that height is 0.
-    pub(crate) fn get_block(&self, asked: v1::GetBlockRequest) -> Result<v1::Block, Status> {
+    /// The block at `asked.height`, or the newest block if that height is 0. This is a slow read.
+    pub(crate) fn block(&self, asked: v1::GetBlockRequest) -> Result<v1::Block, Status> {
         access_log::reads(|| json!({ "block": asked.height }));
         let height = match asked.height {
             0 => with_blocks(&self.shared, |blocks| Ok(blocks.tip()))?,
@@ -42,13 +67,9 @@ impl Service {
         lacks(&self.shared, height)
     }
 
-    /// Streams all blocks, starting at the height given in `asked`. A block is sent once the node
-    /// has a certificate for that block or a later one.
-    pub(crate) fn subscribe(
-        &self,
-        asked: v1::SubscribeRequest,
-    ) -> Result<ReceiverStream<Result<v1::Block, Status>>, Status> {
-        access_log::reads(|| json!({ "blocks-from": asked.from_height }));
+    /// Takes a place for a subscriber who asks for the blocks from `from_height` on.
+    pub(crate) fn subscriber_place(&self, from_height: u64) -> Result<Place, Status> {
+        access_log::reads(|| json!({ "blocks-from": from_height }));
         let permit = self.subscriptions.clone().try_acquire_owned();
         let permit = permit.map_err(|_| {
             let most = limits::SUBSCRIPTIONS;
@@ -57,20 +78,108 @@ impl Service {
                  close an unused stream"
             ))
         })?;
-        let (sender, receiver) = mpsc::channel(BLOCKS_READ_AHEAD);
-        let shared = self.shared.clone();
-        shared.metrics.stream_opened();
-        tokio::spawn(async move {
-            let _permit = permit;
-            tokio::select! {
-                () = send_all(&shared, &asked, &sender) => {}
-                () = shared.ended() => {}
-                () = sender.closed() => {}
-            }
-            shared.metrics.stream_closed();
-        });
-        Ok(ReceiverStream::new(receiver))
+        self.shared.metrics.stream_opened();
+        Ok(Place { shared: self.shared.clone(), _permit: permit })
     }
+
+    /// Streams all blocks, starting at the height given in `asked`, as `encode` encodes them. A
+    /// block is sent once the node has a certificate for that block or a later one, and is read only
+    /// when the connection has taken the previous one. The stream ends after an error.
+    pub(crate) fn blocks(
+        &self,
+        place: Place,
+        asked: v1::SubscribeRequest,
+        encode: impl FnMut(v1::Block) -> Vec<u8> + Send + 'static,
+    ) -> BoxStream<'static, Result<Bytes, Status>> {
+        let subscription = Subscription {
+            service: self.clone(),
+            call: Call::current(),
+            next: Seq::new(asked.from_height.max(1)),
+            without_outputs: asked.without_outputs,
+            encode: Arc::new(Mutex::new(Box::new(encode))),
+            _place: place,
+        };
+        let blocks = stream::unfold(Some(subscription), |subscription| async move {
+            let mut subscription = subscription?;
+            // The read waits in lines with other clients. In a task of its own, it cannot hold them
+            // up if the connection stops polling this stream. Dropping `task` aborts it.
+            let mut task = JoinSet::new();
+            task.spawn(subscription.call.clone().scope(async move {
+                let ended = subscription.service.shared.ended();
+                let block = tokio::select! {
+                    block = subscription.next() => block,
+                    () = ended => return None,
+                };
+                let goes_on = block.is_ok();
+                Some((block, goes_on.then_some(subscription)))
+            }));
+            task.join_next().await?.ok()?
+        });
+        blocks.boxed()
+    }
+
+    /// The body of the answer to `Subscribe`.
+    pub(crate) fn grpc_blocks(&self, asked: v1::SubscribeRequest) -> Result<Body, Status> {
+        let blocks =
+            self.blocks(self.subscriber_place(asked.from_height)?, asked, |block| grpc_message(&block));
+        let frames = stream::unfold(Some(blocks), |blocks| async move {
+            let mut blocks = blocks?;
+            let status = match blocks.next().await {
+                Some(Ok(block)) => return Some((Ok(Frame::data(block)), Some(blocks))),
+                Some(Err(status)) => status,
+                None => Status::ok(""),
+            };
+            let mut trailers = HeaderMap::new();
+            Some((status.add_header(&mut trailers).map(|()| Frame::trailers(trailers)), None))
+        });
+        Ok(Body::new(StreamBody::new(frames.fuse())))
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.shared.metrics.stream_closed();
+    }
+}
+
+impl Subscription {
+    /// Waits for the next block whose encoding is not empty, and for room in the budget.
+    async fn next(&mut self) -> Result<Bytes, Status> {
+        let (mut proven, mut room) = (self.service.shared.proven(), None);
+        loop {
+            let (height, without_outputs, encode) = (self.next, self.without_outputs, self.encode.clone());
+            // The sender lives as long as the service, so the wait cannot fail.
+            let _ = proven.wait_for(|proven| *proven >= height).await;
+            let read = self.service.slowly(move |Service { shared, .. }| {
+                let block = stored(shared, height, without_outputs)?;
+                let block = block.ok_or_else(|| Status::out_of_range(lacks(shared, height)))?;
+                Ok::<_, Status>(lock(&encode)(block))
+            });
+            let encoded = read.await?;
+            if encoded.is_empty() {
+                self.next = height.next();
+                continue;
+            }
+            match self.call.admit(encoded.into(), room.take()) {
+                Ok(admitted) => {
+                    self.next = height.next();
+                    return Ok(admitted);
+                }
+                Err(size) => room = Some(self.call.room(size).await),
+            }
+        }
+    }
+}
+
+/// Encodes `block` as a message of a gRPC stream: a zero for "not compressed", the length, and the
+/// block.
+fn grpc_message(block: &v1::Block) -> Vec<u8> {
+    let length = block.encoded_len();
+    let mut message = Vec::with_capacity(5 + length);
+    message.push(0);
+    message.extend(u32::try_from(length).expect("a block must be below 4 GiB").to_be_bytes());
+    block.encode(&mut message).expect("a vector must have room for any message");
+    message
 }
 
 /// The error message for a missing block at `height`. The message also says which blocks this node
@@ -79,28 +188,6 @@ fn lacks(shared: &Shared, height: Seq) -> String {
     let first = with_blocks(shared, |blocks| Ok(blocks.first()));
     let first = first.map_or_else(|_| String::new(), |first| format!("; it has the blocks from {first} on"));
     format!("this node has removed block {height}, or joined later: ask another node{first}")
-}
-
-/// Sends blocks until one cannot be read, or the subscriber disconnects.
-async fn send_all(
-    shared: &Arc<Shared>,
-    asked: &v1::SubscribeRequest,
-    to: &mpsc::Sender<Result<v1::Block, Status>>,
-) {
-    let mut proven = shared.proven();
-    let mut next = Seq::new(asked.from_height.max(1));
-    loop {
-        if proven.wait_for(|proven| *proven >= next).await.is_err() {
-            return;
-        }
-        let block = stored(shared, next, asked.without_outputs)
-            .and_then(|block| block.ok_or_else(|| Status::out_of_range(lacks(shared, next))));
-        let is_last = block.is_err();
-        if to.send(block).await.is_err() || is_last {
-            return;
-        }
-        next = next.next();
-    }
 }
 
 /// The block at `height`, if this node has it. Includes the block's certificate, if there is one.

@@ -1,13 +1,14 @@
 //! Lists the keys that have an expiry time. Clients use the list to report when a key expires.
 
 use quorate_api::v1::{KvEntry, read_local_request::KvExpiring};
-use quorate_ledger::Snapshot;
+use quorate_ledger::{KvScan, Snapshot};
 use quorate_types::operation::{self, StoredValue};
 use quorate_types::state::KV_EXPIRY;
 use quorate_types::{LedgerTime, StateKey};
 use std::io;
 
-/// How many expiry records the node examines for one answer.
+/// How many expiry records the node examines for one answer. The answer also ends once the
+/// node has read [`KvScan::BYTES`] of values, which hold the exact times.
 const EXAMINED: usize = 4_096;
 /// The length of the timestamp in an expiry record. In the state, each record consists of the
 /// timestamp followed by the key that expires.
@@ -29,11 +30,11 @@ pub(crate) fn expiring(
     // empty cursor, the scan skips only the state key that equals the prefix `kind`. That is
     // intended, because that key is not an expiry record.
     let from = [&kind[..], &asked.after, &[0]].concat();
-    let mut entries = Vec::new();
+    let (mut entries, mut read) = (Vec::new(), 0);
     for (examined, key) in (1..).zip(state.tree.keys(&kind, &from)) {
         let expiry = &key?[kind.len()..];
-        entries.extend(entry(state, expiry, &asked.prefix)?);
-        if examined == EXAMINED || entries.len() == limit {
+        entries.extend(entry(state, expiry, &asked.prefix, &mut read)?);
+        if examined == EXAMINED || read >= KvScan::BYTES || entries.len() == limit {
             return Ok((entries, expiry.to_vec()));
         }
     }
@@ -42,11 +43,12 @@ pub(crate) fn expiring(
 
 /// Converts an expiry record, which consists of a time and a key, into an entry of the response.
 /// Returns `None` if the key does not begin with `prefix`, or if the record does not belong to the
-/// key's current expiry time.
-fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8]) -> io::Result<Option<KvEntry>> {
+/// key's current expiry time. Adds the size of the key's leaf to `read`.
+fn entry(state: &Snapshot, expiry: &[u8], prefix: &[u8], read: &mut usize) -> io::Result<Option<KvEntry>> {
     let record = expiry.split_at_checked(TIME_BYTES).filter(|(_, key)| key.starts_with(prefix));
     let Some((due, key)) = record else { return Ok(None) };
-    let stored = state.get(&StateKey::Kv(key))?.and_then(|leaf| StoredValue::from_bytes(&leaf).ok());
+    let leaf = state.get(&StateKey::Kv(key))?.inspect(|leaf| *read += leaf.len());
+    let stored = leaf.and_then(|leaf| StoredValue::from_bytes(&leaf).ok());
     let Some(StoredValue { height, index, expires: Some(expires), .. }) = stored else { return Ok(None) };
     let counts = counting_expiry(state, key, expires)?.is_some_and(|counts| counts == due);
     Ok(counts.then(|| KvEntry {

@@ -3,20 +3,21 @@
 pub(crate) mod json;
 pub(crate) mod paths;
 
-use crate::api::auth;
 use crate::api::certificate::RenewedTls;
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
+use crate::api::{auth, delivery};
 use crate::diagnostics::metrics::text::in_older_format;
 use crate::pipeline::shared::{Shared, wall_millis};
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, Version, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use json::problem::Problem;
 use quorate_network::Statistics;
 use quorate_pbft::ReplicaStatus;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -43,12 +44,33 @@ pub(crate) fn routes(grpc: Router, service: Service, local: bool, network: Stati
     let (probes, description) = probes.split_for_parts();
     let router = grpc
         .route_layer(middleware::from_fn(only_grpc))
-        .merge(json::routes(service, local, description))
+        .merge(json::routes(service, description))
         .merge(probes)
         .method_not_allowed_fallback(wrong_method)
+        .route_layer(middleware::from_fn(delivery::deliver))
         .route_layer(middleware::from_fn_with_state(shared, auth::check))
         .fallback(unknown_path);
-    paths::tidied(router)
+    let router = paths::tidied(router);
+    if local { router.layer(middleware::from_fn(by_address)) } else { router }
+}
+
+/// Refuses requests whose `Host` header contains a DNS name other than `localhost`. This check
+/// prevents DNS rebinding, in which a web page reaches a local-only API through a name that
+/// resolves to 127.0.0.1. It leaves out gRPC over HTTP/2: a browser speaks HTTP/2 only with TLS,
+/// where the certificate must match the name.
+async fn by_address(request: Request, next: Next) -> Response {
+    let host = request.headers().get(header::HOST).map(|host| host.to_str());
+    let is_exempt = request.version() == Version::HTTP_2 && is_grpc(request.headers());
+    if is_exempt || host.is_none_or(|host| host.is_ok_and(is_address)) {
+        return next.run(request).await;
+    }
+    Problem::forbidden("use the IP address of this replica, or localhost").into_response()
+}
+
+fn is_address(host: &str) -> bool {
+    let name =
+        host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || name.is_empty() || name == "localhost"
 }
 
 /// Whether a request is gRPC. A gRPC request must be answered with a gRPC status, even when the

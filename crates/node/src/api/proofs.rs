@@ -2,9 +2,11 @@
 
 use crate::api::access_log;
 use crate::api::service::{Service, with_blocks};
+use crate::pipeline::channel::lock;
 use quorate_api::{proven_state_to, v1};
 use quorate_ledger::Snapshot;
 use quorate_proof::{ProvenLeaf, ProvenState};
+use quorate_storage::blocks::ProvenHeader;
 use quorate_types::Seq;
 use std::time::Duration;
 use tonic::Status;
@@ -12,6 +14,8 @@ use tonic::Status;
 /// The largest number of keys in one request. The limit bounds the size of the answer, which
 /// contains one Merkle path for each key.
 const MAX_KEYS: usize = 64;
+/// A request for more keys than this is a slow read.
+const FEW_KEYS: usize = 4;
 /// How long a call waits for the certificate of an executed block.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -40,23 +44,26 @@ impl Service {
         }
         self.check_readable()?;
         let Snapshot { height, tree, .. } = self.shared.state.snapshot();
-        let leaf = move |key: &Vec<u8>| {
-            Ok(ProvenLeaf { value: tree.get(key)?.map(|value| value.to_vec()), path: tree.prove(key)? })
-        };
-        let leaves = self.or_stop(asked.keys.iter().map(leaf).collect())?;
         if height == Seq::ZERO {
             return Err(Status::failed_precondition(
                 "no block is committed yet, and the state of the genesis has no signatures",
             ));
         }
-        let proven = self.within(CERTIFICATE_WAIT, self.proven(height, leaves)).await;
-        let proven =
-            proven.ok_or_else(|| Status::unavailable("no quorum has signed the last block yet"))??;
-        Ok(v1::ProvenState {
-            silent_ms: self.shared.silence_ms(),
-            asked_ms: asked.asked_ms,
-            ..proven_state_to(&proven)
-        })
+        let (header, links, certificate) = self.certified(height).await?;
+        let is_short = asked.keys.len() <= FEW_KEYS;
+        // The values are read last, so that no waiting call holds any.
+        let read = move |service: &Self| {
+            let leaf = |key: &Vec<u8>| {
+                Ok(ProvenLeaf { value: tree.get(key)?.map(|value| value.to_vec()), path: tree.prove(key)? })
+            };
+            let leaves = service.or_stop(asked.keys.iter().map(leaf).collect())?;
+            Ok(v1::ProvenState {
+                silent_ms: service.shared.silence_ms(),
+                asked_ms: asked.asked_ms,
+                ..proven_state_to(&ProvenState { header, links, certificate, leaves })
+            })
+        };
+        if is_short { read(self) } else { self.slowly(read).await }
     }
 
     fn is_new_enough(&self, asked: &v1::ProveStateRequest) -> bool {
@@ -64,19 +71,26 @@ impl Service {
         state.height().get() >= asked.at_least && state.time().0 >= asked.not_before_ms
     }
 
-    /// Waits until a certificate proves the block at `height`, then returns the state entries in
-    /// `leaves` together with the block's header and its proof.
-    async fn proven(&self, height: Seq, leaves: Vec<ProvenLeaf>) -> Result<ProvenState, Status> {
-        let most_links = self.shared.trust.genesis().parameters.most_links();
-        loop {
-            let found = with_blocks(&self.shared, |blocks| {
-                let proof = blocks.proof(height, most_links)?;
-                Ok(blocks.header(height)?.zip(proof))
-            })?;
-            if let Some((header, (links, certificate))) = found {
-                return Ok(ProvenState { header, links, certificate, leaves });
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+    /// Waits until a certificate proves the block at `height`, then returns the block's header and
+    /// its proof. Only the first calls after a new block read them from the block store.
+    async fn certified(&self, height: Seq) -> Result<ProvenHeader, Status> {
+        let known = || lock(&self.reading.last_proven).clone().filter(|(header, ..)| header.height == height);
+        if let Some(known) = known() {
+            return Ok(known);
         }
+        let mut proven = self.shared.proven();
+        let is_proven = async { proven.wait_for(|proven| *proven >= height).await.is_ok() };
+        self.within(CERTIFICATE_WAIT, is_proven).await;
+        if let Some(known) = known() {
+            return Ok(known);
+        }
+        let read = self.slowly(move |service| {
+            let most_links = service.shared.trust.genesis().parameters.most_links();
+            with_blocks(&service.shared, |blocks| blocks.proven_header(height, most_links))
+        });
+        let found =
+            read.await?.ok_or_else(|| Status::unavailable("no quorum has signed the last block yet"))?;
+        *lock(&self.reading.last_proven) = Some(found.clone());
+        Ok(found)
     }
 }

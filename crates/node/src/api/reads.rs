@@ -6,20 +6,14 @@ use crate::api::expiring::expiring;
 use crate::api::service::Service;
 use crate::api::status::QUARANTINED;
 use quorate_api::v1;
-use quorate_api::v1::read_local_request::{KvKeys, KvList, Query, TopicList, TopicPage, TopicRead};
+use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicList, TopicPage, TopicRead};
 use quorate_ledger::Snapshot;
 use quorate_pbft::Phase;
 use quorate_types::operation::StoredValue;
 use quorate_types::{PublicKey, SessionId, SessionLeaf, StateKey, limits};
 use serde_json::{Value, json};
 use std::io;
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::Semaphore;
 use tonic::Status;
-
-/// Limits the number of concurrent list queries, such as a query for a list of keys. A list query
-/// reads many pages from disk, so it runs on its own thread, where it cannot delay network tasks.
-static LONG_READS: Semaphore = Semaphore::const_new(16);
 
 /// The maximum number of entries in an answer, given the request's `limit`. A `limit` of zero asks
 /// for as many as the node allows.
@@ -31,63 +25,99 @@ pub(crate) fn max_entries(limit: u32) -> usize {
 }
 
 impl Service {
-    pub(crate) fn read_local(&self, request: v1::ReadLocalRequest) -> Result<v1::ReadLocalResponse, Status> {
-        access_log::reads(|| query_text(request.query.as_ref()));
-        let is_short = matches!(request.query, Some(Query::KvGet(_) | Query::Topic(_) | Query::Session(_)));
-        let has_workers =
-            Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
-        match LONG_READS.try_acquire() {
-            Ok(_permit) if has_workers && !is_short => {
-                tokio::task::block_in_place(|| self.read_snapshot(request))
+    pub(crate) async fn read_local(
+        &self,
+        request: v1::ReadLocalRequest,
+    ) -> Result<v1::ReadLocalResponse, Status> {
+        let asked_ms = request.asked_ms;
+        let answer = match request.query.ok_or_else(|| Status::invalid_argument("no query"))? {
+            short @ (Query::KvGet(_) | Query::Topic(_) | Query::Session(_)) => self.read(short)?,
+            Query::KvList(KvList { prefix, after, limit }) => {
+                self.keys_without_cursor(KvKeys { prefix, after, limit }, false).await?
             }
-            _ => self.read_snapshot(request),
+            Query::KvKeys(asked) => self.keys_without_cursor(asked, true).await?,
+            list => self.slowly(|service| service.read(list)).await?,
+        };
+        Ok(v1::ReadLocalResponse { asked_ms, ..answer })
+    }
+
+    /// Lists keys for a client that goes on after the last key of the answer. Such a client takes an
+    /// empty answer for the end of the list, and cannot go on after the empty key. So this function
+    /// scans until it has another key, and lets other clients have their turns between the scans.
+    async fn keys_without_cursor(
+        &self,
+        KvKeys { prefix, after, limit }: KvKeys,
+        without_values: bool,
+    ) -> Result<v1::ReadLocalResponse, Status> {
+        let after = Some(after).filter(|after| !after.is_empty());
+        let (mut scan, mut entries) = (KvScan { prefix, after, limit, without_values }, Vec::new());
+        loop {
+            let query = Query::KvScan(scan.clone());
+            let mut answer = self.slowly(|service| service.read(query)).await?;
+            entries.append(&mut answer.entries);
+            if answer.more == Some(false) || entries.last().is_some_and(|last| !last.key.is_empty()) {
+                return Ok(v1::ReadLocalResponse { entries, next: Vec::new(), ..answer });
+            }
+            scan.after = Some(answer.next);
+            scan.limit = u32::try_from(max_entries(limit) - entries.len()).unwrap_or(limit).max(1);
         }
     }
 
-    fn read_snapshot(&self, request: v1::ReadLocalRequest) -> Result<v1::ReadLocalResponse, Status> {
+    /// Returns the state for a read, and an answer without entries that describes this state.
+    pub(crate) fn begin_read(&self) -> Result<(Snapshot, v1::ReadLocalResponse), Status> {
         self.check_readable()?;
         let state = self.shared.state.snapshot();
-        let mut response = v1::ReadLocalResponse {
+        let response = v1::ReadLocalResponse {
             height: state.height.get(),
             block_time_ms: state.time.0,
             silent_ms: self.shared.silence_ms(),
-            asked_ms: request.asked_ms,
             ..v1::ReadLocalResponse::default()
         };
-        match request.query {
-            Some(Query::KvGet(key)) => {
+        Ok((state, response))
+    }
+
+    /// Answers `query` with a limited amount of work. Reading any list is a slow read.
+    pub(crate) fn read(&self, query: Query) -> Result<v1::ReadLocalResponse, Status> {
+        access_log::reads(|| query_text(&query));
+        let (state, mut response) = self.begin_read()?;
+        match query {
+            Query::KvGet(key) => {
                 response.entries = self
                     .or_stop(state.kv_get(&key))?
                     .map(|stored| kv_entry((key, stored)))
                     .into_iter()
                     .collect();
             }
-            Some(Query::KvList(KvList { prefix, after, limit })) => {
-                let asked = KvKeys { prefix, after, limit };
-                (response.entries, response.more) = self.or_stop(kv_page(&state, &asked, true))?;
+            Query::KvList(_) | Query::KvKeys(_) => unreachable!("these queries are answered by scans"),
+            Query::KvScan(KvScan { prefix, after, limit, without_values }) => {
+                let page = state.kv_scan(&prefix, after.as_deref(), max_entries(limit), !without_values);
+                let page = self.or_stop(page)?;
+                response.entries = page.entries.into_iter().map(kv_entry).collect();
+                (response.more, response.next) = (Some(page.next.is_some()), page.next.unwrap_or_default());
             }
-            Some(Query::KvKeys(asked)) => {
-                (response.entries, response.more) = self.or_stop(kv_page(&state, &asked, false))?;
-            }
-            Some(Query::KvExpiring(asked)) => {
+            Query::KvExpiring(asked) => {
                 (response.entries, response.next) =
                     self.or_stop(expiring(&state, &asked, max_entries(asked.limit)))?;
                 response.more = Some(!response.next.is_empty());
             }
-            Some(Query::Topic(topic)) => {
+            Query::Topic(topic) => {
                 let found = self.or_stop(state.topic(&topic))?;
                 response.topics = found.map(|leaf| topic_info(topic, leaf)).into_iter().collect();
             }
-            Some(Query::TopicList(TopicList { prefix, limit })) => {
-                let asked = TopicPage { prefix, after: Vec::new(), limit };
+            Query::TopicList(TopicList { prefix, limit }) => {
                 (response.topics, response.more) =
-                    self.or_stop(topic_page(&state, &asked, max_entries(limit)))?;
+                    self.or_stop(topic_page(&state, &prefix, None, max_entries(limit)))?;
             }
-            Some(Query::TopicPage(asked)) => {
-                (response.topics, response.more) =
-                    self.or_stop(topic_page(&state, &asked, max_entries(asked.limit)))?;
+            Query::TopicPage(TopicPage { prefix, after, limit }) => {
+                let after = Some(&after[..]).filter(|after| !after.is_empty());
+                let page = |limit| self.or_stop(topic_page(&state, &prefix, after, limit));
+                (response.topics, response.more) = page(max_entries(limit))?;
+                // The client could not ask for what follows the empty topic.
+                if response.topics.last().is_some_and(|last| last.topic.is_empty()) {
+                    (response.topics, response.more) = page(2)?;
+                }
             }
-            Some(Query::TopicRead(read)) => {
+            Query::TopicRead(read) => {
                 let (leaf, height) = (self.or_stop(state.topic(&read.topic))?, state.height);
                 response.more = Some(false);
                 if let Some(leaf) = leaf {
@@ -99,7 +129,7 @@ impl Service {
                     response.topics = vec![topic_info(read.topic, leaf)];
                 }
             }
-            Some(Query::Session(query)) => {
+            Query::Session(query) => {
                 let sender = query.sender[..].try_into().map(PublicKey);
                 let sender = sender.map_err(|_| Status::invalid_argument("sender must have 32 bytes"))?;
                 let leaf =
@@ -108,7 +138,6 @@ impl Service {
                 response.session =
                     Some(v1::Session { exists: held.is_some(), low: held.map_or(0, |leaf| leaf.low.get()) });
             }
-            None => return Err(Status::invalid_argument("no query")),
         }
         Ok(response)
     }
@@ -126,42 +155,32 @@ impl Service {
     }
 }
 
-/// Returns as many keys as fit into an answer, and whether more keys remain.
-fn kv_page(
-    state: &Snapshot,
-    asked: &KvKeys,
-    with_values: bool,
-) -> io::Result<(Vec<v1::KvEntry>, Option<bool>)> {
-    let after = Some(&asked.after[..]).filter(|after| !after.is_empty());
-    let page = state.kv_page(&asked.prefix, after, max_entries(asked.limit), with_values)?;
-    Ok((page.entries.into_iter().map(kv_entry).collect(), Some(page.more)))
-}
-
 /// Describes `query` for the access log.
-fn query_text(query: Option<&Query>) -> Value {
+fn query_text(query: &Query) -> Value {
     let (field, name) = match query {
-        Some(Query::KvGet(key)) => ("key", key),
-        Some(Query::KvList(KvList { prefix, .. }) | Query::KvKeys(KvKeys { prefix, .. })) => ("keys", prefix),
-        Some(Query::KvExpiring(asked)) => ("expiring-keys", &asked.prefix),
-        Some(Query::Topic(topic) | Query::TopicRead(TopicRead { topic, .. })) => ("topic", topic),
-        Some(Query::TopicList(TopicList { prefix, .. }) | Query::TopicPage(TopicPage { prefix, .. })) => {
+        Query::KvGet(key) => ("key", key),
+        Query::KvList(KvList { prefix, .. })
+        | Query::KvKeys(KvKeys { prefix, .. })
+        | Query::KvScan(KvScan { prefix, .. }) => ("keys", prefix),
+        Query::KvExpiring(asked) => ("expiring-keys", &asked.prefix),
+        Query::Topic(topic) | Query::TopicRead(TopicRead { topic, .. }) => ("topic", topic),
+        Query::TopicList(TopicList { prefix, .. }) | Query::TopicPage(TopicPage { prefix, .. }) => {
             ("topics", prefix)
         }
-        Some(Query::Session(asked)) => ("session-of", &asked.sender),
-        None => return Value::Null,
+        Query::Session(asked) => ("session-of", &asked.sender),
     };
     json!({ field: access_log::text(name) })
 }
 
 /// Returns up to `limit` topics, and whether more topics remain.
-fn topic_page(
+pub(crate) fn topic_page(
     state: &Snapshot,
-    asked: &TopicPage,
+    prefix: &[u8],
+    after: Option<&[u8]>,
     limit: usize,
 ) -> io::Result<(Vec<v1::TopicInfo>, Option<bool>)> {
-    let after = Some(&asked.after[..]).filter(|after| !after.is_empty());
-    let found = state.topics(&asked.prefix, after, limit)?;
-    let next = found.last().map(|(last, _)| state.topics(&asked.prefix, Some(last), 1)).transpose()?;
+    let found = state.topics(prefix, after, limit)?;
+    let next = found.last().map(|(last, _)| state.topics(prefix, Some(last), 1)).transpose()?;
     let more = next.is_some_and(|next| !next.is_empty());
     Ok((found.into_iter().map(|(topic, leaf)| topic_info(topic, leaf)).collect(), Some(more)))
 }

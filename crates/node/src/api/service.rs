@@ -4,7 +4,9 @@
 //! can verify such an answer itself, so it need not trust this node.
 
 use crate::api::certificate::RenewedTls;
+use crate::api::delivery::Encoded;
 use crate::api::members::Readiness;
+use crate::api::slow_reads::Reading;
 use crate::api::submit::OutcomeStream;
 use crate::pipeline::channel::{Sender, post};
 use crate::pipeline::inputs::{CoreInput, Explanation, StateInput};
@@ -16,7 +18,6 @@ use quorate_storage::{BlockStore, Index, RealDisk};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Answers the methods of the client API. Clones share all data.
@@ -31,6 +32,7 @@ pub(crate) struct Service {
     pub(crate) readiness: Arc<Readiness>,
     /// Limits the number of block subscriptions. Each subscription holds one permit.
     pub(crate) subscriptions: Arc<Semaphore>,
+    pub(crate) reading: Arc<Reading>,
     /// `None` if this API has no TLS.
     pub(crate) tls: Option<Arc<RenewedTls>>,
 }
@@ -112,7 +114,7 @@ impl Ledger for Service {
         &self,
         request: Request<v1::ReadLocalRequest>,
     ) -> Result<Response<v1::ReadLocalResponse>, Status> {
-        Self::read_local(self, request.into_inner()).map(Response::new)
+        Self::read_local(self, request.into_inner()).await.map(Response::new)
     }
 
     async fn prove_state(
@@ -127,16 +129,19 @@ impl Ledger for Service {
     }
 
     async fn get_block(&self, request: Request<v1::GetBlockRequest>) -> Result<Response<v1::Block>, Status> {
-        Self::get_block(self, request.into_inner()).map(Response::new)
+        self.slowly(|service| service.block(request.into_inner())).await.map(Response::new)
     }
 
-    type SubscribeStream = ReceiverStream<Result<v1::Block, Status>>;
+    /// The blocks take the place of this stream: see [`Encoded`].
+    type SubscribeStream = tokio_stream::Empty<Result<v1::Block, Status>>;
 
     async fn subscribe(
         &self,
         request: Request<v1::SubscribeRequest>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
-        Self::subscribe(self, request.into_inner()).map(Response::new)
+        let mut response = Response::new(tokio_stream::empty());
+        response.extensions_mut().insert(Encoded::new(self.grpc_blocks(request.into_inner())?));
+        Ok(response)
     }
 
     async fn get_status(
@@ -168,7 +173,7 @@ impl Ledger for Service {
         &self,
         request: Request<v1::GetAccessRequest>,
     ) -> Result<Response<v1::Access>, Status> {
-        self.access(&request.into_inner()).map(Response::new)
+        self.slowly(|service| service.access(&request.into_inner())).await.map(Response::new)
     }
 
     async fn get_ready(&self, _request: Request<v1::GetReadyRequest>) -> Result<Response<v1::Ready>, Status> {
@@ -187,6 +192,13 @@ impl Ledger for Service {
         request: Request<v1::GetStateRequest>,
     ) -> Result<Response<v1::StateMessage>, Status> {
         self.state_message(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn get_state_slice(
+        &self,
+        request: Request<v1::GetStateSliceRequest>,
+    ) -> Result<Response<v1::StateMessage>, Status> {
+        self.state_slice(request.into_inner()).await.map(Response::new)
     }
 
     async fn get_genesis(

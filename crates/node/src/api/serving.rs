@@ -1,10 +1,11 @@
 //! Serves HTTP/1 and HTTP/2 on the connections of clients, and closes connections whose client has
 //! disappeared.
 
-use crate::api::access_log;
+use crate::api::budget::{Account, Budget};
 use crate::api::connections::{Connection, Limited};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
+use crate::api::{access_log, delivery};
 use axum::Router;
 use axum::extract::Request;
 use axum::middleware::{self, Next};
@@ -16,6 +17,7 @@ use hyper_util::service::TowerToHyperService;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -34,6 +36,9 @@ const CALLS_PER_CONNECTION: u32 = 4_096;
 /// How long the node keeps a spare connection open. Once clients have reached the connection limit,
 /// the node accepts a few spare connections, which only health probes may use.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
+/// How long a connection may take to finish its calls after the server has ended. A client that does
+/// not read would otherwise keep its answers in memory for ever.
+const FINISH_LIMIT: Duration = Duration::from_secs(30);
 /// The paths that health probes request.
 const PROBES: [&str; 4] = ["/livez", "/readyz", "/metrics", "/grpc.health.v1.Health/Check"];
 
@@ -46,6 +51,7 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
 ) {
     let for_probes = app.clone().layer(middleware::from_fn(refuse_others));
     let (stop, stopped) = watch::channel(());
+    let budget = Arc::new(Budget::default());
     let mut ended = pin!(ended);
     loop {
         let connection = tokio::select! {
@@ -53,16 +59,21 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
             connection = listener.accept() => connection,
         };
         let app = if connection.only_probes { &for_probes } else { &app };
-        tokio::spawn(serve_one(connection, app.clone(), stopped.clone()));
+        tokio::spawn(serve_one(connection, app.clone(), Account::new(budget.clone()), stopped.clone()));
     }
     drop(stop);
 }
 
-async fn serve_one<I>(connection: Connection<I>, app: Router, mut stopped: watch::Receiver<()>)
-where
+async fn serve_one<I>(
+    connection: Connection<I>,
+    app: Router,
+    account: Arc<Account>,
+    mut stopped: watch::Receiver<()>,
+) where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let only_probes = connection.only_probes;
+    let app = app.layer(middleware::from_fn_with_state(account.clone(), delivery::track));
     let app = match connection.caller.clone() {
         Some(caller) => app.layer(middleware::from_fn_with_state(caller, access_log::record)),
         None => app,
@@ -81,12 +92,16 @@ where
     tokio::select! {
         _ = serving.as_mut() => return,
         () = over => return,
+        () = account.must_close() => {
+            tracing::debug!(event = "api_reader_dropped", "closing a connection whose client does not read");
+            return;
+        }
         // Nothing is ever sent on `stopped`. This branch runs when the channel closes, which
         // happens when `serve` ends.
         _ = stopped.changed() => {}
     }
     serving.as_mut().graceful_shutdown();
-    let _ = serving.await;
+    let _ = tokio::time::timeout(FINISH_LIMIT, serving).await;
 }
 
 /// Answers every request with an error, except health probes and requests for metrics. The node

@@ -3,7 +3,7 @@
 use crate::api::service::Service;
 use crate::pipeline::inputs::StateInput;
 use quorate_api::v1;
-use quorate_types::{Fetch, Message, Seq};
+use quorate_types::{Digest, Fetch, Message, Seq};
 use tokio::sync::oneshot;
 use tonic::Status;
 
@@ -18,6 +18,26 @@ impl Service {
             Some(What::Leaves(at)) => Fetch::StateLeaves { height: Seq::new(at.height), index: at.index },
             None => return Err(Status::invalid_argument("the request names no part of the state")),
         };
+        self.read_state(fetch).await
+    }
+
+    /// Like [`Service::state_message`], for one slice of a part.
+    pub(crate) async fn state_slice(
+        &self,
+        asked: v1::GetStateSliceRequest,
+    ) -> Result<v1::StateMessage, Status> {
+        let at =
+            asked.part.ok_or_else(|| Status::invalid_argument("the request names no part of the state"))?;
+        let from = asked.from.try_into().map_err(|_| Status::invalid_argument("from must have 32 bytes"))?;
+        self.read_state(Fetch::StateSlice {
+            height: Seq::new(at.height),
+            index: at.index,
+            from: Digest(from),
+        })
+        .await
+    }
+
+    async fn read_state(&self, fetch: Fetch) -> Result<v1::StateMessage, Status> {
         let (to, answer) = oneshot::channel();
         if self.state_server.try_send(StateInput::ReadForClient { fetch, to }).is_err() {
             return Err(Status::resource_exhausted(
@@ -31,7 +51,7 @@ impl Service {
             && let Some(index) = leaves.too_large_part()
         {
             return Err(Status::out_of_range(format!(
-                "part {index} of the state is too large for one message: only members can fetch it"
+                "part {index} of the state is too large for one message: ask for it with GetStateSlice"
             )));
         }
         let message = answer.map_or_else(Vec::new, |message| quorate_codec::encode_message(&message));

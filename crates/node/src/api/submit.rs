@@ -1,6 +1,7 @@
 //! Takes transactions from clients, and answers each with its outcome.
 
 use crate::api::access_log;
+use crate::api::budget;
 use crate::api::outcomes::{answered, refused, unknown};
 use crate::api::pace::Pace;
 use crate::api::service::Service;
@@ -29,6 +30,7 @@ pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
 pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, Status>> + Send>>;
 
 /// A transaction that waits for its outcome.
+#[derive(Clone, Copy)]
 struct Submitted {
     id: TransactionId,
     nonce: TransactionNonce,
@@ -98,9 +100,9 @@ impl Service {
     /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
     /// So before passing on a refusal, this function checks whether a transaction in an older block
     /// has already used the same session and number.
-    fn settle(&self, submitted: &Submitted, answer: &Answer) -> v1::Outcome {
-        let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
-        let Answer::Refused(refusal) = answer else { return answered(id, answer) };
+    async fn settle(&self, submitted: Submitted, answer: Answer) -> v1::Outcome {
+        let (id, sender) = (submitted.id, submitted.nonce.sender);
+        let Answer::Refused(refusal) = &answer else { return answered(id, &answer) };
         if refusal.code == ErrorCode::Unregistered {
             let name = || access_log::name_of(&self.shared.state.read(), &sender);
             access_log::refused_sender(&sender, name);
@@ -110,12 +112,22 @@ impl Service {
         // unverified (`Busy`) or invalid (`BadSignature`): anybody could have sent such a
         // transaction.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
-            return answered(id, answer);
+            return answered(id, &answer);
         }
+        let code = refusal.code;
+        let read =
+            self.slowly(move |service| Ok::<_, Status>(service.settle_refusal(&submitted, code, &answer)));
+        read.await.unwrap_or_else(|_| refused(id, ErrorCode::NotReady, 100))
+    }
+
+    /// Looks up who has used the number of a transaction that the core has refused with `code`.
+    /// This is a slow read.
+    fn settle_refusal(&self, submitted: &Submitted, code: ErrorCode, answer: &Answer) -> v1::Outcome {
+        let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
         match self.look_up(|found| found.number(&number_key(&sender, session, number))) {
             // The lookup found no transaction with this number, but one may still have executed.
             // This replica may have pruned its block, or skipped the block in a state transfer.
-            Ok(None) if self.may_be_pruned(submitted, refusal.code) => refused(id, ErrorCode::Pruned, 0),
+            Ok(None) if self.may_be_pruned(submitted, code) => refused(id, ErrorCode::Pruned, 0),
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {
                 Ok(Some(receipt)) => {
@@ -130,7 +142,7 @@ impl Service {
                 }
                 // This replica is not ready, and has no receipt that it could return instead of the
                 // refusal. So pass the `NotReady` refusal on to the client.
-                Ok(None) if refusal.code == ErrorCode::NotReady => answered(id, answer),
+                Ok(None) if code == ErrorCode::NotReady => answered(id, answer),
                 Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
                 // The block is committed, but this replica has no certificate for it yet, so the
                 // client must ask again soon.
@@ -150,7 +162,8 @@ impl Service {
         let (outcomes, receiver) = mpsc::channel(limits::SUBMITS_IN_FLIGHT);
         self.shared.metrics.stream_opened();
         let client = self.shared.next_client();
-        tokio::spawn(access_log::in_call(self.clone().serve_stream(client, requests, outcomes)));
+        let serving = access_log::in_call(self.clone().serve_stream(client, requests, outcomes));
+        tokio::spawn(budget::Call::current().scope(serving));
         Box::pin(ReceiverStream::new(receiver))
     }
 
@@ -186,7 +199,7 @@ impl Service {
                 Some((token, answer)) = answers.recv() => {
                     if let Some(submitted) = in_flight.remove(&token) {
                         pace.answered(&answer, submitted.bytes);
-                        if outcomes.send(Ok(self.settle(&submitted, &answer))).await.is_err() {
+                        if outcomes.send(Ok(self.settle(submitted, answer).await)).await.is_err() {
                             break;
                         }
                     }
@@ -216,7 +229,7 @@ impl Service {
         let call = Call { service: self, token, waits: true };
         let wait = Duration::from_millis(u64::from(request.wait_ms)).min(MAX_WAIT);
         match self.within(wait, receiver.recv()).await {
-            Some(Some((_, answer))) => call.answered(self.settle(&submitted, &answer)),
+            Some(Some((_, answer))) => call.answered(self.settle(submitted, answer).await),
             _ => unknown(submitted.id, "no certificate came in time"),
         }
     }

@@ -6,8 +6,13 @@ use crate::api::service::{Service, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
 use quorate_crypto::transaction_id;
 use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId, limits};
+use std::cell::Cell;
 use std::sync::Arc;
 use tonic::Status;
+
+/// A page ends once the node has read this many bytes of batches for it. An entry of one byte can lie
+/// in a full batch.
+const MAX_READ_BYTES: usize = 8 << 20;
 
 /// Where an entry is stored: the block height, the transaction's index in the block, and the
 /// operation's index in the transaction.
@@ -45,9 +50,10 @@ impl Service {
             let place = self.look_up(|found| found.topic_entry(&read.topic, index))?;
             Ok(place.filter(|(height, ..)| *height >= first))
         };
+        let read_bytes = Cell::new(0);
         let batch = |height| {
-            let stored = with_blocks(&self.shared, |blocks| blocks.block(height))?;
-            Ok::<_, Status>(stored.and_then(|stored| stored.block.batch))
+            let batch = with_blocks(&self.shared, |blocks| blocks.batch(height))?;
+            Ok::<_, Status>(batch.inspect(|batch| read_bytes.set(read_bytes.get() + batch.size())))
         };
         let (mut entries, mut bytes, mut last) = (Vec::new(), 0, LastRead::default());
         for index in (read.from..length).take(limit) {
@@ -59,7 +65,7 @@ impl Service {
             bytes += entry.len();
             let sender = last.transaction.as_ref().map_or_else(Vec::new, |read| read.sender.0.to_vec());
             entries.push(TopicEntry { index, entry, txid: id.0.to_vec(), height: height.get(), sender });
-            if bytes >= limits::MAX_PAGE_BYTES {
+            if bytes >= limits::MAX_PAGE_BYTES || read_bytes.get() >= MAX_READ_BYTES {
                 break;
             }
         }

@@ -12,9 +12,8 @@ mod shapes;
 use crate::api::service::Service;
 use axum::Json;
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::{StatusCode, header};
-use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use input::{Encoding, Expected, NoParameters, Wait};
 use problem::{Json as JsonBody, Path, Problem, Query};
@@ -23,7 +22,6 @@ use quorate_proof::{ProvenState, StateProof};
 use quorate_types::{ErrorCode, Handover, Signature, StateKey, Transaction};
 use serde::Deserialize;
 use shapes::{Explained, Outcome, Standing, Submitted};
-use std::net::IpAddr;
 use utoipa::{IntoParams, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -35,24 +33,9 @@ use utoipa_axum::routes;
 ))]
 struct Description;
 
-/// Refuses requests whose `Host` header contains a DNS name other than `localhost`. This check
-/// prevents DNS rebinding, in which a web page reaches a local-only API through a name that
-/// resolves to 127.0.0.1.
-async fn by_address(request: Request, next: Next) -> Response {
-    let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let name =
-        host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
-    let literal = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    if literal || name.is_empty() || name == "localhost" {
-        return next.run(request).await;
-    }
-    Problem::forbidden("use the IP address of this replica, or localhost").into_response()
-}
-
 /// Returns the routes under `/v1`, including one that serves the OpenAPI document. `others`
-/// describes the routes outside `/v1` and is merged into that document. `local` is true if the
-/// listener accepts connections only from this machine.
-pub(crate) fn routes(service: Service, local: bool, others: utoipa::openapi::OpenApi) -> Router {
+/// describes the routes outside `/v1` and is merged into that document.
+pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Router {
     let (router, mut description) = OpenApiRouter::with_openapi(Description::openapi())
         .routes(routes!(status))
         .routes(routes!(genesis))
@@ -74,9 +57,7 @@ pub(crate) fn routes(service: Service, local: bool, others: utoipa::openapi::Ope
     description.merge(others);
     let description = description.to_pretty_json().expect("the description must have a JSON form");
     let json = [(header::CONTENT_TYPE, "application/json")];
-    let router =
-        router.route("/v1/openapi.json", axum::routing::get(move || async move { (json, description) }));
-    if local { router.layer(middleware::from_fn(by_address)) } else { router }
+    router.route("/v1/openapi.json", axum::routing::get(move || async move { (json, description) }))
 }
 
 /// The status of this replica.
@@ -161,7 +142,9 @@ async fn proof(
         ("quorate-consistency", "proven".to_owned()),
         ("quorate-height", state.header.height.to_string()),
     ];
-    Ok((headers, StateProof { key, state, handovers }.to_json()).into_response())
+    service
+        .slowly(move |_| Ok((headers, StateProof { key, state, handovers }.to_json()).into_response()))
+        .await
 }
 
 /// Returns the proven state that `request` asks for. Also returns the handovers that a client needs

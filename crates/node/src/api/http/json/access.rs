@@ -95,7 +95,7 @@ pub(super) async fn clients(
     Query(page): Query<Page>,
 ) -> Result<Json<Clients>, Problem> {
     let list = Some(List::Clients(page.read()?));
-    let found = service.access(&v1::GetAccessRequest { list })?;
+    let found = service.slowly(|service| service.access(&v1::GetAccessRequest { list })).await?;
     Ok(Json(Clients {
         height: found.height,
         registry: found.registry,
@@ -243,7 +243,11 @@ fn proposal(wire: v1::Proposal) -> Option<Proposal> {
 pub(super) async fn operators(
     State(service): State<Service>,
     Query(page): Query<Page>,
-) -> Result<Json<Operators>, Problem> {
+) -> Result<Response, Problem> {
+    service.slowly(move |service| Ok(operator_page(service, &page)?.into_response())).await
+}
+
+fn operator_page(service: &Service, page: &Page) -> Result<Json<Operators>, Problem> {
     let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list) });
     let found = ask(List::Operators(page.read()?))?;
     let (mut proposals, mut after) = (Vec::new(), Vec::new());

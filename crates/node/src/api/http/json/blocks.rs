@@ -6,23 +6,26 @@ use super::problem::{self, Path, Problem, Query};
 use super::shapes::Block;
 use crate::api::service::Service;
 use axum::Json;
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::StreamExt;
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt};
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{KvExpiring, Query as Local};
 use quorate_types::{LedgerTime, Seq};
 use serde::Deserialize;
 use std::convert::Infallible;
-use std::future::ready;
+use std::time::Duration;
 use utoipa::IntoParams;
 
 /// How many extra blocks the node reads before the first block of an event stream that starts in
 /// the past. Each event lists the keys that expired in its block. The state no longer holds expired
 /// keys, so the node must learn their expiry times from the earlier blocks that wrote them.
 const BLOCKS_BEFORE: u64 = 256;
+/// After this long without an event, the node sends a comment, so that proxies keep the stream open.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// A block with its transactions and its signers. Ask for height 0 to get the newest block.
 #[utoipa::path(
@@ -35,11 +38,15 @@ pub(super) async fn block(
     State(service): State<Service>,
     Path(height): Path<u64>,
     _: Query<NoParameters>,
-) -> Result<Json<Block>, Problem> {
-    if height > 0 && service.is_pruned(Seq::new(height)) {
-        return Err(Problem::pruned(service.lacks(Seq::new(height))));
-    }
-    Ok(Json(service.get_block(v1::GetBlockRequest { height, without_outputs: false })?.into()))
+) -> Result<Response, Problem> {
+    let read = service.slowly(move |service| {
+        if height > 0 && service.is_pruned(Seq::new(height)) {
+            return Err(Problem::pruned(service.lacks(Seq::new(height))));
+        }
+        let block = service.block(v1::GetBlockRequest { height, without_outputs: false })?;
+        Ok(Json(Block::from(block)).into_response())
+    });
+    read.await
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -74,13 +81,18 @@ pub(super) async fn events(
         Some(last) => last.saturating_add(1),
         None => asked.from.map_or(newest + 1, |from| from.max(1)),
     };
-    if service.is_pruned(Seq::new(first)) {
+    let held = service.slowly(move |service| {
+        let lacks = service.is_pruned(Seq::new(first)).then(|| service.lacks(Seq::new(first)));
+        service.first_block().map(|oldest| (oldest, lacks))
+    });
+    let (oldest, lacks) = held.await?;
+    if let Some(why) = lacks {
         // Retrying cannot bring back a pruned block. The status 204 tells a browser's EventSource
         // not to connect again.
         return if is_event_source(&headers) {
             Ok(StatusCode::NO_CONTENT.into_response())
         } else {
-            Err(Problem::pruned(service.lacks(Seq::new(first))))
+            Err(Problem::pruned(why))
         };
     }
     // Events for past blocks must list the keys that expired in those blocks, but the state no
@@ -88,25 +100,44 @@ pub(super) async fn events(
     // blocks that wrote them.
     let mut from_height = first;
     if first <= newest {
-        from_height = first.saturating_sub(BLOCKS_BEFORE).max(service.first_block()?.get());
+        from_height = first.saturating_sub(BLOCKS_BEFORE).max(oldest.get());
     }
-    let blocks = service.subscribe(v1::SubscribeRequest { from_height, without_outputs: false })?;
-    let mut expiries = expiries(&service).await?;
-    let events = blocks.filter_map(move |block| {
-        let event = match block {
-            Ok(block) => {
-                let expired = expiries.take(&block);
-                let block = Block::from(block);
-                (block.height >= first).then(|| {
-                    let event = Event::default().event("block").id(block.height.to_string());
-                    event.json_data(block.with_expired(expired)).expect("a block must have a JSON form")
-                })
-            }
-            Err(status) => Some(Event::default().event("end").data(status.message())),
+    let place = service.subscriber_place(from_height)?;
+    let encode = event_encoder(first, expiries(&service).await?);
+    let blocks = service.blocks(place, v1::SubscribeRequest { from_height, without_outputs: false }, encode);
+    let events = stream::unfold(blocks, |mut blocks| async move {
+        let event = match tokio::time::timeout(KEEP_ALIVE, blocks.next()).await {
+            Ok(block) => block?.unwrap_or_else(|status| {
+                format!("event: end\ndata: {}\n\n", status.message().replace(['\r', '\n'], " ")).into()
+            }),
+            Err(_) => Bytes::from_static(b":\n\n"),
         };
-        ready(event.map(Ok::<_, Infallible>))
+        Some((Ok::<_, Infallible>(event), blocks))
     });
-    Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
+    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-cache")];
+    Ok((headers, Body::from_stream(events.fuse())).into_response())
+}
+
+/// Returns a function that encodes each block of a stream as an event. The blocks before `first`
+/// only update `expiries`, and yield no bytes.
+fn event_encoder(first: u64, mut expiries: Expiries) -> impl FnMut(v1::Block) -> Vec<u8> {
+    let (mut last, mut expired) = (0, Vec::new());
+    move |block| {
+        let height = block.header.as_ref().map_or(0, |header| header.height);
+        // A block comes again if its event had to wait for room in the budget.
+        if height != last {
+            (last, expired) = (height, expiries.take(&block));
+        }
+        if height < first {
+            return Vec::new();
+        }
+        let mut event = format!("event: block\nid: {height}\ndata: ").into_bytes();
+        let block = Block::from(block).with_expired(expired.clone());
+        serde_json::to_writer(&mut event, &block).expect("a block must have a JSON form");
+        event.extend(b"\n\n");
+        event.shrink_to_fit();
+        event
+    }
 }
 
 /// The height that the header `Last-Event-ID` names.
@@ -128,7 +159,7 @@ async fn expiries(service: &Service) -> Result<Expiries, Problem> {
     let (mut expiries, mut after) = (Expiries::default(), Vec::new());
     loop {
         let query = Some(Local::KvExpiring(KvExpiring { after, ..KvExpiring::default() }));
-        let answer = service.read_local(v1::ReadLocalRequest { query, asked_ms: 0 })?;
+        let answer = service.read_local(v1::ReadLocalRequest { query, asked_ms: 0 }).await?;
         for entry in answer.entries {
             expiries.set(entry.key, entry.expires_ms.map(LedgerTime));
         }
@@ -136,9 +167,6 @@ async fn expiries(service: &Service) -> Result<Expiries, Problem> {
             return Ok(expiries);
         }
         after = answer.next;
-        // Yield between pages. The connections to peers run on the same threads, so a long loop
-        // would delay them.
-        tokio::task::yield_now().await;
     }
 }
 

@@ -47,8 +47,10 @@ pub(super) fn changes(
     operations: Vec<(Operation, OperationOutput)>,
     time: LedgerTime,
 ) -> (Vec<Change>, Vec<Appended>) {
-    let (mut changes, mut appended) = (Vec::<(Vec<u8>, Option<Vec<u8>>, Option<u64>)>::new(), Vec::new());
-    for (operation, output) in operations {
+    // For each key: the position of its last write, the value and the expiry time.
+    let mut changes = BTreeMap::<Vec<u8>, (usize, Option<Vec<u8>>, Option<u64>)>::new();
+    let mut appended = Vec::new();
+    for (position, (operation, output)) in operations.into_iter().enumerate() {
         let (key, value) = match (operation, output) {
             (
                 Operation::Put { key, value }
@@ -58,7 +60,7 @@ pub(super) fn changes(
             ) => (key, Some(value)),
             (Operation::Delete { key }, OperationOutput::Done { existed: true }) => (key, None),
             (Operation::Expire { key, lasts_ms }, OperationOutput::Done { existed: true }) => {
-                if let Some((.., expires_ms)) = changes.iter_mut().find(|(changed, ..)| *changed == key) {
+                if let Some((.., expires_ms)) = changes.get_mut(&key) {
                     *expires_ms = Some(time.0.saturating_add(lasts_ms));
                 }
                 continue;
@@ -69,10 +71,11 @@ pub(super) fn changes(
             }
             _ => continue,
         };
-        changes.retain(|(changed, ..)| *changed != key);
-        changes.push((key, value, None));
+        changes.insert(key, (position, value, None));
     }
-    let change = |(key, value, expires_ms): (Vec<u8>, Option<Vec<u8>>, _)| Change {
+    let mut changes = Vec::from_iter(changes);
+    changes.sort_unstable_by_key(|(_, (position, ..))| *position);
+    let change = |(key, (_, value, expires_ms)): (Vec<u8>, (_, Option<Vec<u8>>, _))| Change {
         key: key.into(),
         value: value.map(Into::into),
         expires_ms,

@@ -3,23 +3,21 @@
 use super::input::{Encoding, Written, next_entries, next_page};
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::{Entry, Listed, Topic, TopicEntries, Topics};
-use crate::api::reads::max_entries;
+use crate::api::access_log;
+use crate::api::reads::{max_entries, topic_page};
 use crate::api::service::Service;
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1;
-use quorate_api::v1::read_local_request::{KvList, Query as Local, TopicPage, TopicRead};
-use quorate_types::ErrorCode;
+use quorate_api::v1::read_local_request::{KvScan, Query as Local, TopicRead};
+use quorate_types::{ErrorCode, limits};
 use serde::Deserialize;
+use serde_json::json;
 use utoipa::IntoParams;
 
 /// The node stops adding entries to an answer once the keys and values total this many bytes.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
-
-fn read_local(service: &Service, query: Local) -> Result<v1::ReadLocalResponse, Problem> {
-    Ok(service.read_local(v1::ReadLocalRequest { query: Some(query), asked_ms: 0 })?)
-}
 
 /// The headers that tell a client the consistency of a read, and the age of its data.
 fn read_headers(answer: &v1::ReadLocalResponse) -> [(&'static str, String); 4] {
@@ -44,7 +42,7 @@ pub(super) async fn kv_get(
     Path(key): Path<String>,
     Query(written): Query<Written>,
 ) -> Result<Response, Problem> {
-    let answer = read_local(&service, Local::KvGet(written.encoding.read(key)?))?;
+    let answer = service.read(Local::KvGet(written.encoding.read(key)?))?;
     let headers = read_headers(&answer);
     let found = answer.entries.into_iter().next().ok_or(ErrorCode::NotFound)?;
     Ok((headers, Json(Entry::from(found))).into_response())
@@ -60,8 +58,12 @@ pub(super) struct ListOf {
     /// List only the keys or topics that come after this one.
     #[serde(default)]
     after: String,
+    /// Whether an empty `after` means the empty key or topic, and not the start of the list.
+    #[serde(default)]
+    after_empty: bool,
     /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
-    /// 8 MiB. If there are more entries, the answer's field `next` has the path of the next page.
+    /// 8 MiB. If more entries may follow, the answer's field `next` has the path of the next page.
+    /// Where many keys have expired, a page can be empty and still have `next`.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
@@ -69,6 +71,21 @@ pub(super) struct ListOf {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
+}
+
+impl ListOf {
+    /// The prefix, and the name after which the page begins.
+    fn range(self) -> Result<(Vec<u8>, Option<Vec<u8>>), Problem> {
+        let after =
+            Some(self.encoding.read(self.after)?).filter(|after| self.after_empty || !after.is_empty());
+        Ok((self.encoding.read(self.prefix)?, after))
+    }
+}
+
+/// The path and query of the page that begins after the name `after`.
+fn page_after(path: &str, prefix: &[u8], after: &[u8], limit: u32) -> String {
+    let page = next_page(path, &[("prefix", prefix), ("after", after)], limit);
+    if after.is_empty() { page + "&after_empty=true" } else { page }
 }
 
 fn hundred() -> u32 {
@@ -86,23 +103,23 @@ pub(super) async fn kv_list(
     State(service): State<Service>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
-    let (limit, encoding) = (asked.limit, asked.encoding);
-    let (prefix, after) = (encoding.read(asked.prefix)?, encoding.read(asked.after)?);
-    let answer = entries_of_one_answer(&service, &prefix, after, limit)?;
-    let headers = read_headers(&answer);
-    let last = answer.entries.last().filter(|_| answer.more == Some(true));
-    let next = last.map(|last| next_page("/v1/kv", &[("prefix", &prefix), ("after", &last.key)], limit));
-    let entries = answer.entries.into_iter().map(Entry::from).collect();
-    Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
+    let (limit, (prefix, after)) = (asked.limit, asked.range()?);
+    let read = service.slowly(move |service| {
+        let answer = entries_of_one_answer(service, &prefix, after, limit)?;
+        let headers = read_headers(&answer);
+        let next = (answer.more == Some(true)).then(|| page_after("/v1/kv", &prefix, &answer.next, limit));
+        let entries = answer.entries.into_iter().map(Entry::from).collect();
+        Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
+    });
+    read.await
 }
 
-/// Reads keys with their values until the JSON answer is full. A JSON answer may be larger than a
-/// gRPC answer, but `read_local` returns at most one gRPC answer's worth of data. This function may
-/// therefore call it several times.
+/// Reads keys with their values for one JSON answer, which may be larger than a gRPC answer. So if
+/// the size of a gRPC answer is what ended a scan, this function scans again.
 fn entries_of_one_answer(
     service: &Service,
     prefix: &[u8],
-    mut after: Vec<u8>,
+    mut after: Option<Vec<u8>>,
     limit: u32,
 ) -> Result<v1::ReadLocalResponse, Problem> {
     let most = max_entries(limit);
@@ -110,16 +127,16 @@ fn entries_of_one_answer(
     let (mut entries, mut bytes) = (Vec::new(), 0);
     loop {
         let limit = u32::try_from(most - entries.len()).unwrap_or(limit);
-        let list = KvList { prefix: prefix.to_vec(), after, limit };
-        let mut answer = read_local(service, Local::KvList(list))?;
-        bytes += answer.entries.iter().map(size).sum::<usize>();
+        let scan = KvScan { prefix: prefix.to_vec(), after, limit, without_values: false };
+        let mut answer = service.read(Local::KvScan(scan))?;
+        let added = answer.entries.iter().map(size).sum::<usize>();
+        bytes += added;
         entries.append(&mut answer.entries);
-        match entries.last() {
-            Some(last) if answer.more == Some(true) && entries.len() < most && bytes < MAX_ANSWER_BYTES => {
-                after = last.key.clone();
-            }
-            _ => return Ok(v1::ReadLocalResponse { entries, ..answer }),
+        let is_full = entries.len() == most || bytes >= MAX_ANSWER_BYTES;
+        if is_full || answer.more == Some(false) || added < limits::MAX_PAGE_BYTES {
+            return Ok(v1::ReadLocalResponse { entries, ..answer });
         }
+        after = Some(answer.next);
     }
 }
 
@@ -134,15 +151,18 @@ pub(super) async fn topics(
     State(service): State<Service>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
-    let (limit, encoding) = (asked.limit, asked.encoding);
-    let (prefix, after) = (encoding.read(asked.prefix)?, encoding.read(asked.after)?);
-    let answer = read_local(&service, Local::TopicPage(TopicPage { prefix: prefix.clone(), after, limit }))?;
-    let headers = read_headers(&answer);
-    let last = answer.topics.last().filter(|_| answer.more == Some(true));
-    let next =
-        last.map(|last| next_page("/v1/topics", &[("prefix", &prefix), ("after", &last.topic)], limit));
-    let topics = answer.topics.into_iter().map(Topic::from).collect();
-    Ok((headers, Json(Topics { height: answer.height, topics, next })).into_response())
+    let (limit, (prefix, after)) = (asked.limit, asked.range()?);
+    access_log::reads(|| json!({ "topics": access_log::text(&prefix) }));
+    let read = service.slowly(move |service| {
+        let (state, answer) = service.begin_read()?;
+        let (topics, more) =
+            service.or_stop(topic_page(&state, &prefix, after.as_deref(), max_entries(limit)))?;
+        let last = topics.last().filter(|_| more == Some(true));
+        let next = last.map(|last| page_after("/v1/topics", &prefix, &last.topic, limit));
+        let topics = topics.into_iter().map(Topic::from).collect();
+        Ok((read_headers(&answer), Json(Topics { height: answer.height, topics, next })).into_response())
+    });
+    read.await
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -181,9 +201,12 @@ pub(super) async fn topic(
     Query(asked): Query<EntriesOf>,
 ) -> Result<Response, Problem> {
     let (from, limit, topic) = (asked.from, asked.limit, asked.encoding.read(topic)?);
+    service.slowly(move |service| entries(service, topic, from, limit)).await
+}
+
+fn entries(service: &Service, topic: Vec<u8>, from: u64, limit: u32) -> Result<Response, Problem> {
     let read = Local::TopicRead(TopicRead { topic: topic.clone(), from, limit });
-    let read = v1::ReadLocalRequest { query: Some(read), asked_ms: 0 };
-    let answer = service.read_local(read).map_err(|status| match status.code() {
+    let answer = service.read(read).map_err(|status| match status.code() {
         tonic::Code::NotFound => Problem::pruned(status.message()),
         _ => Problem::from(status),
     })?;

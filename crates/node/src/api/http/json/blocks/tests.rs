@@ -19,3 +19,22 @@ fn the_last_event_id_must_be_a_height() {
     assert_eq!(last_event(&HeaderMap::new()).unwrap(), None);
     assert!(last_event(&headers("last-event-id", "seven")).is_err());
 }
+
+#[test]
+fn an_event_that_is_made_again_lists_the_same_expired_keys() {
+    let mut expiries = Expiries::default();
+    expiries.set(b"gone".to_vec(), Some(LedgerTime(15)));
+    let mut encode = event_encoder(2, expiries);
+    let mut event = |height| {
+        let header = Some(v1::Header { height, time_ms: 10 * height, ..Default::default() });
+        String::from_utf8(encode(v1::Block { header, ..Default::default() })).unwrap()
+    };
+    assert_eq!(event(1), "");
+    let first = event(2);
+    assert!(
+        first.starts_with("event: block\nid: 2\ndata: {") && first.ends_with("[\"gone\"]}\n\n"),
+        "{first}"
+    );
+    assert_eq!(event(2), first);
+    assert!(!event(3).contains("gone"));
+}

@@ -1,0 +1,48 @@
+use super::*;
+use futures_util::FutureExt;
+
+const LARGE: usize = SHARES[2].1 / 2;
+
+fn call(budget: &Arc<Budget>) -> Arc<Call> {
+    Call::new(Account::new(budget.clone()))
+}
+
+fn answer(bytes: usize) -> Bytes {
+    vec![0; bytes].into()
+}
+
+#[tokio::test]
+async fn an_answer_counts_until_its_last_slice_is_dropped() {
+    let call = call(&Arc::default());
+    let tail = call.admit(answer(2 * LARGE + 1), None).unwrap().split_off(2 * LARGE);
+    assert_eq!(call.admit(answer(LARGE), None).err(), Some(LARGE));
+    assert!(call.admit(answer(300_000), None).is_ok(), "smaller answers have their own shares");
+    drop(tail);
+    assert!(call.admit(answer(LARGE), None).is_ok());
+}
+
+#[tokio::test]
+async fn only_a_client_that_does_not_read_makes_room() {
+    let budget = Arc::default();
+    let [idle, reading, waiting] = [(); 3].map(|()| call(&budget));
+    let unread = idle.admit(answer(LARGE), None).unwrap();
+    let _being_read = reading.admit(answer(LARGE / 2), None).unwrap();
+    *lock(&reading.reads_until) += Duration::from_secs(3_600);
+    let mut room = pin!(waiting.room(LARGE));
+    tokio::select! {
+        _ = &mut room => panic!("the budget has no room"),
+        () = idle.account.must_close() => drop(unread),
+    }
+    assert!(waiting.admit(answer(LARGE + 100), Some(room.await)).is_ok());
+    assert!(reading.account.must_close().now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn reading_earns_time_but_not_for_later() {
+    let call = call(&Arc::default());
+    call.has_read(1);
+    assert!(*lock(&call.reads_until) < Instant::now() + Duration::from_millis(1));
+    let before = Instant::now();
+    call.has_read(1 << 30);
+    assert!((before + PATIENCE..=Instant::now() + PATIENCE).contains(&*lock(&call.reads_until)));
+}
