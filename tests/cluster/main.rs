@@ -34,6 +34,7 @@ mod outcomes;
 mod pages;
 mod power;
 mod promql;
+mod readers;
 mod reads;
 mod recipes;
 mod recording;

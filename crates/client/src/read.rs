@@ -9,6 +9,7 @@ mod feed;
 mod linearizable;
 mod lists;
 mod proven;
+mod scan;
 
 pub(crate) use block::read_block;
 pub use block::{Appended, Change, VerifiedBlock};

@@ -6,15 +6,15 @@ use crate::args::Kv;
 use crate::clock::millis;
 use crate::commands::checks::{has_keys, named};
 use crate::commands::outcome::{document, line, revision, write};
-use crate::commands::pages::{Pages, end};
+use crate::commands::pages::{Pages, end, some_keys};
 use crate::commands::receipt::write_proof;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::{List, bytes, quoted, shell_word, shown, time};
 use crate::values;
 use quorate_client::v1;
-use quorate_client::v1::read_local_request::{KvKeys, KvList, Query};
-use quorate_client::{ClientError, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations};
+use quorate_client::v1::read_local_request::{KvScan, Query};
+use quorate_client::{ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations};
 use quorate_types::StateKey;
 use quorate_types::operation::StoredValue;
 use serde_json::{Value, json};
@@ -228,24 +228,11 @@ async fn list(
 ) -> Result {
     let client = context.client(None).await?;
     has_keys(&client)?;
-    let after = after.unwrap_or_default();
     let page = |last: Option<&v1::KvEntry>, limit| {
-        let after = last.map_or_else(|| after.clone(), |last| last.key.clone());
-        let prefix = prefix.clone();
-        if keys_only {
-            Query::KvKeys(KvKeys { prefix, after, limit })
-        } else {
-            Query::KvList(KvList { prefix, after, limit })
-        }
+        let after = last.map(|last| last.key.clone()).or_else(|| after.clone());
+        Query::KvScan(KvScan { prefix: prefix.clone(), after, limit, without_values: keys_only })
     };
-    let ask = async |query: Query| match (client.read_local(query.clone()).await, query) {
-        // Older node versions do not support `KvKeys`, so fall back to `KvList`, which also returns
-        // the values.
-        (Err(ClientError::Unreachable(_)), Query::KvKeys(KvKeys { prefix, after, limit })) => {
-            Ok(client.read_local(Query::KvList(KvList { prefix, after, limit })).await?)
-        }
-        (read, _) => Ok(read?),
-    };
+    let ask = async |query| some_keys(&client, query).await;
     let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.entries).await?;
     context.output.note(format!(
         "local: state of {} at block {}; not proven, and perhaps not current",

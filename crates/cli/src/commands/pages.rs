@@ -3,9 +3,9 @@
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::List;
-use quorate_client::LocalRead;
 use quorate_client::v1::ReadLocalResponse;
 use quorate_client::v1::read_local_request::Query;
+use quorate_client::{Client, ClientError, LocalRead};
 use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -95,6 +95,25 @@ where
         self.left -= page.len();
         self.last = page.last().cloned().or(self.last.take());
         Ok(Some(page))
+    }
+}
+
+/// Sends `query`. A scan that meets only expired keys returns an empty page, so this function follows
+/// the cursor until it has a key or the list ends. The answer has the lowest height of those pages.
+pub(crate) async fn some_keys(client: &Client, mut query: Query) -> Result<LocalRead> {
+    let mut height = u64::MAX;
+    loop {
+        let mut read = client.read_local(query.clone()).await?;
+        height = height.min(read.answer.height);
+        read.answer.height = height;
+        let Query::KvScan(scan) = &mut query else { return Ok(read) };
+        if !read.answer.entries.is_empty() || read.answer.more != Some(true) {
+            return Ok(read);
+        }
+        if scan.after.replace(read.answer.next) >= scan.after {
+            let why = "it sends the same page again".to_owned();
+            return Err(ClientError::BadAnswer { endpoint: read.endpoint, why }.into());
+        }
     }
 }
 

@@ -166,14 +166,22 @@ async fn first_topics(client: &Client, asked: TopicPage) -> Result<LocalRead> {
 async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit: Option<u32>) -> Result {
     let client = context.client(None).await?;
     has_keys(&client)?;
+    // To a node, an empty `after` means the start of the list.
+    let skips_empty = after.as_ref().is_some_and(Vec::is_empty);
     let after = after.unwrap_or_default();
     let page = |last: Option<&v1::TopicInfo>, limit| {
         let after = last.map_or_else(|| after.clone(), |last| last.topic.clone());
         Query::TopicPage(TopicPage { prefix: prefix.clone(), after, limit })
     };
-    let ask = async |query: Query| match (client.read_local(query.clone()).await, query) {
-        (Err(ClientError::Unreachable(_)), Query::TopicPage(asked)) => first_topics(&client, asked).await,
-        (read, _) => Ok(read?),
+    let ask = async |query: Query| {
+        let mut read = match (client.read_local(query.clone()).await, query) {
+            (Err(ClientError::Unreachable(_)), Query::TopicPage(asked)) => {
+                first_topics(&client, asked).await?
+            }
+            (read, _) => read?,
+        };
+        read.answer.topics.retain(|topic| !(skips_empty && topic.topic.is_empty()));
+        Ok(read)
     };
     let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.topics).await?;
     note(context, &pages.endpoint, pages.height);

@@ -123,6 +123,28 @@ async def _names(reading: Reading, gateway: Gateway, height: int, query: str, as
     return answer
 
 
+async def _scan(reading: Reading, gateway: Gateway, height: int, asked: dict[str, Any]) -> list[Any] | None:
+    """Lists keys with a cursor. Returns `None` if the node is too old to know the query."""
+    found: list[Any] = []
+    while True:
+        try:
+            answer = await _page(reading, gateway, height, kv_scan=asked)
+        except NoAnswer as error:
+            if error.code is grpc.StatusCode.INVALID_ARGUMENT:
+                return None
+            raise
+        if any(one.key >= other.key for one, other in pairwise([*found[-1:], *answer.entries])):
+            raise ProofError("its list is not in order")
+        if not all(one.key.startswith(asked["prefix"]) for one in answer.entries):
+            raise ProofError("it sends other names than requested")
+        found += answer.entries
+        if not answer.more:
+            return found
+        if "after" in asked and answer.next <= asked["after"]:
+            raise ProofError("it sends the same names again")
+        asked = {**asked, "after": answer.next}
+
+
 async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> list[Any]:
     """Lists everything whose name starts with `prefix`, from a state at `height` or later.
 
@@ -132,6 +154,9 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
     topics = query == "topic_page"
 
     async def ask(gateway: Gateway) -> list[Any]:
+        scan = {"prefix": prefix, "limit": _PAGE, "without_values": query == "kv_keys"}
+        if not topics and (keys := await _scan(reading, gateway, height, scan)) is not None:
+            return keys
         found: list[Any] = []
         last = b""
         while True:

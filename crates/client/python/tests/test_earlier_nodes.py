@@ -44,6 +44,18 @@ class EarlierNode:
         return answer
 
 
+class NodeWithExpiredKeys(EarlierNode):
+    """A fake client whose gateway examines one key for each page. Every second key has expired."""
+
+    async def ask_local(self, _: Any, **query: Any) -> Any:
+        scan = message("ReadLocalRequest")(**query).kv_scan
+        at = self.names.index(scan.after) + 1 if scan.HasField("after") else 0
+        answer = message("ReadLocalResponse")(height=7, more=at + 1 < len(self.names), next=self.names[at])
+        if at % 2 == 0:
+            answer.entries.add(key=self.names[at])
+        return answer
+
+
 def read(query: str, node: Any) -> list[Any]:
     return asyncio.run(read_all(node, query, b"", 7))
 
@@ -55,3 +67,9 @@ def test_earlier_nodes_list_keys_and_topics() -> None:
     assert [one.topic for one in read("topic_page", few)] == few.names
     with pytest.raises(ClientError, match="its version lists only the first 1000 topics"):
         read("topic_page", many)
+
+
+def test_a_list_follows_the_cursor_past_empty_pages_and_the_empty_key() -> None:
+    node = NodeWithExpiredKeys(4)
+    node.names.insert(0, b"")
+    assert [one.key for one in read("kv_keys", node)] == node.names[::2]

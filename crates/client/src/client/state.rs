@@ -2,9 +2,10 @@
 
 use super::Client;
 use crate::error::ClientError;
+use crate::gateways::Api;
 use quorate_api::v1::{self, get_state_request::What};
 use quorate_codec::Caps;
-use quorate_types::{Message, Seq, StateLeaves, StateParts};
+use quorate_types::{Digest, Message, Seq, StateLeaves, StateParts, StateSlice};
 use std::time::Duration;
 
 /// How long a gateway may take to answer. The limit is long because the gateway may have to read
@@ -31,7 +32,7 @@ impl Client {
             Message::StateParts(parts) => accept(*parts),
             _ => None,
         };
-        self.state_message(asked, accept).await
+        self.state_message(|mut api| async move { api.get_state(asked).await }, accept).await
     }
 
     /// Fetches the keys and values in part number `index` of the state at `height`. The callback
@@ -50,21 +51,46 @@ impl Client {
             Message::StateLeaves(leaves) => accept(*leaves),
             _ => None,
         };
-        self.state_message(asked, accept).await
+        self.state_message(|mut api| async move { api.get_state(asked).await }, accept).await
     }
 
-    async fn state_message<T>(
+    /// Fetches the slice that begins at the key hash `from`, of part number `index` of the state at
+    /// `height`. A part that is too large for [`Client::state_leaves`] can be fetched slice by slice.
+    /// The callback `accept` checks each answer, as in [`Client::state_parts`].
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::state_parts`].
+    pub async fn state_slice<T>(
         &self,
-        asked: v1::GetStateRequest,
-        mut accept: impl FnMut(Message) -> Option<T>,
+        (height, index): (Seq, u32),
+        from: Digest,
+        mut accept: impl FnMut(StateSlice) -> Option<T>,
     ) -> Result<T, ClientError> {
+        let part = Some(v1::StatePartAt { height: height.get(), index });
+        let ask = |mut api: Api| async move {
+            api.get_state_slice(v1::GetStateSliceRequest { part, from: from.0.to_vec() }).await
+        };
+        let accept = |message| match message {
+            Message::StateSlice(slice) => accept(*slice),
+            _ => None,
+        };
+        self.state_message(ask, accept).await
+    }
+
+    async fn state_message<T, F>(
+        &self,
+        ask: impl Fn(Api) -> F,
+        mut accept: impl FnMut(Message) -> Option<T>,
+    ) -> Result<T, ClientError>
+    where
+        F: Future<Output = Result<tonic::Response<v1::StateMessage>, tonic::Status>>,
+    {
         let trust = self.trust();
         let caps = Caps::new(trust.members(), &trust.genesis().parameters);
         let mut why = "there is no gateway".to_owned();
         let mut lacks_state = false;
         for gateway in self.pool.in_order() {
-            let ask = |mut api: crate::gateways::Api| async move { api.get_state(asked).await };
-            let taken = gateway.ask(STATE_TIMEOUT, ask).await.and_then(|answer| {
+            let taken = gateway.ask(STATE_TIMEOUT, &ask).await.and_then(|answer| {
                 if answer.message.is_empty() {
                     lacks_state = true;
                     return Err("it has removed the requested state, or never had it".to_owned());

@@ -6,12 +6,13 @@
 //! the certified state.
 
 use super::proven::{Freshness, read_keys, read_local};
+use super::scan::ask_local;
 use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT, wall_ms};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::v1::read_local_request::{KvExpiring, KvList, Query, TopicRead};
+use quorate_api::v1::read_local_request::{KvExpiring, KvScan, Query, TopicRead};
 use quorate_api::v1::{self, ReadLocalResponse};
 use quorate_crypto::sha256;
 use quorate_types::operation::StoredValue;
@@ -194,23 +195,22 @@ async fn read_list(pool: &Pool, list: &List<'_>, height: u64) -> Result<ReadLoca
 }
 
 async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, Lack> {
-    let mut whole = ReadLocalResponse::default();
+    let (mut whole, mut after) = (ReadLocalResponse::default(), None);
     loop {
-        let request = v1::ReadLocalRequest { query: Some(next_page(list, &whole)), asked_ms: wall_ms() };
-        let ask = |mut api: Api| {
-            let request = request.clone();
-            async move { api.read_local(request).await }
-        };
+        let query = next_page(list, &whole, after.clone());
+        let ask = |api: Api| ask_local(api, query.clone(), wall_ms());
         let mut page = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await.map_err(Lack::Other)?;
         if page.height < height {
             return Err(Lack::Behind);
         }
         let is_last = match list {
             List::Keys(_) => {
-                // Also stop if the page ends with the empty key. That key sorts first, so the page
-                // holds nothing else. If the gateway had further keys, it would have put them on
-                // this page.
-                page.more == Some(false) || page.entries.last().is_none_or(|last| last.key.is_empty())
+                let before = after.replace(std::mem::take(&mut page.next));
+                if page.more == Some(true) && after <= before {
+                    gateway.record_invalid_answer();
+                    return Err(Lack::Other("it sends the same keys again".to_owned()));
+                }
+                page.more != Some(true)
             }
             List::Topic(_, from, leaf) => {
                 let count = whole.topic_entries.len() + page.topic_entries.len();
@@ -235,12 +235,12 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
     }
 }
 
-/// Builds the request for the next page. `whole` holds the entries received so far.
-fn next_page(list: &List<'_>, whole: &ReadLocalResponse) -> Query {
+/// Builds the request for the next page. `whole` holds the entries received so far, and `after` is
+/// the cursor in a list of keys.
+fn next_page(list: &List<'_>, whole: &ReadLocalResponse, after: Option<Vec<u8>>) -> Query {
     match list {
         List::Keys(prefix) => {
-            let after = whole.entries.last().map(|last| last.key.clone()).unwrap_or_default();
-            Query::KvList(KvList { prefix: prefix.to_vec(), after, limit: LIMIT })
+            Query::KvScan(KvScan { prefix: prefix.to_vec(), after, limit: LIMIT, without_values: false })
         }
         List::Topic(topic, from, _) => {
             let from = from + whole.topic_entries.len() as u64;

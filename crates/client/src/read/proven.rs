@@ -1,6 +1,7 @@
 //! The two kinds of read that need only one gateway. A local read has no proof. A proven read comes
 //! with a proof against a certified block.
 
+use super::scan::ask_local;
 use crate::error::ClientError;
 use crate::gateways::{Api, Pool, wall_ms};
 use quorate_api::{proven_state_from, v1};
@@ -90,10 +91,7 @@ pub(crate) async fn read_local(
     query: v1::read_local_request::Query,
 ) -> Result<LocalRead, ClientError> {
     let asked_ms = wall_ms();
-    let ask = |mut api: Api| {
-        let request = v1::ReadLocalRequest { query: Some(query.clone()), asked_ms };
-        async move { api.read_local(request).await }
-    };
+    let ask = |api: Api| ask_local(api, query.clone(), asked_ms);
     let check = |answer: v1::ReadLocalResponse| match answer.asked_ms {
         echoed if echoed == asked_ms => Ok(answer),
         _ => Err(OTHER_REQUEST.to_owned()),

@@ -8,6 +8,7 @@ use crate::failure::{Failure, Result};
 use quorate_client::{Client, ClientError, ErrorCode};
 use quorate_crypto::header_hash;
 use quorate_crypto::sparse::parts::{hash_of, part_with, root_of};
+use quorate_ledger::transfer::Assembly;
 use quorate_ledger::{Machine, PartLeaves, StateProof, applications};
 use quorate_node::FileConfig;
 use quorate_proof::TrustRoot;
@@ -253,6 +254,8 @@ async fn fetch(
 ) -> Result<bool, Unproven> {
     check_block((&header, &certificate), (&*backup, trust))?;
     let (height, depth) = (header.height, parts.len().trailing_zeros() as usize);
+    let mut slices =
+        Assembly::new(&header, parts.clone()).map_err(|error| Unproven::Invalid(error.to_string()))?;
     let mut draft = backup.begin_state()?;
     for (index, part) in (0..).zip(&parts) {
         let expected = hash_of(part);
@@ -269,10 +272,24 @@ async fn fetch(
                 (asked && is_part(&answer.leaves)).then_some(answer.leaves)
             })
             .await;
-        match fetched {
-            Ok(leaves) => draft.add(leaves).map_err(BackupError::from)?,
-            Err(ClientError::NotFound(_)) => return Ok(false),
-            Err(error) => return Err(error.into()),
+        let refused = match fetched {
+            Ok(leaves) => {
+                draft.add(leaves).map_err(BackupError::from)?;
+                continue;
+            }
+            Err(error) => error,
+        };
+        // The part may be too large for one message.
+        while let Some(from) = slices.cursor(index as usize) {
+            let fetched = client.state_slice((height, index), from, |slice| {
+                let asked = (slice.height, slice.index) == (height, index);
+                (asked && slices.accept_slice(&slice).is_ok()).then_some(slice.leaves)
+            });
+            match (fetched.await, &refused) {
+                (Ok(leaves), _) => draft.add(leaves).map_err(BackupError::from)?,
+                (Err(ClientError::NotFound(_)), _) | (_, ClientError::NotFound(_)) => return Ok(false),
+                (Err(_), _) => return Err(refused.into()),
+            }
         }
     }
     backup.finish(draft, header_hash(&header), certificate)?;

@@ -46,3 +46,15 @@ async fn reading_earns_time_but_not_for_later() {
     call.has_read(1 << 30);
     assert!((before + PATIENCE..=Instant::now() + PATIENCE).contains(&*lock(&call.reads_until)));
 }
+
+#[tokio::test]
+async fn the_reads_of_one_connection_wait_for_each_other_unless_they_hold_room() {
+    let budget = Arc::<Budget>::default();
+    let account = Account::new(budget.clone());
+    let _running = account.reads.acquire_many(READS_PER_CONNECTION.try_into().unwrap()).await.unwrap();
+    let further = Call::new(account.clone());
+    assert!(further.turn().now_or_never().is_none());
+    assert!(call(&budget).turn().now_or_never().is_some());
+    let _room = further.room(1).await;
+    assert!(further.turn().now_or_never().is_some());
+}
