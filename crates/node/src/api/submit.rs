@@ -15,8 +15,9 @@ use quorate_storage::index::number_key;
 use quorate_types::{ErrorCode, LedgerTime, NumberState, TransactionId, TransactionNonce, limits};
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
@@ -28,6 +29,43 @@ const UNARY_CALLS: u64 = 0;
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
 
 pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, Status>> + Send>>;
+
+/// How many bytes of large receipts one stream may have queued. The node then waits for the client to
+/// read them. A transaction of 200 bytes can have a receipt of 256 KiB.
+const QUEUED_BYTES: u32 = 1 << 20;
+/// Smaller receipts are limited by their number alone.
+const LARGE_RECEIPT_BYTES: usize = 2 << 10;
+
+/// The outcomes of a stream that the connection has not taken yet.
+struct Outcomes {
+    queue: mpsc::Sender<(Result<v1::Outcome, Status>, Option<OwnedSemaphorePermit>)>,
+    room: Arc<Semaphore>,
+}
+
+impl Outcomes {
+    fn new() -> (Self, OutcomeStream) {
+        let (queue, receiver) = mpsc::channel(limits::SUBMITS_IN_FLIGHT);
+        let room = Arc::new(Semaphore::new(QUEUED_BYTES as usize));
+        (Self { queue, room }, Box::pin(ReceiverStream::new(receiver).map(|(outcome, _)| outcome)))
+    }
+
+    /// Waits for room, and queues `outcome`. Fails if the client has disconnected.
+    async fn send(&self, outcome: Result<v1::Outcome, Status>) -> Result<(), ()> {
+        use v1::outcome::Result::{Receipt, Superseded};
+        let bytes = match outcome.as_ref().map(|outcome| &outcome.result) {
+            Ok(Some(Receipt(receipt) | Superseded(receipt))) => {
+                receipt.result.len() + receipt.tx.as_ref().map_or(0, |tx| tx.payload.len())
+            }
+            _ => 0,
+        };
+        let mut room = None;
+        if bytes >= LARGE_RECEIPT_BYTES {
+            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUED_BYTES);
+            room = self.room.clone().acquire_many_owned(bytes).await.ok();
+        }
+        self.queue.send((outcome, room)).await.map_err(drop)
+    }
+}
 
 /// A transaction that waits for its outcome.
 #[derive(Clone, Copy)]
@@ -159,20 +197,15 @@ impl Service {
 
     /// Answers each transaction of a client's stream as soon as its outcome is known.
     pub(crate) fn submit_stream(&self, requests: Streaming<v1::SubmitRequest>) -> OutcomeStream {
-        let (outcomes, receiver) = mpsc::channel(limits::SUBMITS_IN_FLIGHT);
+        let (outcomes, stream) = Outcomes::new();
         self.shared.metrics.stream_opened();
         let client = self.shared.next_client();
         let serving = access_log::in_call(self.clone().serve_stream(client, requests, outcomes));
         tokio::spawn(budget::Call::current().scope(serving));
-        Box::pin(ReceiverStream::new(receiver))
+        stream
     }
 
-    async fn serve_stream(
-        self,
-        client: u64,
-        mut requests: Streaming<v1::SubmitRequest>,
-        outcomes: mpsc::Sender<Result<v1::Outcome, Status>>,
-    ) {
+    async fn serve_stream(self, client: u64, mut requests: Streaming<v1::SubmitRequest>, outcomes: Outcomes) {
         let (to, mut answers) = mpsc::channel(limits::SUBMITS_IN_FLIGHT * 2);
         let mut ended = std::pin::pin!(self.shared.ended());
         let mut in_flight = BTreeMap::new();
@@ -204,7 +237,7 @@ impl Service {
                         }
                     }
                 }
-                () = outcomes.closed() => break,
+                () = outcomes.queue.closed() => break,
                 () = &mut ended => break,
             }
             if let Some(invalid) = pace.too_many_invalid() {
@@ -278,3 +311,6 @@ async fn sleep_until(moment: Option<tokio::time::Instant>) {
         None => std::future::pending().await,
     }
 }
+
+#[cfg(test)]
+mod tests;
