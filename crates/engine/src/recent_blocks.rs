@@ -2,7 +2,9 @@
 
 use quorate_ledger::SealedBlock;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{BlockCertificate, Header, Seq, TransactionId, TransactionNonce, limits};
+use quorate_types::{
+    BlockCertificate, Header, Seq, TransactionId, TransactionNonce, TransactionResult, limits,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -25,12 +27,16 @@ pub struct CertifiedOutcome {
     pub certificate: BlockCertificate,
 }
 
-/// The maximum total size of the batches that the host keeps in memory to build receipts. For an
-/// older transaction, the node reads the block from disk.
+/// The maximum total size of the batches and outputs that the host keeps in memory to build receipts.
+/// For an older transaction, the node reads the block from disk.
 const MAX_BYTES: usize = 32 << 20;
 
-fn batch_bytes(block: &SealedBlock) -> usize {
-    block.batch.as_ref().map_or(0, |batch| batch.batch().size())
+fn bytes_of(block: &SealedBlock) -> usize {
+    let outputs = block.results.iter().map(|result| match result {
+        TransactionResult::Committed { output } | TransactionResult::Failed { output, .. } => output.len(),
+        TransactionResult::Void { .. } => 0,
+    });
+    block.batch.as_ref().map_or(0, |batch| batch.batch().size()) + outputs.sum::<usize>()
 }
 
 /// The last [`limits::RECENT_BLOCKS`] blocks, with an index of the outcomes that they contain.
@@ -38,7 +44,7 @@ fn batch_bytes(block: &SealedBlock) -> usize {
 #[derive(Debug, Default)]
 pub(crate) struct RecentBlocks {
     blocks: BTreeMap<Seq, Arc<SealedBlock>>,
-    /// The total size of the batches in `blocks`.
+    /// The total size of the batches and outputs in `blocks`.
     bytes: usize,
     certificates: BTreeMap<Seq, BlockCertificate>,
     by_id: Places<TransactionId>,
@@ -56,18 +62,21 @@ impl RecentBlocks {
                 self.by_nonce.insert(signed.transaction.nonce(), (height, index));
             }
         }
-        self.bytes += batch_bytes(&block);
-        self.bytes -= self.blocks.insert(height, block).map_or(0, |replaced| batch_bytes(&replaced));
+        self.bytes += bytes_of(&block);
+        self.bytes -= self.blocks.insert(height, block).map_or(0, |replaced| bytes_of(&replaced));
         let oldest = height.minus(limits::RECENT_BLOCKS as u64);
         while let Some(entry) = self.blocks.first_entry() {
             // Do not evict an uncertified block just to save memory. Clients may still be waiting
-            // for the outcomes in that block.
-            let makes_room = self.bytes > MAX_BYTES && self.certificates.contains_key(entry.key());
+            // for the outcomes in that block. But once a later block is certified, the missing
+            // certificate may never come (M8), and the block must not hold up all others.
+            let makes_room = self.certificates.range(entry.key()..).next().is_some_and(|(certified, _)| {
+                self.bytes > if certified == entry.key() { MAX_BYTES } else { 2 * MAX_BYTES }
+            });
             if *entry.key() > oldest && !makes_room {
                 break;
             }
             let old = entry.remove();
-            self.bytes -= batch_bytes(&old);
+            self.bytes -= bytes_of(&old);
             self.certificates.remove(&old.header.height);
             for (id, signed, result) in old.transactions() {
                 // Remove only the index entries that the evicted block added. It added none for its

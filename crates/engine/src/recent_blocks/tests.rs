@@ -157,8 +157,35 @@ fn large_blocks_leave_early_but_not_before_their_certificate() {
     assert!(recent.bytes > MAX_BYTES && recent.blocks.len() as u64 == BLOCKS, "no block is certified");
     (1..=BLOCKS).for_each(|height| recent.certify(certificate(Seq::new(height))));
     recent.add(chain.block(Vec::new()));
-    let kept: usize = recent.blocks.values().map(|block| batch_bytes(block)).sum();
+    let kept: usize = recent.blocks.values().map(|block| bytes_of(block)).sum();
     assert_eq!(recent.bytes, kept);
     assert!((MAX_BYTES - 201_000..=MAX_BYTES).contains(&kept), "{kept} bytes");
     assert_eq!(recent.by_id.len() + 1, recent.blocks.len(), "only the last block has no outcome");
+}
+
+#[test]
+fn outputs_count_even_behind_a_block_whose_certificate_is_lost() {
+    const VALUE: usize = 250_000;
+    for (lost, most) in [(None, MAX_BYTES), (Some(Seq::new(1)), 2 * MAX_BYTES)] {
+        let (mut chain, mut recent) = (Chain::new(), RecentBlocks::default());
+        let mut numbers = 0..;
+        for round in 0..12 {
+            let operation = match round {
+                0 => Operation::Put { key: vec![1], value: vec![0; VALUE] },
+                _ => Operation::Get { key: vec![1] },
+            };
+            let mut transactions: Vec<_> =
+                numbers.by_ref().take(30).map(|number| chain.put(1, number)).collect();
+            for signed in &mut transactions {
+                signed.transaction.payload = Operations(vec![operation.clone()]).to_payload();
+            }
+            let block = chain.block(transactions);
+            recent.add(block.clone());
+            if Some(block.header.height) != lost {
+                recent.certify(certificate(block.header.height));
+            }
+            assert!(recent.blocks.len() * 30 * VALUE <= most, "{} blocks", recent.blocks.len());
+        }
+        assert_eq!(recent.blocks.len(), 4);
+    }
 }
