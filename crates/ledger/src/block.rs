@@ -41,6 +41,32 @@ pub struct ExecutedBlock {
     pub(crate) own_changes: Changes,
     /// Transactions that failed because the application panicked.
     pub panics: Vec<ApplicationPanic>,
+    /// The largest leaf that the block has written, if it exceeds [`SAFE_LEAF_BYTES`].
+    pub oversized_leaf: Option<OversizedLeaf>,
+}
+
+/// Up to this size of key and value together, a leaf can be fetched on every ledger (T2). A leaf
+/// must fit into one message between replicas. The limit on messages depends on the genesis, and is
+/// above 1 MiB with the default parameters.
+pub const SAFE_LEAF_BYTES: usize = 250 << 10;
+
+/// A leaf of the state that exceeds [`SAFE_LEAF_BYTES`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OversizedLeaf {
+    /// The first bytes of the key in the state.
+    pub key: Vec<u8>,
+    /// The size of key and value together.
+    pub bytes: usize,
+}
+
+impl OversizedLeaf {
+    /// The largest leaf that `changes` writes, if it is oversized.
+    pub(crate) fn among(changes: &Changes) -> Option<Self> {
+        let sizes = changes.iter().filter_map(|(key, value)| Some((key.len() + value.as_ref()?.len(), key)));
+        let (bytes, key) = sizes.filter(|(bytes, _)| *bytes > SAFE_LEAF_BYTES).max()?;
+        Some(Self { key: key[..key.len().min(128)].to_vec(), bytes })
+    }
 }
 
 /// A panic in the application, which caused a transaction to fail on every replica.

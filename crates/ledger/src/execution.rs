@@ -5,7 +5,7 @@ use crate::application::{Execution, TransactionContext};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::config::LedgerConfig;
 use crate::governance::{Epochs, GovernanceCall};
-use crate::kv::{self, BlindPuts};
+use crate::kv::{self, BlindPuts, PassedExpiries};
 use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
@@ -13,6 +13,7 @@ use crate::program::{ActiveRules, Chosen};
 use crate::registry::{is_registered, remove_ended_keys};
 use crate::sessions::{Sessions, check_validity};
 use crate::state::State;
+use crate::tree::{Tails, Tree};
 use quorate_types::{
     FailReason, LedgerTime, Seq, SignedTransaction, Transaction, TransactionId, TransactionNonce,
     TransactionResult, VoidReason, governance,
@@ -20,7 +21,6 @@ use quorate_types::{
 use std::sync::Arc;
 
 /// The effects of executing a block: the result of each transaction, and the changes to the state.
-#[derive(Debug)]
 pub(crate) struct BlockEffects {
     /// The result of each transaction, in order.
     pub(crate) results: Vec<TransactionResult>,
@@ -28,6 +28,10 @@ pub(crate) struct BlockEffects {
     /// order.
     pub(crate) consumed: Vec<TransactionNonce>,
     pub(crate) changes: Changes,
+    /// New ends for stored values that `changes` leaves alone.
+    pub(crate) tails: Tails,
+    /// Further removals, if the block has too many for `changes`.
+    pub(crate) expiries: Option<PassedExpiries>,
     /// The puts that did not read the old value (see `kv/blind_puts.rs`). A put's output says
     /// whether its key existed, but these puts do not know that yet. Their outputs in `results`
     /// provisionally say that it did not. `Machine` corrects the outputs when it applies the block.
@@ -44,6 +48,8 @@ pub(crate) struct BlockExecution<'a> {
     epochs: &'a Epochs,
     height: Seq,
     time: LedgerTime,
+    /// The state before the block.
+    tree: &'a Tree,
     state: BlockState<'a>,
     sessions: Sessions,
     results: Vec<TransactionResult>,
@@ -77,6 +83,7 @@ impl<'a> BlockExecution<'a> {
             epochs,
             height,
             time,
+            tree: &before.tree,
             state,
             sessions,
             results: Vec::new(),
@@ -151,6 +158,7 @@ impl<'a> BlockExecution<'a> {
         };
         let mut namespace = Namespace::new(&self.state, application.name(), self.active);
         namespace.blind_puts = self.allows_blind_puts.then(Vec::new);
+        namespace.defers_sweeps = Arc::ptr_eq(&self.program.application, &kv::BUILT_IN);
         let execution = panics::catch(|| application.execute(&context, &transaction.payload, &mut namespace));
         let execution = execution.unwrap_or_else(|message| {
             self.panics.push(ApplicationPanic { transaction: id, message });
@@ -198,9 +206,15 @@ impl<'a> BlockExecution<'a> {
     /// Ends the block, and returns the results and changes. Fails if any read of the state failed
     /// during the block.
     pub(crate) fn finish(mut self) -> std::io::Result<BlockEffects> {
+        let defers_sweeps = Arc::ptr_eq(&self.program.application, &kv::BUILT_IN);
+        let mut expiries = if defers_sweeps { PassedExpiries::of(&self.state, self.tree)? } else { None };
+        if let Some(expiries) = &mut expiries {
+            expiries.remove_some(&mut self.state)?;
+        }
+        self.state.sweep(self.time)?;
         self.sessions.write_to(&mut self.state);
-        let changes = self.state.into_changes()?;
+        let (changes, tails) = self.state.into_changes()?;
         let Self { results, consumed, blind_puts, panics, .. } = self;
-        Ok(BlockEffects { results, consumed, changes, blind_puts, panics })
+        Ok(BlockEffects { results, consumed, changes, tails, expiries, blind_puts, panics })
     }
 }

@@ -2,11 +2,15 @@
 //! leases. Either all operations of a transaction take effect, or none of them.
 
 mod blind_puts;
+mod entry;
+mod sweeps;
 
 pub(crate) use blind_puts::{BlindPut, BlindPuts};
+pub(crate) use sweeps::{PassedExpiries, has_ended};
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;
+use entry::Entry;
 use quorate_crypto::sha256;
 use quorate_types::lease::Holder;
 use quorate_types::operation::{self, StoredValue};
@@ -15,6 +19,7 @@ use quorate_types::{
     FailReason, Lease, LedgerTime, Operation, OperationOutput, Operations, PublicKey, RuleSet, TopicLeaf,
 };
 use std::sync::{Arc, LazyLock};
+use sweeps::sweep;
 
 /// The application `kv`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,13 +28,41 @@ pub struct Kv;
 /// The instance of [`Kv`] that the ledger calls directly. Only this instance makes blind puts,
 /// which skip reading the old value (see `kv/blind_puts.rs`). The output of a blind put can be
 /// wrong until `Machine` corrects it. Other instances must not make blind puts, because an
-/// application that wraps `Kv` would see the output before the correction.
+/// application that wraps `Kv` would see the output before the correction. For the same reason,
+/// only this instance defers its sweeps (see `kv/sweeps.rs`).
 pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
+
+/// The output of an operation. A value is read only once it is certain to be returned, so the limits
+/// on outputs also limit the bytes that a block reads for them.
+enum Output {
+    Ready(OperationOutput),
+    Value(Entry),
+}
+
+impl Output {
+    fn of(entry: Option<Entry>) -> Self {
+        entry.map_or(Self::Ready(OperationOutput::Value(None)), Self::Value)
+    }
+
+    fn size(&self) -> usize {
+        match self {
+            Self::Ready(output) => output_size(output),
+            Self::Value(entry) => VALUE_OUTPUT_BYTES + entry.length,
+        }
+    }
+
+    fn read(self, state: &Namespace<'_>) -> OperationOutput {
+        match self {
+            Self::Ready(output) => output,
+            Self::Value(entry) => OperationOutput::Value(entry.read(state)),
+        }
+    }
+}
 
 /// Why an operation failed. If the operation found an unexpected value or lease, `found` holds it.
 struct Failure {
     reason: FailReason,
-    found: Option<OperationOutput>,
+    found: Option<Output>,
 }
 
 impl Failure {
@@ -37,21 +70,20 @@ impl Failure {
         Self { reason: FailReason::LimitExceeded, found: None }
     }
 
-    fn found(reason: FailReason, stored: Option<StoredValue>) -> Self {
-        Self { reason, found: Some(OperationOutput::Value(stored)) }
+    fn found(reason: FailReason, entry: Option<Entry>) -> Self {
+        Self { reason, found: Some(Output::of(entry)) }
     }
 
     fn lease(reason: FailReason, lease: Option<Lease>) -> Self {
-        Self { reason, found: Some(OperationOutput::Lease(lease)) }
+        Self { reason, found: Some(Output::Ready(OperationOutput::Lease(lease))) }
     }
 
-    fn execution(self, operation: usize, limit: usize) -> Execution {
-        let found = self.found.as_slice();
-        let fits = output_bytes(found) <= limit;
+    fn execution(self, operation: usize, limit: usize, state: &Namespace<'_>) -> Execution {
+        let found = self.found.filter(|found| COUNT_BYTES + found.size() <= limit);
         Execution::Failed {
             reason: self.reason,
             operation: u32::try_from(operation).unwrap_or(u32::MAX),
-            output: OperationOutput::list_to_bytes(if fits { found } else { &[] }),
+            output: OperationOutput::list_to_bytes(found.map(|found| found.read(state)).as_slice()),
         }
     }
 }
@@ -63,22 +95,27 @@ impl Application for Kv {
 
     fn execute(&self, context: &TransactionContext, payload: &[u8], state: &mut Namespace<'_>) -> Execution {
         let Some(Operations(operations)) = operations_in(payload, state.ledger_rules()) else {
-            return Failure { reason: FailReason::Malformed, found: None }.execution(0, context.output_limit);
+            return Failure { reason: FailReason::Malformed, found: None }.execution(
+                0,
+                context.output_limit,
+                state,
+            );
         };
         let mut outputs = Vec::with_capacity(operations.len());
         // Even a small `get` operation can return a large value. So check the total size of the
         // outputs after each operation.
-        let mut size = output_bytes(&[]);
+        let mut size = COUNT_BYTES;
         for (index, operation) in operations.into_iter().enumerate() {
             let result = run(operation, context, state, size).and_then(|output| {
-                size = size.saturating_add(output_size(&output));
+                size = size.saturating_add(output.size());
                 if size > context.output_limit { Err(Failure::limit()) } else { Ok(output) }
             });
             match result {
                 Ok(output) => outputs.push(output),
-                Err(failure) => return failure.execution(index, context.output_limit),
+                Err(failure) => return failure.execution(index, context.output_limit, state),
             }
         }
+        let outputs: Vec<_> = outputs.into_iter().map(|output| output.read(state)).collect();
         Execution::Committed { output: OperationOutput::list_to_bytes(&outputs) }
     }
 
@@ -111,20 +148,21 @@ pub(crate) fn needs_later_rules(payload: &[u8], active: &RuleSet, newest: &RuleS
     !accepts(active) && accepts(newest)
 }
 
+/// The size of the count with which a list of outputs begins.
+const COUNT_BYTES: usize = 4;
+/// The size of an output with a value, apart from the value.
+const VALUE_OUTPUT_BYTES: usize = 1 + 8 + 4 + 4;
+
 /// The size of one output in the layout of [`OperationOutput::list_to_bytes`].
 fn output_size(output: &OperationOutput) -> usize {
     match output {
         OperationOutput::Done { .. } => 2,
         OperationOutput::Value(None) => 1,
-        OperationOutput::Value(Some(stored)) => 1 + 8 + 4 + 4 + stored.value.len(),
+        OperationOutput::Value(Some(stored)) => VALUE_OUTPUT_BYTES + stored.value.len(),
         OperationOutput::Appended { .. } => 1 + 8,
         OperationOutput::Lease(None) => 1,
         OperationOutput::Lease(Some(lease)) => 1 + 8 + 32 + 16 + 8 + 2 + lease.about.len(),
     }
-}
-
-fn output_bytes(outputs: &[OperationOutput]) -> usize {
-    4 + outputs.iter().map(output_size).sum::<usize>()
 }
 
 /// Runs one operation. `offset` is the byte position that the operation's output will have within
@@ -134,28 +172,28 @@ fn run(
     context: &TransactionContext,
     state: &mut Namespace<'_>,
     offset: usize,
-) -> Result<OperationOutput, Failure> {
+) -> Result<Output, Failure> {
     check_limits(&operation, state.ledger_rules())?;
-    match operation {
-        Operation::Put { key, value } => Ok(write(context, state, &key, value, offset)),
+    let output = match operation {
+        Operation::Put { key, value } => write(context, state, &key, value, offset),
         Operation::Delete { key } => {
-            let existed = read(context, state, &key).is_some();
+            let existed = find(context, state, &key).is_some();
             state.delete(&entry_key(&key));
-            Ok(OperationOutput::Done { existed })
+            OperationOutput::Done { existed }
         }
-        Operation::Get { key } => Ok(OperationOutput::Value(read(context, state, &key))),
-        Operation::Cas { key, expected, value } => {
-            let found = read(context, state, &key);
-            if found.as_ref().map(|stored| &stored.value) != expected.as_ref() {
-                return Err(Failure::found(FailReason::CasMismatch, found));
+        Operation::Get { key } => return Ok(Output::of(find(context, state, &key))),
+        Operation::Cas { key, expected, value } => match (find(context, state, &key), expected) {
+            (None, None) => write(context, state, &key, value, offset),
+            (Some(found), Some(expected)) if found.has_value(state, &expected) => {
+                write(context, state, &key, value, offset)
             }
-            Ok(write(context, state, &key, value, offset))
-        }
-        Operation::PutIfAbsent { key, value } => match read(context, state, &key) {
-            None => Ok(write(context, state, &key, value, offset)),
-            found => Err(Failure::found(FailReason::KeyExists, found)),
+            (found, _) => return Err(Failure::found(FailReason::CasMismatch, found)),
         },
-        Operation::Append { topic, entry } => Ok(append(state, &topic, &entry)),
+        Operation::PutIfAbsent { key, value } => match find(context, state, &key) {
+            None => write(context, state, &key, value, offset),
+            found => return Err(Failure::found(FailReason::KeyExists, found)),
+        },
+        Operation::Append { topic, entry } => append(state, &topic, &entry),
         Operation::Acquire { name, holder, lasts_ms, about } => {
             let held = lease(context, state, &name);
             if held.as_ref().is_some_and(|lease| !is_of(lease, context.sender, holder)) {
@@ -172,7 +210,7 @@ fn run(
             };
             let lease = Lease { fence, sender: context.sender, holder, expires, about };
             state.put(&lease_key(&name), lease.to_bytes());
-            Ok(OperationOutput::Lease(Some(lease)))
+            OperationOutput::Lease(Some(lease))
         }
         Operation::Release { name, holder } => {
             let held = lease(context, state, &name);
@@ -180,15 +218,16 @@ fn run(
             if existed {
                 state.delete(&lease_key(&name));
             }
-            Ok(OperationOutput::Done { existed })
+            OperationOutput::Done { existed }
         }
         Operation::Guard { name, fence } => match lease(context, state, &name) {
-            Some(lease) if lease.fence == fence => Ok(OperationOutput::Done { existed: true }),
-            held => Err(Failure::lease(FailReason::LeaseLost, held)),
+            Some(lease) if lease.fence == fence => OperationOutput::Done { existed: true },
+            held => return Err(Failure::lease(FailReason::LeaseLost, held)),
         },
-        Operation::Holds { name } => Ok(OperationOutput::Lease(lease(context, state, &name))),
-        Operation::Expire { key, lasts_ms } => Ok(expire(context, state, &key, lasts_ms)),
-    }
+        Operation::Holds { name } => OperationOutput::Lease(lease(context, state, &name)),
+        Operation::Expire { key, lasts_ms } => expire(context, state, &key, lasts_ms),
+    };
+    Ok(Output::Ready(output))
 }
 
 fn lease_key(name: &[u8]) -> Vec<u8> {
@@ -237,11 +276,8 @@ fn entry_key(key: &[u8]) -> Vec<u8> {
     [&[KV_ENTRY], key].concat()
 }
 
-/// The current value of `key`. An expired value is ignored even if its leaf is still in the state.
-/// The result omits the expiry time, because operation outputs never include it.
-fn read(context: &TransactionContext, state: &Namespace<'_>, key: &[u8]) -> Option<StoredValue> {
-    let stored = StoredValue::from_bytes(&state.get(&entry_key(key))?).ok()?;
-    stored.holds_at(context.time).then_some(StoredValue { expires: None, ..stored })
+fn find(context: &TransactionContext, state: &Namespace<'_>, key: &[u8]) -> Option<Entry> {
+    Entry::find(state, entry_key(key), context.time)
 }
 
 fn write(
@@ -259,7 +295,7 @@ fn write(
     // A blind put skips reading the old value and reports `existed: false`. `Machine` later
     // corrects that flag in the encoded output (see `kv/blind_puts.rs`), so it needs the flag's
     // position. This operation's output begins at `offset` with a kind byte, and the flag follows.
-    let existed = !state.add_blind_put(&entry, offset + 1) && read(context, state, key).is_some();
+    let existed = !state.add_blind_put(&entry, offset + 1) && find(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
     state.put(&entry, stored.to_bytes());
     OperationOutput::Done { existed }
@@ -277,9 +313,9 @@ fn expire(
     lasts_ms: u64,
 ) -> OperationOutput {
     remove_expired(context, state);
-    let Some(stored) = read(context, state, key) else { return OperationOutput::Done { existed: false } };
+    let Some(entry) = find(context, state, key) else { return OperationOutput::Done { existed: false } };
     let expires = LedgerTime(context.time.0.saturating_add(lasts_ms));
-    state.put(&entry_key(key), StoredValue { expires: Some(expires), ..stored }.to_bytes());
+    entry.expire_at(state, expires);
     // The expiry entry tells [`remove_expired`] when to delete the key. Round its time up, so that
     // nearby times share one entry. Otherwise a client that keeps postponing an expiry would add a
     // new entry each time.
@@ -300,14 +336,14 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     // Return early if no key has ever been scheduled to expire.
     let Some((mut due, last)) = state.next(&LAST) else { return };
     if due == LAST {
-        let Some((next, _)) = state.next(&[&last[..], &[0]].concat()) else { return };
+        let Some(next) = state.next_key(&[&last[..], &[0]].concat()) else { return };
         due = next;
     }
     let Some((_, key)) = due_of(&due).filter(|(time, _)| *time <= context.time) else { return };
-    if read(context, state, key).is_none() {
-        state.delete(&entry_key(key));
+    if !state.defers_sweeps {
+        sweep(state, &entry_key(key), context.time);
+        state.delete(&due);
     }
-    state.delete(&due);
     state.put(&LAST, due);
 }
 
@@ -320,8 +356,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
     let reviews = state.ledger_rules().lease_reviews_per_write;
     let position = if reviews > 0 { state.get(&POSITION) } else { return };
     let begin = position.as_deref().map_or(Review::Begin, Review::from_bytes);
-    // If the scan has already reached the last lease during this block, do not restart it. A second
-    // pass would be slow, because it would step over every leaf that this block has removed.
+    // If the scan has already reached the last lease during this block, do not restart it.
     if begin == Review::Ended(context.height.get()) {
         return;
     }
@@ -331,8 +366,8 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
             Review::After(name) => [&lease_key(name)[..], &[0]].concat(),
             Review::Begin | Review::Ended(_) => lease_key(&[]),
         };
-        let next = state.next(&from).filter(|(key, _)| key.starts_with(&[KV_LEASE]));
-        let Some((key, leaf)) = next else {
+        let next = state.next_key(&from).filter(|key| key.starts_with(&[KV_LEASE]));
+        let Some(key) = next else {
             // If the ledger has never had a lease, leave the cursor at `Begin`. The code below then
             // writes no [`KV_LEASE_REVIEW`] leaf.
             if review != Review::Begin {
@@ -340,9 +375,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
             }
             break;
         };
-        if Lease::from_bytes(&leaf).is_ok_and(|lease| !lease.holds_at(context.time)) {
-            state.delete(&key);
-        }
+        sweep(state, &key, context.time);
         review = Review::After(key[1..].to_vec());
     }
     if review != begin {

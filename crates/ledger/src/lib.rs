@@ -39,7 +39,7 @@ pub mod tree;
 
 pub use admission::{Admission, AdmissionControl};
 pub use application::{Application, Execution, TransactionContext};
-pub use block::{ApplicationPanic, ExecutedBlock, SealedBlock};
+pub use block::{ApplicationPanic, ExecutedBlock, OversizedLeaf, SAFE_LEAF_BYTES, SealedBlock};
 pub use config::genesis_header;
 pub use leaves::Changes;
 pub use machine::{LedgerError, Machine, add_applications, applications, built_in_applications};

@@ -2,7 +2,7 @@
 
 use crate::admission::own_changes;
 use crate::application::Application;
-use crate::block::{ExecutedBlock, SealedBlock, transaction_leaf};
+use crate::block::{ExecutedBlock, OversizedLeaf, SealedBlock, transaction_leaf};
 use crate::config::LedgerConfig;
 use crate::execution::{BlockEffects, BlockExecution};
 use crate::governance::{self, Epochs};
@@ -272,6 +272,7 @@ impl Machine {
         let outcome = execution.finish()?;
         drop(state);
         let block = self.seal(seq, time, batch, outcome)?;
+        self.release_garbage()?;
         if seq.is_checkpoint(self.config.parameters.checkpoint_every) {
             self.save()?;
         }
@@ -285,7 +286,7 @@ impl Machine {
         batch: Option<Arc<HashedBatch>>,
         effects: BlockEffects,
     ) -> io::Result<Arc<ExecutedBlock>> {
-        let BlockEffects { mut results, consumed, changes, blind_puts, panics } = effects;
+        let BlockEffects { mut results, consumed, changes, tails, expiries, blind_puts, panics } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
             MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, signed)));
@@ -296,9 +297,14 @@ impl Machine {
         // If the block has blind puts, hashing must wait. A blind put skips reading the old value,
         // so its output is corrected below, when the writes are applied (see `kv/blind_puts.rs`).
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
-        let own_changes = own_changes(&changes);
+        let (own_changes, oversized_leaf) = (own_changes(&changes), OversizedLeaf::among(&changes));
         let mut state = self.state.write();
-        state.tree.replace(&changes, |key, old| blind_puts.correct(&mut results, time, key, old))?;
+        state
+            .tree
+            .replace((&changes, &tails), |key, old| blind_puts.correct(&mut results, time, key, old))?;
+        if let Some(expiries) = expiries {
+            expiries.remove_rest(&mut state.tree, time).inspect_err(|_| state.tree.spoil())?;
+        }
         let results_tree = results_tree.unwrap_or_else(|| hash_results(&results));
         let parent = state.header_hash();
         let epoch = self.epochs.members.epoch();
@@ -327,7 +333,7 @@ impl Machine {
         let trees = (transactions_tree, results_tree);
         let pending_work = self.pending_work;
         let sealed = SealedBlock { header, header_hash, batch, results, consumed, pending_work, trees };
-        Ok(Arc::new(ExecutedBlock { sealed: Arc::new(sealed), own_changes, panics }))
+        Ok(Arc::new(ExecutedBlock { sealed: Arc::new(sealed), own_changes, panics, oversized_leaf }))
     }
 
     /// Simulates a memory fault by flipping a bit in the in-memory value of `key`. This replica's
@@ -335,6 +341,18 @@ impl Machine {
     /// test divergence detection (K4). Returns `false` if `key` has no value to corrupt.
     pub fn corrupt(&mut self, key: &[u8]) -> bool {
         self.state.write().corrupt(key)
+    }
+
+    /// Keeps the pages that blocks replace between two checkpoints from filling the disk. Readers
+    /// need not wait meanwhile.
+    fn release_garbage(&mut self) -> io::Result<()> {
+        let state = self.state.read();
+        if state.tree.has_much_garbage() {
+            let tree = state.tree.release_garbage()?;
+            drop(state);
+            self.state.write().tree = tree;
+        }
+        Ok(())
     }
 
     /// Writes the current state to the page log, and queues the state for `take_checkpoint`.

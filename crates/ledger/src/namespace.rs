@@ -1,22 +1,23 @@
 //! The part of the state that an application sees: its own keys. The application also sees its
 //! earlier writes in the same block and in the same transaction.
 
-use crate::kv::BlindPut;
+mod key;
+mod layer;
+mod searches;
+
+use crate::kv::{self, BlindPut};
 use crate::leaves::{Changes, Leaves};
 use crate::program::ActiveRules;
 use crate::registry;
-use crate::tree::Tree;
-use quorate_types::{PublicKey, Refusal, RuleSet, StateKey, TransactionId};
+use crate::tree::{Glimpse, Outline, Tail, Tails, Tree};
+use key::Key;
+use layer::{Found, Layer};
+use quorate_types::{LedgerTime, PublicKey, Refusal, RuleSet, StateKey, TransactionId};
+use searches::Searches;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::Bound;
 use std::sync::Arc;
-
-/// How many results of [`BlockState::first_stored`] are cached while a block executes. The cache
-/// helps because the built-in application repeats the same few searches, for expiries and leases,
-/// on every write.
-const REMEMBERED_SEARCHES: usize = 16;
 
 /// The state before a block, with the changes that the block has made so far.
 #[derive(Debug)]
@@ -24,16 +25,15 @@ pub(crate) struct BlockState<'a> {
     /// The keys and values that belong to the ledger itself rather than to an application.
     leaves: &'a Leaves,
     tree: &'a Tree,
-    changes: Changes,
+    changes: Layer,
     /// The error from the first failed read of `tree`. If it is set, the block is discarded.
     failure: OnceCell<io::Error>,
-    /// Recent results of [`BlockState::first_stored`].
-    searches: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
+    searches: RefCell<Searches>,
     /// One key that is known to be absent from `tree`: the first that a lookup failed to find. This
     /// cache saves one search per write on a ledger without leases. On such a ledger the key
     /// `KV_LEASE_REVIEW` is always absent, yet the built-in application looks it up for every
     /// write.
-    absent: OnceCell<Vec<u8>>,
+    absent: OnceCell<Key>,
     /// The cached result of [`BlockState::persons`], computed on first use.
     persons: OnceCell<BTreeMap<PublicKey, i64>>,
     /// The clients that have asked for a new key in this block.
@@ -51,7 +51,7 @@ impl<'a> BlockState<'a> {
             failure: OnceCell::new(),
             searches: RefCell::default(),
             absent: OnceCell::new(),
-            changes: Changes::new(),
+            changes: Layer::default(),
             persons: OnceCell::new(),
             rotations: BTreeSet::new(),
             refused: RefCell::default(),
@@ -63,16 +63,24 @@ impl<'a> BlockState<'a> {
         self.leaves
     }
 
-    fn try_get(&self, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
+    /// Looks up `key`, and ignores any new end of its value. Leaves out a large value that is not at
+    /// hand, unless `reads_large` is set.
+    fn find(&self, key: &Key, reads_large: bool) -> io::Result<Option<Glimpse>> {
         match self.changes.get(key) {
-            Some(changed) => Ok(changed.clone()),
-            None if StateKey::is_own(key) => Ok(self.leaves.get(key).cloned()),
+            Some(changed) => Ok(changed.clone().map(Glimpse::of)),
+            None if StateKey::is_own(key) => Ok(self.leaves.get(&**key).cloned().map(Glimpse::of)),
             None if self.absent.get().is_some_and(|absent| absent == key) => Ok(None),
-            None => self.tree.get(key).inspect(|value| {
-                if value.is_none() {
-                    self.absent.get_or_init(|| key.to_vec());
+            None => {
+                let found = if reads_large {
+                    self.tree.get(key)?.map(Glimpse::of)
+                } else {
+                    self.tree.glimpse(key)?
+                };
+                if found.is_none() {
+                    self.absent.get_or_init(|| key.clone());
                 }
-            }),
+                Ok(found)
+            }
         }
     }
 
@@ -80,24 +88,20 @@ impl<'a> BlockState<'a> {
     /// [`BlockState::into_changes`] later discards the block. Unlike a read by an application, this
     /// method must not panic on failure, because no caller would catch the panic.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
-        self.try_get(key).unwrap_or_else(|error| {
+        let key = &Key::from(key.to_vec());
+        let found = self.find(key, true).unwrap_or_else(|error| {
             self.failure.get_or_init(|| error);
             None
-        })
+        });
+        Some(with_tail(found?.value?, self.changes.tail(key)))
     }
 
-    /// The first key that is `from` or greater in the state before the block.
-    fn first_stored(&self, from: &[u8]) -> Option<Vec<u8>> {
-        if let Some(found) = self.searches.borrow().get(from) {
-            return found.clone();
-        }
-        let found = self.or_abort(self.tree.keys(&[], from).next().transpose());
-        let mut searches = self.searches.borrow_mut();
-        if searches.len() == REMEMBERED_SEARCHES {
-            searches.clear();
-        }
-        searches.insert(from.to_vec(), found.clone());
-        found
+    /// The first application key that is `from` or greater.
+    fn first(&self, from: &Key) -> Option<Found> {
+        self.changes.first(from, |from| {
+            let stored = self.searches.borrow_mut().first(self.tree, from);
+            self.or_abort(stored).map(|key| (key, None))
+        })
     }
 
     /// Unwraps the result of a read. If the read has failed, aborts the application's code with a
@@ -114,18 +118,22 @@ impl<'a> BlockState<'a> {
     pub(crate) fn prefixed(&self, prefix: &[u8]) -> Changes {
         let before = crate::leaves::prefixed(self.leaves, prefix, &[]);
         let mut found: Changes = before.map(|(key, value)| (key.to_vec(), Some(value.clone()))).collect();
-        let changed = self.changes.range(prefix.to_vec()..).take_while(|(key, _)| key.starts_with(prefix));
-        found.extend(changed.map(|(key, value)| (key.clone(), value.clone())));
+        let changed = self
+            .changes
+            .written
+            .range(Key::from(prefix.to_vec())..)
+            .take_while(|(key, _)| key.starts_with(prefix));
+        found.extend(changed.map(|(key, value)| (key.to_vec(), value.clone())));
         found.retain(|_, value| value.is_some());
         found
     }
 
     pub(crate) fn set(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
-        self.changes.insert(key, value.map(Arc::from));
+        self.changes.set(key.into(), value.map(Arc::from));
     }
 
-    pub(crate) fn merge(&mut self, changes: Changes) {
-        self.changes.extend(changes);
+    pub(crate) fn merge(&mut self, changes: Layer) {
+        self.changes.merge(changes);
     }
 
     /// Like [`BlockState::merge`], for the ledger's own leaves. If the block adds a leaf and then
@@ -144,9 +152,9 @@ impl<'a> BlockState<'a> {
             // `self.leaves` can tell that only for the ledger's own keys. A lease is stored under
             // an application key, so its removal is always recorded (A8).
             if value.is_some() || !StateKey::is_own(&key) || self.leaves.contains_key(&key) {
-                self.changes.insert(key, value);
+                self.changes.set(key.into(), value);
             } else {
-                self.changes.remove(&key);
+                self.changes.written.remove(&key.into());
             }
         }
     }
@@ -192,9 +200,24 @@ impl<'a> BlockState<'a> {
         self.rotations.insert(client)
     }
 
+    /// The value that this block has written under `key`, if any.
+    pub(crate) fn written(&self, key: &[u8]) -> Option<Arc<[u8]>> {
+        self.changes.get(&key.to_vec().into())?.clone()
+    }
+
+    /// Adds `key` to those that [`BlockState::sweep`] examines.
+    pub(crate) fn defer_sweep(&mut self, key: Vec<u8>) {
+        self.changes.sweeps.push(key.into());
+    }
+
+    /// Carries out the sweeps that transactions have deferred (see `kv/sweeps.rs`).
+    pub(crate) fn sweep(&mut self, time: LedgerTime) -> io::Result<()> {
+        self.changes.sweep(|key| kv::has_ended(self.tree, key, time))
+    }
+
     /// Returns the changes that the block has made, or the error if a read of the state has failed.
-    pub(crate) fn into_changes(self) -> io::Result<Changes> {
-        self.failure.into_inner().map_or(Ok(self.changes), Err)
+    pub(crate) fn into_changes(self) -> io::Result<(Changes, Tails)> {
+        self.failure.into_inner().map_or_else(|| Ok(self.changes.finish()), Err)
     }
 }
 
@@ -204,11 +227,13 @@ impl<'a> BlockState<'a> {
 pub struct Namespace<'a> {
     block: &'a BlockState<'a>,
     prefix: Vec<u8>,
-    changes: Changes,
+    changes: Layer,
     rules: ActiveRules,
     /// The blind puts of this transaction so far (see `kv/blind_puts.rs`). `None` if blind puts are
     /// disabled.
     pub(crate) blind_puts: Option<Vec<BlindPut>>,
+    /// Whether sweeps wait for the end of the block (see `kv/sweeps.rs`).
+    pub(crate) defers_sweeps: bool,
 }
 
 impl<'a> Namespace<'a> {
@@ -216,9 +241,10 @@ impl<'a> Namespace<'a> {
         Self {
             block,
             prefix: quorate_types::state::namespace(application),
-            changes: Changes::new(),
+            changes: Layer::default(),
             rules,
             blind_puts: None,
+            defers_sweeps: false,
         }
     }
 
@@ -232,20 +258,54 @@ impl<'a> Namespace<'a> {
         self.rules.ledger
     }
 
-    fn full_key(&self, key: &[u8]) -> Vec<u8> {
-        [&self.prefix, key].concat()
+    fn full_key(&self, key: &[u8]) -> Key {
+        [&self.prefix, key].concat().into()
     }
 
-    fn get_full(&self, key: &[u8]) -> Option<Arc<[u8]>> {
+    /// Like [`BlockState::find`], but also returns the new end of the value, if it has one.
+    fn find(&self, key: &Key, reads_large: bool) -> Option<(Glimpse, Option<&Tail>)> {
+        let own_tail = self.changes.tail(key);
         match self.changes.get(key) {
-            Some(changed) => changed.clone(),
-            None => self.block.or_abort(self.block.try_get(key)),
+            Some(changed) => Some((Glimpse::of(changed.clone()?), own_tail)),
+            None => {
+                let found = self.block.or_abort(self.block.find(key, reads_large))?;
+                Some((found, own_tail.or_else(|| self.block.changes.tail(key))))
+            }
         }
+    }
+
+    /// Looks up `key` at a cost that does not depend on the size of its value. Only the outline
+    /// shows what [`Namespace::set_tail`] has changed.
+    pub(crate) fn glimpse(&self, key: &[u8]) -> Option<Glimpse> {
+        let (mut found, tail) = self.find(&self.full_key(key), false)?;
+        if let Some(Tail { kept, bytes }) = tail {
+            found.outline = Outline { length: kept + bytes.len(), tail: *bytes, ..found.outline };
+        }
+        Some(found)
+    }
+
+    /// The value that `glimpse` of `key` saw, even if the transaction has changed the key since.
+    pub(crate) fn value_of(&self, key: &[u8], glimpse: &Glimpse) -> Arc<[u8]> {
+        glimpse.value.clone().unwrap_or_else(|| self.stored(&self.full_key(key)))
+    }
+
+    /// The value before the block of a key that is known to have had one.
+    fn stored(&self, key: &Key) -> Arc<[u8]> {
+        let missing = || io::Error::new(io::ErrorKind::InvalidData, "a listed key has no value");
+        self.block.or_abort(self.block.tree.get(key).and_then(|value| value.ok_or_else(missing)))
+    }
+
+    /// Replaces the end of the value of `key`, without copying the value. The key must exist.
+    /// `tail.kept` must cover the head of the value's outline, and must not grow from one call to
+    /// the next for the same value.
+    pub(crate) fn set_tail(&mut self, key: &[u8], tail: Tail) {
+        self.changes.set_tail(self.full_key(key), tail);
     }
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
-        self.get_full(&self.full_key(key))
+        let (found, tail) = self.find(&self.full_key(key), true)?;
+        Some(with_tail(found.value?, tail))
     }
 
     /// Registers a blind put of `key`, that is, a put that does not read the old value (see
@@ -253,53 +313,69 @@ impl<'a> Namespace<'a> {
     /// this block has already changed `key`.
     pub(crate) fn add_blind_put(&mut self, key: &[u8], flag_offset: usize) -> bool {
         let key = self.full_key(key);
-        let is_unchanged = !self.changes.contains_key(&key) && !self.block.changes.contains_key(&key);
+        let is_unchanged = !self.changes.has_changed(&key) && !self.block.changes.has_changed(&key);
         let Some(puts) = self.blind_puts.as_mut().filter(|_| is_unchanged) else { return false };
-        puts.push((key, flag_offset));
+        puts.push((key.into_bytes(), flag_offset));
         true
     }
 
-    /// Sets a key.
+    /// Leaves the sweep of `key` to the end of the block, if that is allowed.
+    pub(crate) fn defer_sweep(&mut self, key: &[u8]) -> bool {
+        if self.defers_sweeps {
+            self.changes.sweeps.push(self.full_key(key));
+        }
+        self.defers_sweeps
+    }
+
+    /// Sets a key. Keep key and value below [`crate::SAFE_LEAF_BYTES`] together, or other replicas
+    /// may be unable to fetch the state.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) {
-        self.changes.insert(self.full_key(key), Some(Arc::from(value)));
+        self.changes.set(self.full_key(key), Some(Arc::from(value)));
     }
 
     /// Removes a key, if it is present.
     pub fn delete(&mut self, key: &[u8]) {
-        self.changes.insert(self.full_key(key), None);
+        self.changes.set(self.full_key(key), None);
     }
 
     /// The first key that is `from` or greater, with its value. The search takes logarithmic time
     /// in the number of keys. It repeats for each key that it must skip because this block has
-    /// removed the key.
+    /// removed the key, but later searches in the block skip such keys all at once.
     pub fn next(&self, from: &[u8]) -> Option<(Vec<u8>, Arc<[u8]>)> {
-        let mut from = self.full_key(from);
-        loop {
-            let stored = self.block.first_stored(&from);
-            let candidates =
-                [stored.as_deref(), first_from(&self.block.changes, &from), first_from(&self.changes, &from)];
-            let key = candidates.into_iter().flatten().min()?;
-            let own = key.strip_prefix(self.prefix.as_slice())?;
-            if let Some(value) = self.get_full(key) {
-                return Some((own.to_vec(), value));
-            }
-            // The block or the transaction has removed this key. Continue from its successor, which
-            // is `key` with a zero byte appended.
-            from = [key, &[0]].concat();
-        }
+        let (key, written) = self.first(from)?;
+        // A value that the transaction has written has lost the end that the block gave it.
+        let is_own = || self.changes.get(&key).is_some();
+        let tail = self.changes.tail(&key).or_else(|| self.block.changes.tail(&key).filter(|_| !is_own()));
+        let value = with_tail(written.unwrap_or_else(|| self.stored(&key)), tail);
+        Some((self.own_key(key), value))
     }
 
-    pub(crate) fn into_changes(self) -> Changes {
+    /// Like [`Namespace::next`], but does not read the value.
+    pub(crate) fn next_key(&self, from: &[u8]) -> Option<Vec<u8>> {
+        self.first(from).map(|(key, _)| self.own_key(key))
+    }
+
+    fn first(&self, from: &[u8]) -> Option<Found> {
+        let found = self.changes.first(&self.full_key(from), |from| self.block.first(from));
+        found.filter(|(key, _)| key.starts_with(&self.prefix))
+    }
+
+    fn own_key(&self, key: Key) -> Vec<u8> {
+        let mut key = key.into_bytes();
+        key.drain(..self.prefix.len());
+        key
+    }
+
+    pub(crate) fn into_changes(self) -> Layer {
         self.changes
     }
 }
 
-fn first_from<'a, T>(map: &'a BTreeMap<Vec<u8>, T>, from: &[u8]) -> Option<&'a [u8]> {
-    // Fast path: skip the search if all keys in the map are less than `from`. This is the usual
-    // case, because the map usually holds only a few changed keys.
-    map.last_key_value().filter(|(last, _)| last.as_slice() >= from)?;
-    let range = (Bound::Included(from), Bound::Unbounded);
-    map.range::<[u8], _>(range).next().map(|(key, _)| key.as_slice())
+fn with_tail(value: Arc<[u8]>, tail: Option<&Tail>) -> Arc<[u8]> {
+    match tail {
+        Some(tail) => tail.joined_to(&value).into(),
+        None => value,
+    }
 }
 
 #[cfg(test)]

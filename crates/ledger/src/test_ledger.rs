@@ -1,6 +1,7 @@
 //! [`TestLedger`] runs an application in a unit test.
 
 use crate::application::{Application, Execution, TransactionContext};
+use crate::block::OversizedLeaf;
 use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::program::ActiveRules;
@@ -11,6 +12,8 @@ use std::sync::Arc;
 /// The leaves that would describe clients, sessions and members. A test ledger has none.
 static NO_LEAVES: Leaves = Leaves::new();
 const IN_MEMORY: &str = "a tree in memory reads no pages";
+/// A little less than the largest message between replicas under the default parameters.
+const DEFAULT_LEAF_BYTES: usize = 1_500 << 10;
 
 /// Executes an application's payloads as a replica would, but needs no cluster and no keys. A test
 /// can set the state, the ledger time and the sender.
@@ -54,6 +57,10 @@ pub struct TestLedger<A> {
     /// The version of the application's rules under which the next payload will be executed. A new
     /// test ledger starts with the newest version.
     pub rules_version: u32,
+    /// The largest key with its value that a payload may store. A new test ledger starts with the
+    /// size that replicas can just fetch from each other under the default parameters. A limit below
+    /// [`crate::SAFE_LEAF_BYTES`] has the same effect as that size.
+    pub max_leaf_bytes: usize,
     application: A,
     tree: Tree,
 }
@@ -70,21 +77,39 @@ impl<A: Application> TestLedger<A> {
             id: id_at(Seq::new(1)),
             output_limit: ledger_rules().max_output_bytes,
         };
-        Self { context, rules_version: application.newest_rules(), application, tree: Tree::default() }
+        Self {
+            context,
+            rules_version: application.newest_rules(),
+            max_leaf_bytes: DEFAULT_LEAF_BYTES,
+            application,
+            tree: Tree::default(),
+        }
     }
 
     /// Executes a payload. The state changes only if the result is [`Execution::Committed`].
     ///
     /// # Panics
-    /// If the application panics. On a real ledger, only the transaction would fail.
+    /// If the application panics. On a real ledger, only the transaction would fail. Also if the
+    /// payload stores more than [`TestLedger::max_leaf_bytes`] under one key. A real ledger would
+    /// commit that, but no replica could fetch its state afterwards.
     pub fn execute(&mut self, payload: &[u8]) -> Execution {
         let block = BlockState::new(&NO_LEAVES, &self.tree);
         let mut state = Namespace::new(&block, self.application.name(), self.rules());
         let execution = self.application.execute(&self.context, payload, &mut state);
         let execution = execution.within(self.context.output_limit);
-        let changes = state.into_changes();
+        let (changes, tails) = state.into_changes().finish();
         if matches!(execution, Execution::Committed { .. }) {
-            self.tree.apply(&changes).expect(IN_MEMORY);
+            if let Some(leaf) = OversizedLeaf::among(&changes).filter(|leaf| leaf.bytes > self.max_leaf_bytes)
+            {
+                panic!(
+                    "the application stored {} bytes under the key \"{}\", but replicas can fetch a state \
+                     only if no key with its value exceeds about {} bytes; spread the data over several keys",
+                    leaf.bytes,
+                    leaf.key[self.full_key(&[]).len()..].escape_ascii(),
+                    self.max_leaf_bytes,
+                );
+            }
+            self.tree.replace((&changes, &tails), |_, _| {}).expect(IN_MEMORY);
         }
         self.context.height = self.context.height.next();
         self.context.id = id_at(self.context.height);

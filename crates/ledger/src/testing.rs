@@ -95,7 +95,8 @@ impl Ledger {
     pub(crate) fn in_log(log: &MemoryLog) -> Self {
         let mut genesis = genesis();
         genesis.parameters.checkpoint_every = 8;
-        let machine = Machine::genesis_in(&genesis, built_in_applications(), &log.tree(TreeSizes::TINY));
+        let program = Program { verifier: Arc::new(TestVerifier), ..built_in_applications().into() };
+        let machine = Machine::genesis_in(&genesis, program, &log.tree(TreeSizes::TINY));
         Self { genesis, machine: machine.expect("the test genesis is legal") }
     }
 

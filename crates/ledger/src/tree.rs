@@ -13,6 +13,10 @@
 //! the log is two to three times the size of the live pages. During compaction, each change to the
 //! tree also moves some of the oldest live pages to the end of the log. The store can then delete
 //! the oldest part of the log.
+//!
+//! The store can delete that part only at a checkpoint, because a restart needs the last one. But
+//! a restart needs none of the pages written since then. If those pile up, the tree vacates the
+//! older ones and releases their space at once.
 
 mod builder;
 mod cache;
@@ -20,6 +24,7 @@ mod check;
 mod keys;
 mod merkle;
 mod node;
+mod outline;
 mod page;
 mod pages;
 mod prefetch;
@@ -33,19 +38,26 @@ use quorate_crypto::sparse::key_hash;
 use quorate_crypto::{SparsePath, sha256_of};
 use quorate_types::probes::hit;
 use quorate_types::{Digest, StateKey, StatePart};
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
 pub use builder::TreeBuilder;
 pub use check::PageCheck;
+pub(crate) use outline::{Glimpse, Outline, Tail};
 pub use pages::{PageLog, PageReader, TreeSizes};
 
 /// A key with its value.
 pub type Leaf = (Vec<u8>, Vec<u8>);
 
+/// New ends for values, by key.
+pub(crate) type Tails = BTreeMap<Vec<u8>, Tail>;
+
 /// How many changes the tree applies between two checks of its memory use.
 const CHANGES_PER_STEP: usize = 1_024;
+/// The tree also checks its memory use once the new values of a step have this many bytes.
+const BYTES_PER_STEP: usize = 2 << 20;
 
 /// One version of the state. The default tree is empty, and stays in memory no matter how large it
 /// grows.
@@ -61,6 +73,9 @@ pub struct Tree {
     /// The goal of the current compaction: it moves every page below this address that is still in
     /// use to the end of the log.
     compact_below: u64,
+    /// The addresses that [`Tree::release_garbage`] has vacated. The range begins where the tree
+    /// ended when it was last saved.
+    vacated: Range<u64>,
 }
 
 impl std::fmt::Debug for Tree {
@@ -96,7 +111,8 @@ impl Tree {
     /// [`Tree::roots`] returned for the saved tree. Opening does not read any page.
     pub fn open(&self, roots: &[u8]) -> io::Result<Self> {
         let (merkle, keys) = page::decode_roots(roots).ok_or_else(|| damaged("the roots are damaged"))?;
-        let mut tree = Self { merkle, keys, pages: self.pages.clone(), compact_below: 0 };
+        let mut tree = Self { merkle, keys, pages: self.pages.clone(), ..Self::default() };
+        tree.vacated = tree.addresses().end..tree.addresses().end;
         tree.renew_reader().map(|()| tree)
     }
 
@@ -130,14 +146,15 @@ impl Tree {
     /// Applies `changes`. Changes nodes in place, unless they are shared with a snapshot. After an
     /// error, every read from this tree fails.
     pub fn apply(&mut self, changes: &Changes) -> io::Result<()> {
-        self.replace(changes, |_, _| {})
+        self.replace((changes, &Tails::new()), |_, _| {})
     }
 
-    /// Like [`Tree::apply`]. Also passes each overwritten or removed leaf to `replaced`.
+    /// Like [`Tree::apply`]. Also gives new ends to values of the application that exist, and that
+    /// the changes leave alone. Passes each overwritten or removed leaf to `replaced`.
     pub(crate) fn replace(
         &mut self,
-        changes: &Changes,
-        mut replaced: impl FnMut(&[u8], &[u8]),
+        changes: (&Changes, &Tails),
+        mut replaced: impl FnMut(&[u8], Outline),
     ) -> io::Result<()> {
         self.try_apply(changes, &mut replaced).inspect_err(|_| self.spoil())
     }
@@ -147,22 +164,27 @@ impl Tree {
         self.bytes() / 4 <= self.pages.sizes.cache_bytes as u64
     }
 
-    fn spoil(&mut self) {
+    /// Makes every read fail, because a change was applied only in part.
+    pub(crate) fn spoil(&mut self) {
         self.keys.target = Target::Page(Place { address: 0, length: 0, checksum: [0; 8] });
         (self.merkle.link, self.pages) = (self.keys.clone(), Pages::default());
     }
 
-    fn try_apply(&mut self, changes: &Changes, replaced: Replaced<'_>) -> io::Result<()> {
+    fn try_apply(&mut self, (changes, tails): (&Changes, &Tails), replaced: Replaced<'_>) -> io::Result<()> {
         let by_key: Vec<_> = changes.iter().map(|(key, value)| Change::new(key, value.as_deref())).collect();
-        let mut by_hash: Vec<_> = by_key.iter().collect();
+        let tails: Vec<_> = tails.iter().map(|(key, tail)| Change::of_tail(key, tail)).collect();
+        let mut by_hash: Vec<_> = by_key.iter().chain(&tails).collect();
         by_hash.sort_unstable_by_key(|change| change.key_hash);
-        for some in by_hash.chunks(CHANGES_PER_STEP) {
+        let mut rest = &by_hash[..];
+        while !rest.is_empty() {
+            let (mut count, mut bytes) = (0, 0);
+            while count < rest.len().min(CHANGES_PER_STEP) && bytes < BYTES_PER_STEP {
+                (count, bytes) = (count + 1, bytes + rest[count].length());
+            }
+            let (some, later) = rest.split_at(count);
             self.merkle.apply(&self.pages, 0, some, replaced)?;
-            self.tidy(
-                some.iter()
-                    .map(|change| change.value.map_or(0, <[u8]>::len) / self.pages.sizes.row_bytes + 1)
-                    .sum(),
-            )?;
+            self.tidy(some.iter().map(|change| change.length() / self.pages.sizes.row_bytes + 1).sum())?;
+            rest = later;
         }
         let listed: Vec<keys::Change<'_>> = by_key
             .iter()
@@ -227,6 +249,7 @@ impl Tree {
         let rows = (min_garbage_bytes / 64).div_ceil(row_bytes);
         self.compact(rows).and_then(|()| self.write()).inspect_err(|_| self.spoil())?;
         let Range { start, end } = self.addresses();
+        self.vacated = end..end;
         let (length, live) = (end.saturating_sub(start), self.merkle.link.page_bytes + self.keys.page_bytes);
         // Compaction must copy the old pages that the tree still uses (the live pages). The later
         // it runs, the fewer old pages are live, and the less it copies. So let the log grow to
@@ -237,6 +260,31 @@ impl Tree {
             self.compact_below = (start + length / 8).max(end - wanted);
         }
         Ok(())
+    }
+
+    /// Whether the pages written since the last save take far more space than the tree needs.
+    pub(crate) fn has_much_garbage(&self) -> bool {
+        let most = self.live_bytes() * 3 / 2 + 2 * self.pages.sizes.min_garbage_bytes as u64;
+        self.pages.end().saturating_sub(self.vacated.end) > most
+    }
+
+    fn live_bytes(&self) -> u64 {
+        self.merkle.link.page_bytes + self.keys.page_bytes + self.unsaved_bytes() as u64
+    }
+
+    /// Returns a copy of the tree that does without the older pages written since the last save,
+    /// and lets the log free their space. Snapshots can still be read afterwards, but only the copy
+    /// may be changed or saved.
+    pub(crate) fn release_garbage(&self) -> io::Result<Self> {
+        let mut tree = self.clone();
+        // The newest pages are the most likely to be live, so spare them.
+        let older =
+            self.vacated.end..self.pages.end().saturating_sub(self.live_bytes()).max(self.vacated.end);
+        self.pages.vacate(&mut tree.merkle.link, &older)?;
+        self.pages.vacate(&mut tree.keys, &older)?;
+        tree.vacated.end = older.end;
+        tree.pages.release(tree.vacated.clone())?;
+        tree.renew_reader().map(|()| tree)
     }
 
     /// The root of the Merkle tree. The root of an empty state is
@@ -257,7 +305,12 @@ impl Tree {
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
-        self.merkle.get(&self.pages, key)
+        Ok(self.merkle.find(&self.pages, key, true)?.and_then(|found| found.value))
+    }
+
+    /// Like [`Tree::get`], but the cost does not depend on the size of the value.
+    pub(crate) fn glimpse(&self, key: &[u8]) -> io::Result<Option<Glimpse>> {
+        self.merkle.find(&self.pages, key, false)
     }
 
     /// The proof of a key's value, or of the key's absence (X5).

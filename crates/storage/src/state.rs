@@ -199,7 +199,7 @@ impl StateStore {
             header_hash: state.header_hash,
             proof: proof.clone().map(|proof| (proof.header, proof.certificate)),
             roots: state.tree.roots().expect("the tree of a stored state must be saved"),
-            page_files: self.pages.starts(&addresses),
+            page_files: self.pages.starts(&addresses)?,
             end: addresses.end,
             runs: self.index.write(state.height, first_block)?,
         };

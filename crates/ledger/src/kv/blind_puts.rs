@@ -5,7 +5,8 @@
 //! writes. So a blind put skips the lookup, and provisionally reports "did not exist". The state
 //! machine corrects this output after the writes are applied, and before it hashes the results.
 
-use quorate_types::operation::StoredValue;
+use super::entry::live_length;
+use crate::tree::Outline;
 use quorate_types::{LedgerTime, TransactionResult};
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ impl BlindPuts {
         self.flags.is_empty()
     }
 
-    /// If a blind put wrote `key`, corrects that put's `existed` flag in `results`. `old` is the
+    /// If a blind put wrote `key`, corrects that put's `existed` flag in `results`. `old` outlines the
     /// key's value before the block, and `time` is the block's time. A value that has expired by
     /// then counts as absent.
     pub(crate) fn correct(
@@ -40,12 +41,12 @@ impl BlindPuts {
         results: &mut [TransactionResult],
         time: LedgerTime,
         key: &[u8],
-        old: &[u8],
+        old: Outline,
     ) {
         if let Some((index, offset)) = self.flags.get(key)
             && let TransactionResult::Committed { output } = &mut results[*index]
         {
-            output[*offset] = StoredValue::from_bytes(old).is_ok_and(|stored| stored.holds_at(time)).into();
+            output[*offset] = live_length(&old, time).is_some().into();
         }
     }
 }

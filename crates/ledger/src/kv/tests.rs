@@ -1,3 +1,6 @@
+mod costs;
+mod frozen;
+
 use super::*;
 use crate::testing::{Ledger, append, get, outputs, put};
 use quorate_types::{StateKey, TransactionResult};

@@ -72,3 +72,38 @@ fn a_test_sets_state_time_sender_and_rules() {
     ledger.context.time = LedgerTime(70);
     assert_eq!(ledger.obligation(), Some(LedgerTime(71)));
 }
+
+/// Appends each payload to one value.
+struct Diary;
+
+impl Application for Diary {
+    fn name(&self) -> &str {
+        "diary"
+    }
+
+    fn execute(&self, _: &TransactionContext, payload: &[u8], state: &mut Namespace<'_>) -> Execution {
+        state.put(b"pages", [&state.get(b"pages").unwrap_or_default(), payload].concat());
+        Execution::committed("")
+    }
+}
+
+#[test]
+#[should_panic(expected = "1600011 bytes under the key \"pages\"")]
+fn a_value_that_no_replica_could_fetch_fails_the_test() {
+    let mut ledger = TestLedger::new(Diary);
+    for _ in 0..8 {
+        ledger.execute(&vec![0; 200_000]);
+    }
+}
+
+#[test]
+fn a_ledger_commits_an_oversized_value_and_reports_it() {
+    let mut ledger = Ledger::of(Genesis { app: "diary".to_owned(), ..genesis() }, program_of(Diary));
+    for (number, reported) in [(0, None), (1, Some(400_011))] {
+        let mut signed = ledger.transaction((1, 0, number), vec![]);
+        (signed.transaction.app, signed.transaction.payload) = ("diary".to_owned(), vec![0; 200_000]);
+        let block = ledger.block(ledger.time(), vec![signed]);
+        assert_eq!(block.results, [TransactionResult::Committed { output: vec![] }]);
+        assert_eq!(block.oversized_leaf.as_ref().map(|leaf| leaf.bytes), reported);
+    }
+}

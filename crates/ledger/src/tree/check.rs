@@ -1,7 +1,7 @@
 //! Reads all pages of a tree in small steps, to find damage in pages that nobody else reads.
 
 use super::Tree;
-use super::node::{Link, Node, Target};
+use super::node::{Link, Node};
 use std::io;
 
 /// A disk reads whole sectors, so a shorter page counts as this many bytes.
@@ -52,7 +52,7 @@ impl Walk<'_> {
     /// Reads the subtree at `link`, which begins at the position `start`. Returns the position of
     /// the first page that it has left unread, if any.
     fn below(&mut self, link: &Link, start: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        if let Target::Page(place) = &link.target {
+        if let Some(place) = link.place() {
             self.bytes += u64::from(place.length).max(SECTOR_BYTES);
         }
         let node = self.tree.pages.read(link)?;

@@ -3,9 +3,10 @@
 //!
 //! A small subtree is stored as one *row*: a buffer of leaves, sorted by key hash. A larger subtree
 //! is a *fork*, which has two children. A row keeps no hashes: computing them again is cheaper than
-//! storing them. A large value has a row of its own.
+//! storing them. A large value has a row of its own, which is read only if the value is needed.
 
 use super::node::{Link, Node, Subtree, Target};
+use super::outline::{Glimpse, LargeLeaf, Outline, Tail};
 use super::pages::{Pages, TreeSizes};
 use super::{damaged, row};
 use quorate_crypto::sparse::{EMPTY, Terminal, bit, key_hash, leaf_hash, node_hash};
@@ -26,21 +27,41 @@ const PREFETCH_PATHS: usize = 48;
 /// The tree prefetches only in subtrees with at least this many leaves. Smaller ones gain nothing.
 const MIN_LEAVES_TO_PREFETCH: u64 = 1_024;
 
-/// A callback for each leaf that is overwritten or removed. It receives the key and the old value.
-pub(super) type Replaced<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
+/// A callback for each leaf that is overwritten or removed. It receives the key and the outline of
+/// the old value.
+pub(super) type Replaced<'a> = &'a mut dyn FnMut(&[u8], Outline);
 
 /// A key with its new value, or with `None` if the key is removed.
 pub(super) struct Change<'a> {
     pub(super) key_hash: Digest,
     pub(super) key: &'a [u8],
     pub(super) value: Option<&'a [u8]>,
+    /// How many bytes of the old value come before `value` in the new one.
+    kept: usize,
     /// [`Subtree::apply`] sets this flag if the key had a value before.
     pub(super) existed: Cell<bool>,
 }
 
 impl<'a> Change<'a> {
     pub(super) fn new(key: &'a [u8], value: Option<&'a [u8]>) -> Self {
-        Self { key_hash: key_hash(key), key, value, existed: Cell::new(false) }
+        Self { key_hash: key_hash(key), key, value, kept: 0, existed: Cell::new(false) }
+    }
+
+    /// Gives the value of `key`, which must exist, a new end.
+    pub(super) fn of_tail(key: &'a [u8], tail: &'a Tail) -> Self {
+        Self { kept: tail.kept, ..Self::new(key, Some(&tail.bytes)) }
+    }
+
+    /// The length of the new value.
+    pub(super) fn length(&self) -> usize {
+        self.kept + self.value.map_or(0, <[u8]>::len)
+    }
+
+    /// The new value of a change that keeps a part of the old value, which is in `row`.
+    fn joined(&self, row: &[u8]) -> io::Result<Vec<u8>> {
+        let old = row::entries(row).find(|(key, _)| *key == self.key);
+        let kept = old.and_then(|(_, value)| value.get(..self.kept)).ok_or_else(misplaced)?;
+        Ok([kept, self.value.unwrap_or_default()].concat())
     }
 }
 
@@ -84,27 +105,36 @@ fn misplaced() -> io::Error {
     damaged("a page does not match its position in the Merkle tree")
 }
 
-/// Looks up the value of `key`, starting from `node`, which lies at `depth` on the key's path.
-/// `wanted` is the hash of `key`.
+/// Looks up `key`, starting from `node`, which lies at `depth` on the key's path. `wanted` is the
+/// hash of `key`. Leaves out a large value unless `reads_large` is set.
 fn find(
     pages: &Pages,
     mut node: &Node,
-    (key, wanted): (&[u8], &Digest),
+    (key, wanted, reads_large): (&[u8], &Digest, bool),
     mut depth: usize,
-) -> io::Result<Option<Arc<[u8]>>> {
+) -> io::Result<Option<Glimpse>> {
     loop {
-        let link = match node {
+        let half = match node {
             Node::Empty => return Ok(None),
             Node::Row(row) => {
-                return Ok(row::entries(row).find(|entry| entry.0 == key).map(|entry| entry.1.into()));
+                let found = row::entries(row).find(|entry| entry.0 == key);
+                return Ok(found.map(|entry| Glimpse::of(entry.1.into())));
             }
-            Node::Fork(halves) if depth < MAX_DEPTH => &halves[usize::from(bit(wanted, depth))].link,
+            Node::Fork(halves) if depth < MAX_DEPTH => &halves[usize::from(bit(wanted, depth))],
             Node::Fork(_) | Node::Branch(_) => return Err(misplaced()),
         };
+        // A caller that wants the value must not pay twice for a link that lacks the description.
+        let may_skip = !reads_large || matches!(half.link.target, Target::Large(_));
+        if may_skip && half.is_large_leaf(&pages.sizes) {
+            let LargeLeaf { key_hash, outline } = pages.large_leaf(&half.link)?;
+            if key_hash != *wanted || !reads_large {
+                return Ok((key_hash == *wanted).then_some(Glimpse { outline, value: None }));
+            }
+        }
         depth += 1;
-        node = match &link.target {
+        node = match &half.link.target {
             Target::Memory { node, .. } => node,
-            Target::Page(_) => return find(pages, &pages.get(link)?, (key, wanted), depth),
+            _ => return find(pages, &pages.get(&half.link)?, (key, wanted, reads_large), depth),
         };
     }
 }
@@ -124,6 +154,39 @@ impl Subtree {
         Self { hash: hash_of(depth, leaves), leaves: count, bytes, link }
     }
 
+    fn is_large_leaf(&self, sizes: &TreeSizes) -> bool {
+        self.leaves == 1 && self.bytes > sizes.row_bytes as u64
+    }
+
+    /// Prepares a subtree that is one large leaf for `changes`, so that applying them does not read,
+    /// hash or write the leaf's value without need. If they replace the value, the subtree becomes
+    /// empty. If they concern other keys, the leaf moves one level down, which leaves its hash as
+    /// it is.
+    #[cold]
+    fn make_way(
+        &mut self,
+        pages: &Pages,
+        depth: usize,
+        changes: &[&Change<'_>],
+        replaced: Replaced<'_>,
+    ) -> io::Result<()> {
+        let LargeLeaf { key_hash, outline } = pages.large_leaf(&self.link)?;
+        match changes.iter().find(|change| change.key_hash == key_hash) {
+            Some(change) if change.kept > 0 => {}
+            Some(change) => {
+                change.existed.set(true);
+                replaced(change.key, outline);
+                pages.forget(&std::mem::take(self).link);
+            }
+            None => {
+                let mut halves = <[Self; 2]>::default();
+                halves[usize::from(bit(&key_hash, depth))] = self.clone();
+                self.link = Link::to(Node::Fork(Arc::new(halves)));
+            }
+        }
+        Ok(())
+    }
+
     /// Applies `changes`, which must belong to this subtree and be sorted by key hash. The subtree
     /// is unusable after an error.
     pub(super) fn apply(
@@ -136,9 +199,12 @@ impl Subtree {
         if changes.is_empty() {
             return Ok(());
         }
+        if self.is_large_leaf(&pages.sizes) {
+            self.make_way(pages, depth, changes, replaced)?;
+        }
         *self = match pages.edit(&mut self.link)? {
-            Node::Empty => Self::changed_row(pages, depth, &[], changes, replaced),
-            Node::Row(row) => Self::changed_row(pages, depth, row, changes, replaced),
+            Node::Empty => Self::changed_row(pages, depth, &[], changes, replaced)?,
+            Node::Row(row) => Self::changed_row(pages, depth, row, changes, replaced)?,
             Node::Branch(_) => return Err(misplaced()),
             Node::Fork(halves) => {
                 let [left, right] = Arc::make_mut(halves);
@@ -164,9 +230,14 @@ impl Subtree {
                     self.link.sum_up();
                     return Ok(());
                 }
-                let mut joined = Vec::new();
-                self.each_row(pages, &mut |row| joined.extend_from_slice(row))?;
-                Self::changed_row(pages, depth, &joined, &[], replaced)
+                if self.leaves == 1 {
+                    // The last leaf moves up with its row, which may be large.
+                    std::mem::take(if left.leaves == 1 { left } else { right })
+                } else {
+                    let mut joined = Vec::new();
+                    self.each_row(pages, &mut |row| joined.extend_from_slice(row))?;
+                    Self::changed_row(pages, depth, &joined, &[], replaced)?
+                }
             }
         };
         Ok(())
@@ -178,19 +249,25 @@ impl Subtree {
         row: &[u8],
         changes: &[&Change<'_>],
         replaced: Replaced<'_>,
-    ) -> Self {
+    ) -> io::Result<Self> {
+        let mut joined = Vec::new();
+        for change in changes.iter().filter(|change| change.kept > 0) {
+            joined.push(change.joined(row)?);
+        }
+        let mut joined = joined.iter().map(Vec::as_slice);
         let mut leaves = Vec::with_capacity(changes.len() + 6);
         let mut old = leaves_in(row).peekable();
         for change in changes {
             leaves.extend(std::iter::from_fn(|| old.next_if(|(hash, _)| *hash < change.key_hash)));
             if let Some((_, (key, value))) = old.next_if(|(hash, _)| *hash == change.key_hash) {
                 change.existed.set(true);
-                replaced(key, value);
+                replaced(key, Outline::of(value));
             }
-            leaves.extend(change.value.map(|value| (change.key_hash, (change.key, value))));
+            let value = if change.kept > 0 { joined.next() } else { change.value };
+            leaves.extend(value.map(|value| (change.key_hash, (change.key, value))));
         }
         leaves.extend(old);
-        Self::built(&pages.sizes, depth, &leaves)
+        Ok(Self::built(&pages.sizes, depth, &leaves))
     }
 
     fn each_row(&self, pages: &Pages, see: &mut impl FnMut(&[u8])) -> io::Result<()> {
@@ -203,9 +280,10 @@ impl Subtree {
         Ok(())
     }
 
-    /// The value of `key`. `self` must be the root.
-    pub(super) fn get(&self, pages: &Pages, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
-        find(pages, &pages.get(&self.link)?, (key, &key_hash(key)), 0)
+    /// Looks up `key`. Leaves out a large value unless `reads_large` is set. `self` must be the
+    /// root.
+    pub(super) fn find(&self, pages: &Pages, key: &[u8], reads_large: bool) -> io::Result<Option<Glimpse>> {
+        find(pages, &pages.get(&self.link)?, (key, &key_hash(key), reads_large), 0)
     }
 
     /// The two children of this subtree, which is at `depth`.
@@ -305,7 +383,11 @@ impl Subtree {
             Node::Row(row) => {
                 row::entries(&row).for_each(|(key, value)| see(key, value));
                 let leaves: Vec<_> = leaves_in(&row).collect();
-                if !leaves.is_sorted_by(|one, next| one.0 < next.0) {
+                let is_misdescribed = matches!(
+                    &self.link.target,
+                    Target::Large(page) if Some(page.leaf) != LargeLeaf::in_row(&row)
+                );
+                if is_misdescribed || !leaves.is_sorted_by(|one, next| one.0 < next.0) {
                     return Err(misplaced());
                 }
                 (hash_of(depth, &leaves), leaves.len() as u64, bytes_of(&leaves))

@@ -1,5 +1,6 @@
 //! The nodes of the Merkle tree and the B-tree, and the links between them.
 
+use super::outline::LargePage;
 use quorate_crypto::sparse::{EMPTY, node_hash};
 use quorate_types::Digest;
 use std::io;
@@ -51,6 +52,8 @@ pub(super) enum Target {
         bytes: usize,
     },
     Page(Place),
+    /// A page with one large leaf, and what is known about that leaf.
+    Large(Arc<LargePage>),
 }
 
 /// A pointer to a node, which is either in memory or in a page on disk. The link also records the
@@ -103,7 +106,12 @@ impl Link {
         let mut add = |child: &Self, own: usize| {
             *oldest = child.oldest.min(*oldest);
             *page_bytes = page_bytes.saturating_add(child.page_bytes);
-            *bytes += child.memory() + own;
+            *bytes += own
+                + match child.target {
+                    Target::Memory { bytes, .. } => bytes,
+                    Target::Page(_) => 0,
+                    Target::Large(_) => size_of::<LargePage>() + ALLOCATION_BYTES,
+                };
         };
         match node {
             Node::Empty => {}
@@ -123,7 +131,16 @@ impl Link {
     pub(super) fn memory(&self) -> usize {
         match self.target {
             Target::Memory { bytes, .. } => bytes,
-            Target::Page(_) => 0,
+            Target::Page(_) | Target::Large(_) => 0,
+        }
+    }
+
+    /// Where the linked node's page is, or `None` if the node is in memory.
+    pub(super) fn place(&self) -> Option<&Place> {
+        match &self.target {
+            Target::Memory { .. } => None,
+            Target::Page(place) => Some(place),
+            Target::Large(page) => Some(&page.place),
         }
     }
 
@@ -131,10 +148,7 @@ impl Link {
     /// log stores children before their parent, so all pages of the subtree lie below the end of
     /// that page.
     pub(super) fn end(&self) -> u64 {
-        match self.target {
-            Target::Memory { .. } => 0,
-            Target::Page(place) => place.address.saturating_add(place.length.into()),
-        }
+        self.place().map_or(0, |place| place.address.saturating_add(place.length.into()))
     }
 }
 

@@ -2,16 +2,22 @@
 //! are encoded as in [`super::row`].
 //!
 //! ```text
-//! page    = 1 row | 2 subtree subtree | 3 (bound link)+
+//! page    = 1 row | 2 subtree subtree large* | 3 (bound link)+
 //! subtree = 0 | 2 subtree subtree | 4 hash leaves bytes link
 //! link    = length [address checksum (address - oldest) page_bytes]
+//! large   = address key_hash length head tail
 //! roots   = subtree link
 //! ```
 //!
 //! A link with length zero stands for an empty Merkle tree or B-tree. A checksum is XXH3-64, in
 //! big-endian order.
+//!
+//! Each `large` describes the leaf in one of the linked pages, in the order of the links: see
+//! [`super::outline`]. These entries only save reads. A page need not have them, and a program may
+//! ignore them.
 
 use super::node::{Link, Node, Place, Subtree, Target};
+use super::outline::{LargeLeaf, LargePage, Outline};
 use super::row::{put_field, put_number, take_field, take_number};
 use quorate_types::Digest;
 use std::sync::Arc;
@@ -34,6 +40,19 @@ pub(super) fn checksum(page: &[u8]) -> [u8; 8] {
 /// descendants of `node` must already be in the page log. The exception is forks (inner Merkle
 /// nodes) that are encoded inside this same page.
 pub(super) fn encode(node: &Node, out: &mut Vec<u8>) {
+    let mut large = Vec::new();
+    put_node(out, node, &mut large);
+    for LargePage { place, leaf: LargeLeaf { key_hash, outline } } in large {
+        put_number(out, place.address);
+        out.extend_from_slice(&key_hash.0);
+        put_number(out, outline.length as u64);
+        out.extend_from_slice(&outline.head);
+        out.extend_from_slice(&outline.tail);
+    }
+}
+
+/// Encodes `node`, and adds the large leaves that its forks link to `large`.
+fn put_node<'a>(out: &mut Vec<u8>, node: &'a Node, large: &mut Vec<&'a LargePage>) {
     match node {
         Node::Empty => out.push(EMPTY),
         Node::Row(row) => {
@@ -42,7 +61,7 @@ pub(super) fn encode(node: &Node, out: &mut Vec<u8>) {
         }
         Node::Fork(halves) => {
             out.push(FORK);
-            halves.iter().for_each(|half| put_subtree(out, half));
+            halves.iter().for_each(|half| put_subtree(out, half, large));
         }
         Node::Branch(children) => {
             out.push(BRANCH);
@@ -58,7 +77,11 @@ pub(super) fn decode(mut page: &[u8]) -> Option<Node> {
     let rest = &mut page;
     match *rest.split_off_first()? {
         ROW => Some(Node::Row(Arc::from(*rest))),
-        FORK => Some(Node::Fork(Arc::new([take_subtree(rest, 1)?, take_subtree(rest, 1)?]))),
+        FORK => {
+            let mut halves = [take_subtree(rest, 1)?, take_subtree(rest, 1)?];
+            take_large(rest, &mut halves)?;
+            Some(Node::Fork(Arc::new(halves)))
+        }
         BRANCH => {
             let mut children = Vec::new();
             while children.is_empty() || !rest.is_empty() {
@@ -70,9 +93,37 @@ pub(super) fn decode(mut page: &[u8]) -> Option<Node> {
     }
 }
 
+/// Decodes the descriptions of large leaves, and adds each to its link below `halves`.
+fn take_large(rest: &mut &[u8], halves: &mut [Subtree; 2]) -> Option<()> {
+    for Subtree { link, .. } in halves {
+        if rest.is_empty() {
+            break;
+        }
+        match &mut link.target {
+            Target::Memory { node: Node::Fork(inner), .. } => {
+                take_large(rest, Arc::make_mut(inner))?;
+                link.sum_up();
+            }
+            Target::Page(place) if take_number(&mut &**rest)? == place.address => {
+                take_number(rest)?;
+                let key_hash = Digest(rest.split_off(..32)?.try_into().ok()?);
+                let outline = Outline {
+                    length: take_number(rest)?.try_into().ok()?,
+                    head: rest.split_off(..16)?.try_into().ok()?,
+                    tail: rest.split_off(..8)?.try_into().ok()?,
+                };
+                let page = LargePage { place: *place, leaf: LargeLeaf { key_hash, outline } };
+                link.target = Target::Large(Arc::new(page));
+            }
+            _ => {}
+        }
+    }
+    Some(())
+}
+
 pub(super) fn encode_roots(merkle: &Subtree, keys: &Link) -> Vec<u8> {
     let mut out = Vec::new();
-    put_subtree(&mut out, merkle);
+    put_subtree(&mut out, merkle, &mut Vec::new());
     put_link(&mut out, keys);
     out
 }
@@ -81,9 +132,11 @@ pub(super) fn decode_roots(mut roots: &[u8]) -> Option<(Subtree, Link)> {
     Some((take_subtree(&mut roots, LEVELS)?, take_link(&mut roots)?))
 }
 
-fn put_subtree(out: &mut Vec<u8>, subtree: &Subtree) {
-    if let Target::Memory { node, .. } = &subtree.link.target {
-        return encode(node, out);
+fn put_subtree<'a>(out: &mut Vec<u8>, subtree: &'a Subtree, large: &mut Vec<&'a LargePage>) {
+    match &subtree.link.target {
+        Target::Memory { node, .. } => return put_node(out, node, large),
+        Target::Large(page) => large.push(page),
+        Target::Page(_) => {}
     }
     out.push(LINKED);
     out.extend_from_slice(&subtree.hash.0);
@@ -110,7 +163,7 @@ fn take_subtree(rest: &mut &[u8], level: usize) -> Option<Subtree> {
 }
 
 fn put_link(out: &mut Vec<u8>, link: &Link) {
-    let Target::Page(place) = link.target else { return put_number(out, 0) };
+    let Some(place) = link.place() else { return put_number(out, 0) };
     put_number(out, place.length.into());
     put_number(out, place.address);
     out.extend_from_slice(&place.checksum);

@@ -3,14 +3,20 @@
 use super::cache::Cache;
 use super::merkle::Change;
 use super::node::{Link, Node, Place, Target};
+use super::outline::{LargeLeaf, LargePage};
 use super::{damaged, page, prefetch, row};
 use quorate_types::mutants::{Mutant, mutant};
+use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Before a subtree is written, it is prefetched if it has at most this many bytes. Such a subtree
 /// fits into the processor's cache.
 const PREFETCH_BYTES: usize = 128 << 10;
+/// The limit on the entries of [`Backing::large_leaves`]. They take about 150 bytes each.
+const REMEMBERED_LEAVES: usize = 1 << 16;
 
 /// An append-only sequence of bytes, to which trees write their pages.
 pub trait PageLog: Send + Sync {
@@ -26,6 +32,15 @@ pub trait PageLog: Send + Sync {
     /// # Errors
     /// If the disk fails.
     fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>>;
+
+    /// Tells the log that no tree needs the pages at `addresses` any more, apart from those that
+    /// already have a reader. The log may then free their space.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    fn release(&self, _addresses: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Reads the pages in one address range of a [`PageLog`].
@@ -95,6 +110,12 @@ impl TreeSizes {
 struct Backing {
     log: Arc<dyn PageLog>,
     cache: Mutex<Cache>,
+    /// The address after the last page appended, or zero before the first.
+    end: AtomicU64,
+    /// Large leaves that had to be read because their links do not describe them, by address.
+    large_leaves: Mutex<BTreeMap<u64, LargeLeaf>>,
+    /// See [`TreeSizes::row_bytes`].
+    row_bytes: usize,
 }
 
 /// The handle through which one tree reads and writes its pages.
@@ -123,7 +144,13 @@ impl Backing {
         if is_cached {
             self.cache().insert(address, node.clone(), *bytes);
         }
-        link.target = Target::Page(place);
+        self.end.store(address + u64::from(length), Ordering::Relaxed);
+        let leaf = match node {
+            Node::Row(row) if row.len() > self.row_bytes => LargeLeaf::in_row(row),
+            _ => None,
+        };
+        link.target =
+            leaf.map_or(Target::Page(place), |leaf| Target::Large(Arc::new(LargePage { place, leaf })));
         link.oldest = if mutant(Mutant::ForgetOldPages) { address } else { link.oldest.min(address) };
         link.page_bytes += u64::from(length);
         Ok(())
@@ -133,7 +160,19 @@ impl Backing {
 impl Pages {
     pub(super) fn new(log: Arc<dyn PageLog>, sizes: TreeSizes) -> Self {
         let cache = Mutex::new(Cache::new(sizes.cache_bytes - sizes.unsaved_bytes()));
-        Self { sizes, writes_early: false, backing: Some(Arc::new(Backing { log, cache })), reader: None }
+        let (end, large_leaves) = Default::default();
+        let backing = Backing { log, cache, end, large_leaves, row_bytes: sizes.row_bytes };
+        Self { sizes, writes_early: false, backing: Some(Arc::new(backing)), reader: None }
+    }
+
+    /// The address after the last page appended, or zero if this process has appended none.
+    pub(super) fn end(&self) -> u64 {
+        self.backing.as_ref().map_or(0, |backing| backing.end.load(Ordering::Relaxed))
+    }
+
+    /// See [`PageLog::release`].
+    pub(super) fn release(&self, addresses: Range<u64>) -> io::Result<()> {
+        self.backing.as_ref().map_or(Ok(()), |backing| backing.log.release(addresses))
     }
 
     pub(super) fn has_log(&self) -> bool {
@@ -200,6 +239,7 @@ impl Pages {
         let place = match &link.target {
             Target::Memory { node, .. } => return Ok(node.clone()),
             Target::Page(place) => place,
+            Target::Large(page) => &page.place,
         };
         let is_damaged = || damaged(format!("the page at address {:#x} is damaged", place.address));
         let reader = self.reader.as_ref().ok_or_else(is_damaged)?;
@@ -216,7 +256,7 @@ impl Pages {
     /// Returns the node that `link` points to. Looks in the cache first, and caches the node on a
     /// miss.
     pub(super) fn get(&self, link: &Link) -> io::Result<Node> {
-        let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
+        let (Some(place), Some(backing)) = (link.place(), &self.backing) else {
             return self.read(link);
         };
         if let Some(node) = backing.cache().get(place.address) {
@@ -230,22 +270,54 @@ impl Pages {
     /// Returns the node that `link` points to, and removes its page from the cache. Use this method
     /// when the node is about to be replaced.
     pub(super) fn take(&self, link: &Link) -> io::Result<Node> {
-        let (Target::Page(place), Some(backing)) = (&link.target, &self.backing) else {
+        let (Some(place), Some(backing)) = (link.place(), &self.backing) else {
             return self.read(link);
         };
         let cached = backing.cache().remove(place.address);
         cached.map_or_else(|| self.read(link), Ok)
     }
 
+    /// Describes the only leaf of the row at `link`. Reads the row only if the link lacks the
+    /// description, and then only once.
+    pub(super) fn large_leaf(&self, link: &Link) -> io::Result<LargeLeaf> {
+        let read = || {
+            let leaf = if let Node::Row(row) = self.read(link)? { LargeLeaf::in_row(&row) } else { None };
+            leaf.ok_or_else(|| damaged("a page does not hold the one leaf that its parent expects"))
+        };
+        let (address, backing) = match (&link.target, &self.backing) {
+            (Target::Large(page), _) => return Ok(page.leaf),
+            (Target::Page(place), Some(backing)) => (place.address, backing),
+            _ => return read(),
+        };
+        let known = || backing.large_leaves.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(leaf) = known().get(&address) {
+            return Ok(*leaf);
+        }
+        let leaf = read()?;
+        let mut known = known();
+        if known.len() == REMEMBERED_LEAVES {
+            known.clear();
+        }
+        known.insert(address, leaf);
+        Ok(leaf)
+    }
+
+    /// Removes the page at `link` from the cache, because its node is being replaced.
+    pub(super) fn forget(&self, link: &Link) {
+        if let (Some(place), Some(backing)) = (link.place(), &self.backing) {
+            backing.cache().remove(place.address);
+        }
+    }
+
     /// Returns the node that `link` points to, for editing. The caller must call [`Link::sum_up`]
     /// after the edit.
     pub(super) fn edit<'a>(&self, link: &'a mut Link) -> io::Result<&'a mut Node> {
-        if let Target::Page(_) = link.target {
+        if link.place().is_some() {
             *link = Link::to(self.take(link)?);
         }
         match &mut link.target {
             Target::Memory { node, .. } => Ok(node),
-            Target::Page(_) => unreachable!("the node is in memory"),
+            Target::Page(_) | Target::Large(_) => unreachable!("the node is in memory"),
         }
     }
 
@@ -264,5 +336,33 @@ impl Pages {
         node.relink(|child| self.lift(child, below, rows))?;
         link.sum_up();
         Ok(())
+    }
+
+    /// Appends the subtree's pages that lie at `addresses` to the log again, and the pages above
+    /// them too. Returns whether it has moved any. Unlike [`Pages::lift`], it leaves older pages
+    /// alone, and keeps no further node in memory.
+    pub(super) fn vacate(&self, link: &mut Link, addresses: &Range<u64>) -> io::Result<bool> {
+        if link.oldest >= addresses.end {
+            return Ok(false);
+        }
+        if let Target::Memory { node, .. } = &mut link.target {
+            let mut has_moved = false;
+            node.relink(|child| self.vacate(child, addresses).map(|moved| has_moved |= moved))?;
+            link.sum_up();
+            return Ok(has_moved);
+        }
+        // A page is younger than all pages below it.
+        let address = link.place().map(|place| place.address).filter(|at| *at >= addresses.start);
+        let (Some(address), Some(backing)) = (address, &self.backing) else { return Ok(false) };
+        let cached = backing.cache().peek(address).cloned();
+        let is_cached = cached.is_some();
+        let mut copy = Link::to(cached.map_or_else(|| self.read(link), Ok)?);
+        let moves = self.vacate(&mut copy, addresses)? || address < addresses.end;
+        if moves {
+            self.forget(link);
+            backing.append(&mut copy, is_cached)?;
+            *link = copy;
+        }
+        Ok(moves)
     }
 }

@@ -29,6 +29,7 @@ pub(super) fn paths(cache: &Cache, top: &Link, depth: usize, changes: &[&Change<
         nodes.extend(links.drain(..).filter_map(|(link, changes)| match &link.target {
             Target::Memory { node, .. } => Some((node, changes)),
             Target::Page(place) => Some((cache.peek(place.address)?, changes)),
+            Target::Large(_) => None,
         }));
         if nodes.is_empty() {
             return;
@@ -53,7 +54,7 @@ pub(super) fn unsaved(node: &Node) {
             let Node::Fork(halves) = node else { continue };
             next.extend(halves.iter().filter_map(|half| match &half.link.target {
                 Target::Memory { node, .. } => Some(node),
-                Target::Page(_) => None,
+                Target::Page(_) | Target::Large(_) => None,
             }));
         }
         std::mem::swap(&mut level, &mut next);

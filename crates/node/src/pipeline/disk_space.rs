@@ -90,7 +90,8 @@ fn bytes_below(path: &Path) -> io::Result<u64> {
         found => found?,
     };
     if !found.is_dir() {
-        return Ok(found.len());
+        // The state can have sparse files, whose length says nothing about their space.
+        return Ok(found.len().min(std::os::unix::fs::MetadataExt::blocks(&found).saturating_mul(512)));
     }
     let mut bytes = 0;
     for entry in std::fs::read_dir(path)? {

@@ -1,5 +1,9 @@
 //! The append-only log that holds the pages of the state tree, as a sequence of files. Each file is
 //! named after the address of its first page.
+//!
+//! Files that hold only garbage can be removed from the middle of the log, which leaves a *hole*.
+//! The files of a manifest must cover all its addresses, so a commit puts a sparse file into each
+//! hole. Such a file takes no space, and is removed in its turn like any other.
 
 use super::folder::{Folder, damaged, unreadable};
 use crate::disk::{Access, OpenFile};
@@ -56,6 +60,21 @@ struct Tail {
     synced: u64,
     /// The newest pages, which have not been written to a file yet.
     unwritten: Vec<u8>,
+    /// The holes that this process has made.
+    holes: Vec<Range<u64>>,
+    /// A manifest may refer to the files that begin below this address.
+    listed_below: u64,
+    /// Whether the next page begins a new file, however small the last one is.
+    closes_file: bool,
+}
+
+impl Tail {
+    /// The size of all files, without the holes between them.
+    fn bytes(&self) -> u64 {
+        let first = self.files.0.first().map_or(self.end, |(start, _)| *start);
+        let holes = self.holes.iter().filter(|hole| hole.start >= first);
+        self.end - first - holes.map(|hole| hole.end - hole.start).sum::<u64>()
+    }
 }
 
 /// The files that hold the pages of the state tree. Two threads share them: the execution thread
@@ -83,7 +102,15 @@ impl PageFiles {
         Ok(Self {
             folder: folder.clone(),
             file_bytes,
-            tail: Mutex::new(Tail { files, end, synced: end, unwritten: Vec::new() }),
+            tail: Mutex::new(Tail {
+                files,
+                end,
+                synced: end,
+                unwritten: Vec::new(),
+                holes: Vec::new(),
+                listed_below: end,
+                closes_file: false,
+            }),
         })
     }
 
@@ -99,9 +126,28 @@ impl PageFiles {
         Ok(())
     }
 
-    /// The first address of each file that overlaps with `addresses`.
-    pub(super) fn starts(&self, addresses: &Range<u64>) -> Vec<u64> {
-        self.tail().files.within(addresses).0.iter().map(|(start, _)| *start).collect()
+    /// The first address of each file that overlaps with `addresses`, for a manifest. First fills the
+    /// holes among them with durable sparse files.
+    pub(super) fn starts(&self, addresses: &Range<u64>) -> io::Result<Vec<u64>> {
+        let holes: Vec<_> = {
+            let tail = &mut *self.tail();
+            tail.listed_below = tail.listed_below.max(addresses.end);
+            let is_open = |hole: &&Range<u64>| tail.files.0.iter().all(|(start, _)| *start != hole.start);
+            tail.holes
+                .iter()
+                .filter(|hole| addresses.contains(&hole.start))
+                .filter(is_open)
+                .cloned()
+                .collect()
+        };
+        for hole in holes {
+            let file = self.folder.open(&name_of(hole.start), 0, Access::Create)?;
+            self.folder.write(&*file, hole.end - hole.start - 1, &[0])?;
+            file.sync()?;
+            let files = &mut self.tail().files.0;
+            files.insert(files.partition_point(|(start, _)| *start < hole.start), (hole.start, file));
+        }
+        Ok(self.tail().files.within(addresses).0.iter().map(|(start, _)| *start).collect())
     }
 
     /// How many bytes were appended after the last sync began.
@@ -125,10 +171,15 @@ impl PageFiles {
     /// has them open.
     pub(super) fn remove_below(&self, address: u64) -> io::Result<()> {
         let old: Vec<_> = {
-            let files = &mut self.tail().files;
-            let count = files.index_of(address);
-            files.0.drain(..count).collect()
+            let tail = &mut *self.tail();
+            tail.holes.retain(|hole| hole.end > address);
+            let count = tail.files.index_of(address);
+            tail.files.0.drain(..count).collect()
         };
+        self.remove(old)
+    }
+
+    fn remove(&self, old: Vec<(u64, Arc<dyn OpenFile>)>) -> io::Result<()> {
         old.into_iter().try_for_each(|(start, _)| self.folder.disk.by_name().remove(&name_of(start)))
     }
 }
@@ -137,10 +188,10 @@ impl PageLog for PageFiles {
     fn append(&self, page: &[u8]) -> io::Result<u64> {
         let tail = &mut *self.tail();
         let address = tail.end;
-        let ends = tail.files.0.first().zip(tail.files.0.last());
-        let is_full = ends.is_none_or(|((first, _), (last, _))| {
-            address - last >= self.file_bytes.max((address - first) / FILES_PER_LOG)
-        });
+        let is_full = std::mem::take(&mut tail.closes_file)
+            || tail.files.0.last().is_none_or(|(last, _)| {
+                address - last >= self.file_bytes && address - last >= tail.bytes() / FILES_PER_LOG
+            });
         if is_full || tail.unwritten.len() >= WRITE_BYTES {
             self.flush(tail)?;
         }
@@ -156,5 +207,27 @@ impl PageLog for PageFiles {
         let tail = &mut *self.tail();
         self.flush(tail)?;
         Ok(Arc::new(tail.files.within(&(oldest..u64::MAX))))
+    }
+
+    /// Removes the files that lie wholly within `addresses`.
+    fn release(&self, addresses: Range<u64>) -> io::Result<()> {
+        let old = {
+            let tail = &mut *self.tail();
+            let from = addresses.start.max(tail.listed_below);
+            let first = tail.files.0.partition_point(|(start, _)| *start < from);
+            let kept = tail.files.index_of(addresses.end);
+            // Garbage in the last file can go only after that file has ended.
+            tail.closes_file = kept + 1 == tail.files.0.len();
+            if first >= kept {
+                return Ok(());
+            }
+            // A hole ends where a file begins, so only its start can reach beyond these files.
+            let (start, end) = (tail.files.0[first].0, tail.files.0[kept].0);
+            let joined = tail.holes.extract_if(.., |hole| (start..=end).contains(&hole.end));
+            let start = joined.fold(start, |start, hole| start.min(hole.start));
+            tail.holes.push(start..end);
+            tail.files.0.drain(first..kept).collect()
+        };
+        self.remove(old)
     }
 }

@@ -1,3 +1,5 @@
+mod garbage;
+
 use super::*;
 use crate::index::key_of_entry;
 use crate::{Disk, RealDisk, SimulatedDisk};

@@ -10,6 +10,10 @@ pub(crate) struct Disk {
     pub(crate) bytes: Vec<u8>,
     /// The number of reads so far.
     pub(crate) reads: usize,
+    /// The size of all reads so far.
+    pub(crate) bytes_read: usize,
+    /// The addresses that were released. Readers made afterwards cannot read them.
+    pub(crate) released: Vec<Range<u64>>,
     /// The reads that must fail. Reads are numbered in the order in which they happen, from zero.
     pub(crate) failing_reads: Range<usize>,
     /// Whether appends fail.
@@ -47,7 +51,16 @@ impl PageLog for MemoryLog {
     }
 
     fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>> {
-        Ok(Arc::new(Reader { log: self.clone(), readable: oldest..self.disk().bytes.len() as u64 }))
+        let disk = self.disk();
+        let (readable, released) = (oldest..disk.bytes.len() as u64, disk.released.clone());
+        Ok(Arc::new(Reader { log: self.clone(), readable, released }))
+    }
+
+    fn release(&self, addresses: Range<u64>) -> io::Result<()> {
+        let released = &mut self.disk().released;
+        released.retain(|earlier| earlier.start != addresses.start);
+        released.push(addresses);
+        Ok(())
     }
 }
 
@@ -56,6 +69,7 @@ impl PageLog for MemoryLog {
 struct Reader {
     log: MemoryLog,
     readable: Range<u64>,
+    released: Vec<Range<u64>>,
 }
 
 impl PageReader for Reader {
@@ -64,10 +78,12 @@ impl PageReader for Reader {
         let mut disk = self.log.disk();
         let fails = disk.failing_reads.contains(&disk.reads);
         disk.reads += 1;
+        disk.bytes_read += length;
         if fails {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        if address < self.readable.start || address + length as u64 > self.readable.end {
+        let is_released = self.released.iter().any(|released| released.contains(&address));
+        if is_released || address < self.readable.start || address + length as u64 > self.readable.end {
             return Err(damaged("the page is missing"));
         }
         page.copy_from_slice(&disk.bytes[usize::try_from(address).unwrap()..][..length]);

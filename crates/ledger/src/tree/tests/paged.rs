@@ -79,6 +79,7 @@ enum Step {
     /// Sets the listed keys to values of the given length. `None` removes the keys.
     Set(Vec<u16>, Option<usize>),
     Save,
+    ReleaseGarbage,
     Reopen,
 }
 
@@ -91,6 +92,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         2 => run().prop_map(|keys| Step::Set(keys, None)),
         1 => (0..3u16).prop_map(|kept| Step::Set((kept..700).collect(), None)),
         3 => Just(Step::Save),
+        3 => Just(Step::ReleaseGarbage),
         1 => Just(Step::Reopen),
     ]
 }
@@ -106,6 +108,7 @@ proptest! {
             match step {
                 Step::Set(keys, length) => apply(&mut tree, &mut model, set(keys, length)),
                 Step::Save => tree = tree.saved().unwrap(),
+                Step::ReleaseGarbage => tree = tree.release_garbage().unwrap(),
                 Step::Reopen => tree = log.reopen(&tree.saved().unwrap(), TINY),
             }
             versions.push((tree.clone(), model.clone()));
@@ -222,10 +225,13 @@ fn a_large_tree_reports_the_values_that_it_replaces() {
     let (log, tree, mut model) = filled(5_000, 3);
     let mut tree = log.reopen(&tree, TreeSizes { cache_bytes: 1 << 20, ..TINY });
     for length in [Some(4), None, Some(5)] {
-        let (changes, mut replaced) = (set((0..6_000).step_by(100), length), Model::new());
-        let expected: Model = changes.keys().filter_map(|key| model.remove_entry(key)).collect();
-        tree.replace(&changes, |key, old| assert!(replaced.insert(key.into(), old.into()).is_none()))
-            .unwrap();
+        let (changes, mut replaced) = (set((0..6_000).step_by(100), length), BTreeMap::new());
+        let old = changes.keys().filter_map(|key| model.remove_entry(key));
+        let expected: BTreeMap<_, _> = old.map(|(key, value)| (key, Outline::of(&value))).collect();
+        tree.replace((&changes, &Tails::new()), |key, old| {
+            assert!(replaced.insert(key.to_vec(), old).is_none())
+        })
+        .unwrap();
         model.extend(changes.into_iter().filter_map(|(key, value)| Some((key, value?.to_vec()))));
         assert_eq!((replaced, tree.root()), (expected, naive_root_of(&model)));
         tree.save().unwrap();
@@ -286,4 +292,57 @@ fn a_builder_refuses_a_key_that_occurs_twice() {
         builder.add((0..200).map(leaf).collect()).unwrap();
         assert_eq!(builder.add(second.map(leaf).into()).unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
+}
+
+/// Counts the most bytes that a tree appends without asking for a new reader. The tree asks for one
+/// whenever it checks its memory.
+#[derive(Default)]
+struct Steps {
+    log: MemoryLog,
+    current_and_most: std::sync::Mutex<(usize, usize)>,
+}
+
+impl PageLog for Steps {
+    fn append(&self, page: &[u8]) -> io::Result<u64> {
+        let (current, most) = &mut *self.current_and_most.lock().unwrap();
+        *current += page.len();
+        *most = (*most).max(*current);
+        self.log.append(page)
+    }
+
+    fn reader(&self, oldest: u64) -> io::Result<Arc<dyn PageReader>> {
+        self.current_and_most.lock().unwrap().0 = 0;
+        self.log.reader(oldest)
+    }
+}
+
+#[test]
+fn new_ends_for_many_large_values_pass_through_memory_in_small_steps() {
+    let (steps, numbers) = (Arc::new(Steps::default()), (1..300).step_by(3));
+    let (mut tree, mut model) = (Tree::empty_in(steps.clone(), TINY), Model::new());
+    apply(&mut tree, &mut model, set(numbers.clone(), Some(100_000)));
+    let tail = Tail { kept: 99_990, bytes: [9; 8] };
+    let tails = numbers.map(|number| (key(number), tail)).collect();
+    tree.replace((&Changes::new(), &tails), |_, _| {}).unwrap();
+    model.values_mut().for_each(|value| *value = tail.joined_to(value));
+    assert_eq!(tree.root(), naive_root_of(&model));
+    let most = steps.current_and_most.lock().unwrap().1;
+    assert!(most < BYTES_PER_STEP + 200_000, "{most} bytes in one step");
+}
+
+#[test]
+fn a_large_value_without_an_outline_is_read_once() {
+    // With rows of this size, no value counts as large, so the pages describe none.
+    let (log, sizes) = (MemoryLog::default(), TreeSizes { row_bytes: 1 << 20, row_leaves: 1, ..TINY });
+    let (mut tree, mut model) = (log.tree(sizes), Model::new());
+    apply(&mut tree, &mut model, set((1..30).step_by(3), Some(50_000)));
+    let mut tree = log.reopen(&tree.saved().unwrap(), TINY);
+    log.disk().bytes_read = 0;
+    for number in (0..600).chain(0..30) {
+        let outline = tree.glimpse(&key(number)).unwrap().map(|found| found.outline);
+        assert_eq!(outline, model.get(&key(number)).map(|value| Outline::of(value)));
+    }
+    apply(&mut tree, &mut model, set(20..200, Some(1)));
+    assert!((500_000..550_000).contains(&log.disk().bytes_read));
+    check(&tree, &model);
 }
