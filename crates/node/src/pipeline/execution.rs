@@ -10,6 +10,7 @@ use crate::pipeline::rules;
 use crate::pipeline::shared::Shared;
 use crate::pipeline::upkeep::Upkeep;
 use quorate_api::v1;
+use quorate_codec::Caps;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
 use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
@@ -113,6 +114,7 @@ fn execute(
     let block = shared.or_stop(machine.try_execute(seq, batch));
     rules::mark_directory(shared, block.header.time, machine.versions());
     report_panics(shared, &block);
+    report_oversized_leaf(shared, &block);
     block
 }
 
@@ -175,6 +177,27 @@ fn report_panics(shared: &Shared, block: &ExecutedBlock) {
             height: height.get(),
             message: message.clone(),
         });
+    }
+}
+
+/// Logs an error if `block` has stored a value that is too large for a state transfer (T2).
+fn report_oversized_leaf(shared: &Shared, block: &ExecutedBlock) {
+    /// A message has the lengths of a leaf's key and value too.
+    const LENGTH_BYTES: usize = 16;
+    let Some(leaf) = &block.oversized_leaf else { return };
+    let (genesis, height) = (shared.trust.genesis(), block.header.height);
+    let most = Caps::new(shared.trust.members(), &genesis.parameters).slice_bytes() - LENGTH_BYTES;
+    if leaf.bytes > most {
+        tracing::error!(
+            event = "value_too_large",
+            application = genesis.app,
+            %height,
+            bytes = leaf.bytes,
+            "block {height} stored {} bytes under the key \"{}\", but at most {most} fit into a message. No \
+             replica can fetch the state until the application shrinks or removes this value",
+            leaf.bytes,
+            leaf.key.escape_ascii(),
+        );
     }
 }
 
