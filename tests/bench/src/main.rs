@@ -21,6 +21,7 @@ mod soak;
 mod standard;
 mod table;
 mod verify;
+mod worst;
 mod writers;
 
 use clap::{Args, Parser, Subcommand};
@@ -124,6 +125,9 @@ enum Command {
     /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
     /// view change occurs
     Soak(soak::Plan),
+    /// Execute the costliest valid blocks on a state on disk, without a testnet. Fail if one takes
+    /// over 4 times the CPU time of a full block of small puts, or over 256 MiB above the cache
+    Worst(worst::Plan),
 }
 
 /// How many measurements to take, and how long each one lasts.
@@ -174,6 +178,7 @@ fn main() -> ExitCode {
 }
 
 fn measure(options: &Options) -> Result<(), String> {
+    let mut broken = Vec::new();
     let (name, text) = match &options.command {
         Command::Functions => {
             functions::print();
@@ -203,15 +208,20 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Peers(plan) => ("peers", peers::run(&program(options)?, plan)?),
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),
+        Command::Worst(plan) => {
+            let report = worst::run(plan)?;
+            broken = report.broken;
+            ("worst", report.text)
+        }
         Command::Soak(plan) => {
             (if plan.busy { "busy" } else { "soak" }, soak::run(&program(options)?, plan)?)
         }
     };
     print!("{text}");
-    match &options.into {
-        Some(path) => publish(path, name, &text).map_err(|why| format!("{}: {why}", path.display())),
-        None => Ok(()),
+    if let Some(path) = &options.into {
+        publish(path, name, &text).map_err(|why| format!("{}: {why}", path.display()))?;
     }
+    if broken.is_empty() { Ok(()) } else { Err(broken.join("; ")) }
 }
 
 /// Makes the path of `program` absolute. A relative path would break, because commands run in the

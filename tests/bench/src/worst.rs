@@ -1,0 +1,170 @@
+//! `quorate-bench worst`: executes the costliest valid blocks that we know on a state on disk, and
+//! compares each with a full block of small puts.
+//!
+//! The state grows in stages, because leases and lifetimes make every write do more. The plain block
+//! runs on the first stage, which has neither. Each block runs in a process of its own, which starts
+//! from the stored state with an empty cache, and commits nothing.
+
+mod cases;
+mod ledger;
+
+use crate::processes::peak_mib;
+use cases::{CASES, Case, Sizes, Stage};
+use clap::Args;
+use ledger::Ledger;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// A block may take this many times the CPU time of the plain one.
+const MOST_TIMES: f64 = 4.0;
+/// A block may need this much memory above the cache.
+const MOST_MIB: f64 = 256.0;
+const MIB: f64 = (1 << 20) as f64;
+
+#[derive(Debug, Args)]
+pub(crate) struct Plan {
+    /// The size of the state, in multiples of about 170 MiB
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=40))]
+    scale: u32,
+    /// The memory for the state, like `storage.cache-mib`
+    #[arg(long, default_value_t = 128, value_parser = clap::value_parser!(u32).range(1..=65_536))]
+    cache_mib: u32,
+    /// How many times to execute each block; the fastest run counts
+    #[arg(long, default_value_t = 2, value_parser = crate::at_least_one)]
+    runs: usize,
+    /// Measure only the plain block, and those whose name contains this text
+    #[arg(long)]
+    only: Option<String>,
+    /// Divide the sizes of blocks and state by this number, to try the benchmark quickly. Times are
+    /// then not held to their bound
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100))]
+    shrink: u32,
+    /// Execute one block on the state in this folder, and print its cost
+    #[arg(long, hide = true, requires = "only")]
+    on: Option<PathBuf>,
+}
+
+/// What executing one block took.
+#[derive(Clone, Copy)]
+struct Cost {
+    cpu_ms: f64,
+    peak_mib: f64,
+    /// The block with its outputs, and the pages that it added to the state.
+    disk_mib: f64,
+}
+
+/// The table, and a description of each broken bound.
+#[derive(Default)]
+pub(crate) struct Report {
+    pub(crate) text: String,
+    pub(crate) broken: Vec<String>,
+}
+
+pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
+    let sizes = Sizes::new(plan.scale, plan.shrink);
+    if let Some(folder) = &plan.on {
+        let case = CASES.iter().find(|case| Some(case.name) == plan.only.as_deref());
+        let Cost { cpu_ms, peak_mib, disk_mib } =
+            execute(case.ok_or("no such block")?, &sizes, plan, folder)?;
+        return Ok(Report { text: format!("{cpu_ms} {peak_mib} {disk_mib}"), ..Report::default() });
+    }
+    let is_wanted = |case: &&Case| plan.only.as_ref().is_none_or(|part| case.name.contains(part));
+    let others: Vec<_> = CASES[1..].iter().filter(is_wanted).collect();
+    let last = others.iter().map(|case| case.stage).max().ok_or("no block's name contains that text")?;
+    let folder = tempfile::tempdir().map_err(|why| format!("cannot make a temporary folder: {why}"))?;
+    let (mut costs, mut state_mib) = (Vec::new(), 0.0);
+    for stage in Stage::ALL.into_iter().filter(|stage| *stage <= last) {
+        let mut ledger = Ledger::open(folder.path(), plan.cache_mib, &sizes)?;
+        stage.build(&mut ledger, &sizes)?;
+        state_mib = ledger.commit()? as f64 / MIB;
+        for case in [&CASES[0]].iter().chain(&others).filter(|case| case.stage == stage) {
+            let cost = measure(case, plan, folder.path())?;
+            eprintln!("{}: {:.0} ms, {:.0} MiB", case.name, cost.cpu_ms, cost.peak_mib);
+            costs.push((*case, cost));
+        }
+    }
+    let mut report = compare(&costs, plan);
+    let _ = writeln!(
+        report.text,
+        "\nThe state grew to {state_mib:.0} MiB. The cache had {} MiB.",
+        plan.cache_mib
+    );
+    Ok(report)
+}
+
+/// Compares all `costs` with the first.
+fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
+    let mut text = String::from(
+        "| block | CPU, ms | ratio | peak memory, MiB | ratio | disk, MiB | ratio |\n|---|---|---|---|---|---|---|\n",
+    );
+    let (plain, mut broken) = (costs[0].1, Vec::new());
+    for (Case { name, has_time_bound, .. }, Cost { cpu_ms, peak_mib, disk_mib }) in costs {
+        let (times, above) = (cpu_ms / plain.cpu_ms, peak_mib - f64::from(plan.cache_mib));
+        let _ = writeln!(
+            text,
+            "| {name}{} | {cpu_ms:.0} | {times:.2} | {peak_mib:.0} | {:.2} | {disk_mib:.1} | {:.2} |",
+            if *has_time_bound { "" } else { " (time not bounded)" },
+            peak_mib / plain.peak_mib,
+            disk_mib / plain.disk_mib,
+        );
+        if times > MOST_TIMES && *has_time_bound && plan.shrink == 1 {
+            broken.push(format!(
+                "\"{name}\" took {times:.1} times as long as the plain block, over {MOST_TIMES}"
+            ));
+        }
+        if above > MOST_MIB {
+            broken.push(format!("\"{name}\" needed {above:.0} MiB above the cache, over {MOST_MIB}"));
+        }
+    }
+    Report { text, broken }
+}
+
+/// Executes the block of `case` in new processes. Returns the least time and the most memory.
+fn measure(case: &Case, plan: &Plan, folder: &Path) -> Result<Cost, String> {
+    let once = || {
+        let mut command = Command::new(std::env::current_exe().map_err(|why| why.to_string())?);
+        command.args(["worst", "--only", case.name, "--on"]).arg(folder).stderr(Stdio::inherit());
+        for (option, number) in
+            [("scale", plan.scale), ("cache-mib", plan.cache_mib), ("shrink", plan.shrink)]
+        {
+            command.arg(format!("--{option}={number}"));
+        }
+        let output = command.output().map_err(|why| format!("cannot start this program again: {why}"))?;
+        let said = String::from_utf8_lossy(&output.stdout);
+        match said.split(' ').map(str::parse).collect::<Result<Vec<f64>, _>>().as_deref() {
+            Ok(&[cpu_ms, peak_mib, disk_mib]) => Ok(Cost { cpu_ms, peak_mib, disk_mib }),
+            _ => Err(format!("\"{}\" could not be executed ({})", case.name, output.status)),
+        }
+    };
+    (1..plan.runs).try_fold(once()?, |best, _| {
+        let next = once()?;
+        Ok(Cost { cpu_ms: best.cpu_ms.min(next.cpu_ms), peak_mib: best.peak_mib.max(next.peak_mib), ..best })
+    })
+}
+
+fn execute(case: &Case, sizes: &Sizes, plan: &Plan, folder: &Path) -> Result<Cost, String> {
+    let mut ledger = Ledger::open(folder, plan.cache_mib, sizes)?;
+    let batch = ledger.batch(case.after_ms, &mut (case.calls)(sizes).peekable());
+    let before = cpu_ms()?;
+    let block = ledger.execute(batch)?;
+    // Count the writes that the block leaves to the next checkpoint too.
+    let pages = ledger.save()?;
+    let cpu_ms = cpu_ms()? - before;
+    case.ending.check(&block.results)?;
+    let outputs: usize = block.result_leaves().iter().map(Vec::len).sum();
+    let input = block.batch.as_ref().map_or(0, |batch| batch.batch().size());
+    let disk_mib = (pages as f64 + (input + outputs) as f64) / MIB;
+    Ok(Cost { cpu_ms, peak_mib: peak_mib(std::process::id())?, disk_mib })
+}
+
+/// The CPU time of this process so far, with its time in the kernel.
+fn cpu_ms() -> Result<f64, String> {
+    let usage = getrusage(UsageWho::RUSAGE_SELF).map_err(|why| format!("cannot read the CPU time: {why}"))?;
+    Ok((usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1_000.0)
+}
+
+#[cfg(test)]
+mod tests;
