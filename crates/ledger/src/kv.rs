@@ -6,6 +6,7 @@ mod entry;
 mod sweeps;
 
 pub(crate) use blind_puts::{BlindPut, BlindPuts};
+pub(crate) use entry::without_value;
 pub(crate) use sweeps::{PassedExpiries, has_ended};
 
 use crate::application::{Application, Execution, TransactionContext};

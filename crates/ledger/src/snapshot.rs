@@ -75,8 +75,8 @@ impl Snapshot {
 
     /// Like [`Snapshot::kv_page`], but within [`KvScan::KEYS`] and [`KvScan::BYTES`]. `limit` must
     /// not be zero. Expired keys count, so a page can be empty although more keys follow.
-    /// Values count even if they are not wanted, because a key's revision and expiry time are
-    /// stored with its value, under one checksum.
+    /// Values count even if they are not wanted, because they must be read if their pages
+    /// have no outlines (see `tree/outline.rs`).
     pub fn kv_scan(
         &self,
         prefix: &[u8],
@@ -99,18 +99,23 @@ impl Snapshot {
         is_enough: impl Fn(usize, usize) -> bool,
     ) -> io::Result<KvScan> {
         let (mut entries, mut bytes, mut read, mut last) = (Vec::new(), 0, 0, Vec::new());
-        for (examined, leaf) in self.list(&StateKey::Kv(&[]), prefix, after).enumerate() {
-            let (key, leaf) = leaf?;
+        let kind = StateKey::Kv(&[]).to_bytes();
+        let from = after.map(|after| [&kind, after, &[0]].concat()).unwrap_or_default();
+        for (examined, full) in self.tree.keys(&[&kind, prefix].concat(), &from).enumerate() {
             if is_enough(examined, read) {
                 return Ok(KvScan { entries, next: Some(last) });
             }
-            read += leaf.len();
-            if let Some(mut stored) = self.unexpired(&leaf) {
+            let full = full?;
+            let missing = || io::Error::new(io::ErrorKind::InvalidData, "a listed key has no value");
+            let (key, found) = (full[kind.len()..].to_vec(), self.tree.glimpse(&full)?.ok_or_else(missing)?);
+            read += found.outline.length;
+            if let Some(mut stored) = crate::kv::without_value(&found.outline, self.time) {
                 if entries.len() == limit.min(limits::MAX_LIST_ENTRIES) || bytes >= limits::MAX_PAGE_BYTES {
                     return Ok(KvScan { entries, next: Some(last) });
                 }
-                if !with_values {
-                    stored.value = Vec::new();
+                if with_values {
+                    let leaf = if found.value.is_some() { found.value } else { self.tree.get(&full)? };
+                    stored = leaf.and_then(|leaf| self.unexpired(&leaf)).ok_or_else(missing)?;
                 }
                 bytes += key.len() + stored.value.len();
                 entries.push((key.clone(), stored));

@@ -19,6 +19,19 @@ pub(super) fn live_length(outline: &Outline, time: LedgerTime) -> Option<usize> 
     }
 }
 
+/// All that [`StoredValue::from_bytes`] would find in the leaf with this `outline`, except the value.
+/// `None` where [`live_length`] is.
+pub(crate) fn without_value(outline: &Outline, time: LedgerTime) -> Option<StoredValue> {
+    let has_expiry = outline.length > HEAD_BYTES + live_length(outline, time)?;
+    let (height, rest) = outline.head.split_first_chunk()?;
+    Some(StoredValue {
+        value: Vec::new(),
+        height: u64::from_be_bytes(*height),
+        index: u32::from_be_bytes(*rest.first_chunk()?),
+        expires: has_expiry.then(|| LedgerTime(u64::from_be_bytes(outline.tail))),
+    })
+}
+
 /// A key that is present, as it was at one point of a transaction.
 pub(super) struct Entry {
     /// The key of the leaf.

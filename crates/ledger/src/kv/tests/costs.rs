@@ -97,7 +97,17 @@ fn an_outline_tells_what_decoding_would() {
         for leaf in (0..=bytes.len()).map(|end| &bytes[..end]) {
             let decoded = StoredValue::from_bytes(leaf).ok().filter(|stored| stored.holds_at(time));
             let outline = crate::tree::Outline::of(leaf);
+            let hollow = decoded.clone().map(|stored| StoredValue { value: Vec::new(), ..stored });
+            assert_eq!(without_value(&outline, time), hollow);
             assert_eq!(entry::live_length(&outline, time), decoded.map(|stored| stored.value.len()));
         }
     }
+}
+
+#[test]
+fn a_list_of_keys_reads_no_large_value() {
+    let (log, ledger) = filled();
+    log.disk().bytes_read = 0;
+    assert_eq!(ledger.snapshot().kv_page(b"", None, 100, false).unwrap().entries.len(), KEYS.into());
+    assert!(log.disk().bytes_read < LARGE);
 }
