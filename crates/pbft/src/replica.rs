@@ -14,6 +14,7 @@ use crate::request_pool::RequestPool;
 use crate::safety_rules::SafetyRules;
 use crate::slot::Slot;
 use crate::status::{Phase, ReplicaStatus};
+use crate::suspicion::Remainder;
 use crate::timers::{Timer, Timers};
 use crate::turnaround::Turnaround;
 use crate::verdict::{Evidence, Ignored, Verdict};
@@ -54,6 +55,8 @@ pub struct Replica<S> {
     pub(crate) evidence: BTreeMap<ReplicaId, Evidence>,
     pub(crate) timers: Timers,
     pub(crate) turnaround: Turnaround,
+    /// What is left of a paused request timer (V10).
+    pub(crate) remainder: Remainder,
     pub(crate) left_behind: LeftBehind,
     /// The time at which this replica last accepted an empty batch. A backup uses this time to
     /// detect a primary that proposes empty batches too often (K6).
@@ -142,6 +145,7 @@ impl<S: Signer> Replica<S> {
             evidence: BTreeMap::new(),
             timers: Timers::default(),
             turnaround: Turnaround::default(),
+            remainder: Remainder::default(),
             left_behind: LeftBehind::default(),
             last_empty: None,
             peers: Peers::default(),

@@ -13,6 +13,27 @@ use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Message, Notice, Now, Suspicion};
+use std::time::Duration;
+
+/// V10: the time that a request has left after its timer was stopped, by a full window for example.
+/// If every stop restarted the timer, a primary could ignore the request for ever.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Remainder(Option<(RequestTimer, Duration)>);
+
+crate::measured::alike!(Remainder);
+
+impl Remainder {
+    fn of(&self, timer: RequestTimer) -> Option<Duration> {
+        self.0.filter(|(stopped, _)| *stopped == timer).map(|(_, left)| left)
+    }
+
+    /// Notes that `timer` stops with the time `left`. The first stop grants the whole `timeout`
+    /// again, so that a correct primary has a fresh part of the window for the request (V11).
+    fn stop(&mut self, timer: RequestTimer, left: Duration, timeout: Duration) {
+        let pauses = self.of(timer).is_some() && !mutant(Mutant::FullWindowRestartsTimer);
+        self.0 = Some((timer, if pauses { left } else { timeout }));
+    }
+}
 
 impl<S: Signer> Replica<S> {
     /// V1: records that this replica wants to leave the current view, for the reason `suspicion`.
@@ -85,6 +106,7 @@ impl<S: Signer> Replica<S> {
         // timer only when the work or the view changes. The timer must run again in case this
         // expiry is ignored, or the resulting suspicion is later withdrawn.
         let expired_for = self.view.unbind_request_timer();
+        self.remainder = Remainder::default();
         if bound.is_none() || bound != expired_for {
             return Verdict::Ignored(Ignored::Stale);
         }
@@ -98,7 +120,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V10: makes the request timer track the oldest pending work in the current view. Restarts the
-    /// timer if the work or the view has changed.
+    /// timer if the work or the view has changed, and resumes it if it was only paused.
     pub(crate) fn update_request_timer(&mut self, now: Now) {
         let due = |work: &TimedWork| match work {
             TimedWork::Request(_) | TimedWork::Window(_) => true,
@@ -106,8 +128,15 @@ impl<S: Signer> Replica<S> {
         };
         let wanted =
             self.timed_work().filter(due).map(|work| RequestTimer { view: self.view.number(), work });
-        if !self.view.bind_request_timer(wanted) {
+        let before = self.view.bind_request_timer(wanted);
+        if before == wanted {
             return;
+        }
+        let timeout = self.view.timeout();
+        if let Some(timer @ RequestTimer { work: TimedWork::Request(_), .. }) = before
+            && let Some(deadline) = self.timers.at(Timer::Request)
+        {
+            self.remainder.stop(timer, deadline.since(now.monotonic), timeout);
         }
         if mutant(Mutant::BlameForNewestRequest) && self.timers.is_set(Timer::Request) {
             return;
@@ -122,7 +151,10 @@ impl<S: Signer> Replica<S> {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
             }
-            Some(_) => self.timers.set(Timer::Request, now.monotonic.plus(self.view.timeout())),
+            Some(timer) => {
+                let left = self.remainder.of(timer).unwrap_or(timeout);
+                self.timers.set(Timer::Request, now.monotonic.plus(left));
+            }
             None => self.timers.cancel(Timer::Request),
         }
     }

@@ -223,10 +223,10 @@ impl ViewState {
         self.timeout = present.max(first).min(longest);
     }
 
-    /// V10: records which work the request timer is waiting for, and in which view. Returns true if
-    /// either differs from the previous record.
-    pub(crate) fn bind_request_timer(&mut self, wanted: Option<RequestTimer>) -> bool {
-        std::mem::replace(&mut self.request_timer_for, wanted) != wanted
+    /// V10: records which work the request timer is waiting for, and in which view. Returns the
+    /// previous record.
+    pub(crate) fn bind_request_timer(&mut self, wanted: Option<RequestTimer>) -> Option<RequestTimer> {
+        std::mem::replace(&mut self.request_timer_for, wanted)
     }
 
     /// V10: clears and returns the work that the request timer was tracking.

@@ -121,6 +121,8 @@ mutants! {
     CommitUnsyncedPages "m80" "a replica stores a checkpoint without syncing its pages"
     RemovePagesEarly "m81" "a replica removes old pages before the next checkpoint is stored"
     TrustUnsyncedCheckpoint "m82" "a restarted replica assumes that its stored checkpoint is durable"
+    FullWindowRestartsTimer "m83" "every full window restarts the request timer"
+    IgnoreSalt "m84" "recovery believes frames that lack the log's salt"
 }
 
 #[cfg(feature = "mutants")]
