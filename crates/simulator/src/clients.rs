@@ -3,6 +3,7 @@
 //! transactions with the same number.
 
 use crate::cluster::{Cluster, StoredOutcome};
+use crate::imitations::imitation;
 use crate::random::Random;
 use quorate_engine::Answer;
 use quorate_types::{ErrorCode, Governance, Operation, Operations, ReplicaId, SignedTransaction};
@@ -33,6 +34,8 @@ pub struct Workload {
     pub nonsense: u64,
     /// The share of transactions that use a lease.
     pub leases: u64,
+    /// The share of values that imitate a replica's own files and messages.
+    pub imitations: u64,
 }
 
 /// A transaction without an outcome.
@@ -166,7 +169,14 @@ impl Clients {
         self.next[client] += 1;
         let rivals = if cluster.random.permille(self.workload.rivals) { 2 } else { 1 };
         for rival in 0..rivals {
-            let operations = operations(&mut cluster.random, &self.workload, (client, number, rival));
+            let mut operations = operations(&mut cluster.random, &self.workload, (client, number, rival));
+            if let [Operation::Put { value, .. } | Operation::Append { entry: value, .. }] =
+                &mut operations.0[..]
+                && self.workload.imitations > 0
+                && cluster.random.permille(self.workload.imitations)
+            {
+                value.extend(imitation(cluster));
+            }
             let transaction = cluster.transaction(client, (1, number), 1_800_000, &operations);
             let again = cluster.now();
             self.waiting.insert((client, number, rival), Waiting { transaction, again });

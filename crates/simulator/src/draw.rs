@@ -161,6 +161,10 @@ fn leases(seed: u64) -> u64 {
     on(&mut Random::new(seed ^ 0x01EA_5E50), 250, 400)
 }
 
+fn imitations(seed: u64) -> u64 {
+    Random::new(seed ^ 0x1A17_A7E5).pick(&[0, 0, 0, 0, 500])
+}
+
 /// Turns some of the disk faults into memory faults.
 fn with_memory_faults(
     seed: u64,
@@ -269,7 +273,7 @@ impl Draw {
             changes: if too_many_liars { 0 } else { changes(seed) },
             access_changes: if too_many_liars { 0 } else { access_changes(seed, false) },
             membership_attacks,
-            workload: Workload { leases: leases(seed), ..workload(random) },
+            workload: Workload { leases: leases(seed), imitations: imitations(seed), ..workload(random) },
             // The step limit is high enough that more than half of the runs reach the block count
             // in the next field before they run out of steps.
             steps: random.between(280, 900) * 3 / 2 / (1 + u64::from(n > 7)),
@@ -406,6 +410,7 @@ fn workload(random: &mut Random) -> Workload {
         copies: on(random, 300, 300),
         nonsense: on(random, 200, 100),
         leases: 0,
+        imitations: 0,
     }
 }
 

@@ -22,6 +22,7 @@ mod costs;
 mod council;
 pub mod draw;
 mod expected_log;
+mod imitations;
 mod kills;
 mod link;
 #[cfg(feature = "mutants")]

@@ -28,6 +28,7 @@ mod world;
 use quorate_crypto::{HashedBatch, null_batch_digest};
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::TreeSizes;
+use quorate_simulator::draw::Draw;
 use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
@@ -253,6 +254,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::NewViewResetsTimeout, || scenario_holds("f16-v6-timeouts-double-and-stay")),
     (Mutant::WithholdExecutedProposals, || scenario_holds("r1-proposal-of-a-dead-primary")),
     (Mutant::WaitForFullWindow, || scenario_holds("v10-window-that-stays-full")),
+    (Mutant::FullWindowRestartsTimer, || scenario_holds("v10-full-windows-only-pause-the-timer")),
     (Mutant::AttestChangedResult, changed_results_are_not_attested),
     (Mutant::AbandonStragglers, stragglers_vote_again),
     (Mutant::ReuseKey, keys_have_one_owner),
@@ -298,6 +300,20 @@ fn seeds_detect_messages_that_are_not_durable() {
         assert!(!seeds_hold(), "{mutant:?} goes unnoticed");
         activate(None);
     }
+}
+
+/// D4: the values of simulated clients pass for frames if recovery ignores the salt.
+#[test]
+fn imitated_frames_stop_a_log_without_its_salt() {
+    let notices = |seed: &u64| {
+        activate(Some(Mutant::IgnoreSalt));
+        let failure = run_seed(*seed).err();
+        activate(None);
+        failure.is_some_and(|failure| failure.violation.what.contains("in a part that was synced"))
+    };
+    let mut seeds = (0..3_000).filter(|seed| Draw::of(*seed).workload.imitations > 0);
+    let seed = seeds.find(notices).expect("some client imitates a frame at the right offset");
+    assert!(run_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
 }
 
 /// V6: the progress check must detect a mutant whose view timeout never doubles. With that mutant,
