@@ -1,10 +1,5 @@
-//! Checks that old client programs, built from commit 244d9de, keep working when the ledger's list
-//! of registered clients and operators changes. The comment at the top of `upgrades.rs` says how to
-//! get these programs. To run the test with them:
-//!
-//! ```sh
-//! cargo test -p quorate --test cluster released_clients -- --ignored
-//! ```
+//! Checks that released client programs keep working when the ledger's list of registered clients
+//! and operators changes. `.ci/full upgrades` builds these programs and runs the test.
 
 use crate::harness::{Net, Place, all_equal, until};
 use crate::upgrades::{OLD, program};

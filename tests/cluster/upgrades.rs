@@ -1,17 +1,7 @@
 //! Tests upgrades, on testnets whose replicas run different versions of the program. `QUORATE_OLD`
-//! is the path of the binary built from commit 244d9de, which supports only version 1 of the rules.
-//! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build. To
-//! build both binaries and run the tests:
-//!
-//! ```sh
-//! git worktree add ../old 244d9de && (cd ../old && cargo build -p quorate)
-//! cargo build -p quorate --features trial-rules --target-dir target/next
-//! python3 -m venv target/python && target/python/bin/pip install -e 'crates/client/python[test]'
-//! QUORATE_OLD=$PWD/../old/target/debug/quorate \
-//!   QUORATE_OLD_PYTHON=$PWD/../old/crates/client/python \
-//!   QUORATE_NEXT=$PWD/target/next/debug/quorate \
-//!   cargo test -p quorate --test cluster -- --ignored upgrades migration
-//! ```
+//! is the path of a released binary, and `QUORATE_OLD_PYTHON` the folder of its Python client.
+//! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build.
+//! `.ci/full upgrades` builds these binaries, and runs the tests against each release.
 
 use crate::harness::{Net, Place, all_equal, same_in_all, until};
 use quorate_client::{Client, Outcome};
@@ -34,6 +24,11 @@ pub(crate) fn program(variable: &str) -> PathBuf {
 const THIS: &str = "this";
 pub(crate) const OLD: &str = "QUORATE_OLD";
 const NEXT: &str = "QUORATE_NEXT";
+
+/// Whether the old program knows more than version 1 of the rules.
+fn old_knows_raises() -> bool {
+    Command::new(program(OLD)).args(["rules", "--help"]).output().unwrap().status.success()
+}
 
 /// A testnet without a supervisor, in which each replica can run a different version of the
 /// program.
@@ -83,6 +78,8 @@ impl<'p> Mixed<'p> {
     /// exit status.
     fn ends(&mut self, node: usize, which: &str) -> ExitStatus {
         self.run(node, which);
+        let replica = self.replicas[node].as_mut().unwrap();
+        until("the replica exits", || replica.try_wait().unwrap().is_some());
         self.replicas[node].take().unwrap().wait().unwrap()
     }
 
@@ -91,7 +88,8 @@ impl<'p> Mixed<'p> {
         self.stop(node);
         if which == OLD {
             assert_eq!(self.ends(node, OLD).code(), Some(9), "the old program refuses the new format");
-            self.net.succeed(&["node", "downgrade", "--dir", &format!("node{node}")]);
+            let (dir, format) = (format!("node{node}"), if old_knows_raises() { "3" } else { "1" });
+            self.net.succeed(&["node", "downgrade", "--dir", &dir, "--store-format", format]);
         }
         self.run(node, which);
         until("all replicas vote after the upgrade", || self.net.status().0);
@@ -151,7 +149,9 @@ async fn an_early_raise_does_not_fork_the_ledger() {
         let mut mixed = Mixed::start(&place, programs);
         let load = load(&mixed);
         let view = mixed.views();
-        assert_eq!(mixed.net.fail(&["rules", "raise"], 4)["code"], "Q0702");
+        if !old_knows_raises() {
+            assert_eq!(mixed.net.fail(&["rules", "raise"], 4)["code"], "Q0702");
+        }
         let client = client(&mixed).await;
         for declared in [0, 4] {
             let garbage = Signature([7; 64]);
@@ -235,7 +235,7 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
 
 /// A member can go back to the old program until it declares itself ready for the new rules. If the
 /// attempt to raise the rules version then fails, the member can go back again once the attempt has
-/// expired.
+/// expired. If the old program knows the new rules, the member can go back even after the raise.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
@@ -244,6 +244,12 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     let load = load(&mixed);
     mixed.upgrade(0, OLD);
     mixed.upgrade(0, THIS);
+    if old_knows_raises() {
+        mixed.net.succeed(&["rules", "raise"]);
+        (0..3).for_each(|node| mixed.upgrade(node, OLD));
+        end(load);
+        return mixed.verify_ledger();
+    }
     // Node3 runs the old program and cannot declare itself ready for the new rules, so
     // `rules raise` fails.
     assert_eq!(mixed.net.fail(&["rules", "raise", "--valid-for", "20s"], 4)["code"], "Q0702");
@@ -264,6 +270,20 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
         mixed.upgrade(node, OLD);
     }
     end(load);
+    mixed.verify_ledger();
+}
+
+#[test]
+#[ignore = "needs the program of an older version: see the top of this file"]
+fn a_ledger_that_a_value_has_stopped_starts_after_the_upgrade() {
+    let place = Place::new(242);
+    let mut mixed = Mixed::start(&place, [OLD; 4]);
+    crate::imitations::plant(&mixed.net);
+    (0..4).for_each(|node| mixed.stop(node));
+    assert_eq!(mixed.ends(1, OLD).code(), Some(74), "the old program takes the value for damage");
+    (0..4).for_each(|node| mixed.run(node, THIS));
+    until("all vote", || mixed.net.status().0);
+    mixed.net.succeed(&["kv", "put", "after", "1"]);
     mixed.verify_ledger();
 }
 

@@ -4,8 +4,8 @@
 # crates/examples/tests/panics.rs test this. Never change an archive. A version that changes the
 # format on disk gets a new directory. The private keys in the archives are used only in these tests.
 #
-# The archives in format-1 are from commit 244d9de. With this commit in ../old, as
-# tests/cluster/upgrades.rs describes, these commands write them:
+# The archives in format-1 are from commit 244d9de. With this commit checked out and built in
+# ../old, these commands write them:
 #
 #   cp crates/examples/tests/panics.rs ../old/crates/examples/tests/
 #   printf '\n[[test]]\nname = "panics"\nharness = false\n' >> ../old/crates/examples/Cargo.toml
