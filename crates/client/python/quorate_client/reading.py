@@ -141,13 +141,26 @@ class Reading:
             raise ClientError(f"the clock of this machine and those of the gateways are {abs(ahead):.0f} s apart")
         self._clock_ahead = ahead if abs(ahead) > CLOCK_TOLERANCE_S else 0.0
         self._clock_from_quorum = len(ours) >= self._trust.members.quorum
-        self.observe_ledger_time(reported_ledger_time((status.ledger_time_ms for status in ours), self._trust.members.faults))
         for gateway in self.gateways:
             if gateway.access is not None:
                 gateway.access.clock_ahead = self._clock_ahead
         for gateway in self.gateways:
             if not gateway.silent:
                 await self._learn(gateway, max(status.epoch for status in ours))
+        await self._learn_ledger_time([status.ledger_time_ms for status in ours])
+
+    async def _learn_ledger_time(self, reported_ms: list[int]) -> None:
+        """Takes the ledger's time from the gateways' reports, or from a proof if all of them may lie.
+
+        Otherwise a lone gateway could choose when this client's transactions are valid.
+        """
+        faults = self._trust.members.faults
+        time_ms = reported_ledger_time(reported_ms, faults)
+        if len(reported_ms) > faults or time_ms <= (self.now() + CLOCK_TOLERANCE_S) * 1_000:
+            self.observe_ledger_time(time_ms)
+            return
+        with contextlib.suppress(ClientError, ProofError):
+            self.observe_ledger_time((await self._get(b"", 0, 0, 0)).time_ms)
 
     async def _greet(self) -> dict[str, Any]:
         """Like `status`, but leaves out gateways that take much longer than the others."""

@@ -283,3 +283,11 @@ def test_a_liar_cannot_hide_that_no_block_is_new_enough(net: Net, order: tuple[i
             await reading._first_valid(ask)
 
     asyncio.run(run())
+
+
+def test_a_lone_gateway_cannot_postdate_transactions(net: Net) -> None:
+    def next_year(status: Any) -> None:
+        status.ledger_time_ms += 365 * 86_400_000
+
+    with lying(gateways(net)[0], "GetStatus", next_year) as liar, connect(net, endpoints=[liar.address]) as client:
+        assert client.sign([]).transaction.valid_until_ms < (time.time() + 3_600) * 1_000
