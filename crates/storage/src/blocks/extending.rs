@@ -173,6 +173,8 @@ impl<D: Disk> BlockStore<D> {
             Some(base) => write_base(&mut self.disk, self.ledger, base)?,
             None => self.disk.remove(base::NAME).and_then(|()| self.disk.sync_directory())?,
         }
+        // A dropped file with the same number may have been damaged.
+        self.flaws().remove(&draft.file);
         self.sealed.insert(0, head);
         self.base = base;
         Ok(())

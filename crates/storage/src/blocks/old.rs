@@ -148,7 +148,11 @@ impl<D: Disk> BlockStore<D> {
         (answer, bytes): (&mut Vec<OldBlock>, &mut usize),
     ) -> io::Result<bool> {
         let height = top.minus(answer.len() as u64);
-        let Some(block) = self.old_block(height)?.filter(|_| height >= lowest) else { return Ok(false) };
+        // The peer pays only for the bytes of the answer, so read nothing that it will not get.
+        if height < lowest {
+            return Ok(false);
+        }
+        let Some(block) = self.old_block(height)? else { return Ok(false) };
         let is_whole = block.is_whole;
         *bytes += quorate_codec::encode(&block).len();
         answer.push(block);

@@ -516,3 +516,27 @@ fn d8_only_the_latest_blocks_stay_set_aside() {
         assert_eq!(disk.list().unwrap(), expected);
     }
 }
+
+#[test]
+fn d8_a_request_for_no_blocks_reads_none() {
+    let peer = filled(&chain(TIP), SMALL, 0);
+    // A read of block 1 would show, because it finds this damage.
+    peer.disk.flip(&name_of(1), 60, 0);
+    let wanted = Wanted { top: Seq::new(1), lowest: Seq::new(2), hash: None, is_for_certificate: false };
+    assert_eq!((answer_of(&peer, &wanted), peer.damaged_files()), (vec![], vec![]));
+    answer_of(&peer, &Wanted { lowest: Seq::new(1), ..wanted });
+    assert_eq!(peer.damaged_files(), [1]);
+}
+
+#[test]
+fn d8_a_fetched_file_does_not_inherit_the_damage_of_a_dropped_one() {
+    let blocks = chain(TIP);
+    let (peer, mut store) = (filled(&blocks, SMALL, 0), filled(&blocks[..3], ONE_FILE, 0));
+    store.disk.flip(&name_of(1), 60, 0);
+    assert!(store.block(Seq::new(1)).is_err());
+    let StateProof { header, certificate } = proof_of(&blocks, TIP);
+    store.restart_after(header, certificate).unwrap();
+    let mut replica = Replica::new(store, &peer);
+    replica.repair(1).unwrap();
+    is_whole(&replica.store, &blocks, 1);
+}
