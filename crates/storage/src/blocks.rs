@@ -36,6 +36,7 @@ pub use base::{Base, read_base};
 pub use beginnings::ProvenHeader;
 pub use dispute::Disputed;
 pub(crate) use dispute::{abstain_up_to, read_disputed, replace_damaged_dispute};
+pub(crate) use draft::finish as finish_drafts;
 pub use extending::{Extended, extend};
 pub use flaws::check;
 pub use mending::{Mended, mend};

@@ -8,7 +8,7 @@
 //! Format 4 adds the salt of the log. `META.toml` names that format whenever the log has a salt.
 
 use crate::blocks::audit::{newest_height, read_entries};
-use crate::blocks::{Entry, read_disputed, remove_places};
+use crate::blocks::{Entry, finish_drafts, read_disputed, remove_places};
 use crate::directory::{DataDirectory, DirectoryError, STATE_FOLDER};
 use crate::disk::{Disk, RealDisk, SharedDisk};
 use crate::index::stored_entries;
@@ -197,6 +197,10 @@ pub fn unsalt_log(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(),
     if !directory.has_state_store() {
         return Ok(());
     }
+    // An older program would ignore a block file that a crash has left halfway into its place.
+    RealDisk::open(&directory.blocks())
+        .and_then(|mut blocks| finish_drafts(&mut blocks))
+        .map_err(|error| DirectoryError::Io(directory.blocks(), error))?;
     let rewrite = || {
         let (log, found) = SegmentedLog::open(RealDisk::open(&directory.log())?, ledger)?;
         if log.is_salted() { log.remove_salt(&found.records) } else { Ok(()) }

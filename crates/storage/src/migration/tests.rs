@@ -230,3 +230,17 @@ fn a_downgrade_restores_the_state_file() {
         }
     }
 }
+
+#[test]
+fn a_downgrade_completes_the_replacement_of_a_block_file() {
+    let (_place, mut directory, ledger) = directory_of("whole");
+    directory.set_has_state_store(true).unwrap();
+    let mut blocks = RealDisk::open(&directory.blocks()).unwrap();
+    let (old, new) = ("0000000000000001.blk", "0000000000000002.blk");
+    let bytes = blocks.read(old).unwrap();
+    blocks.rename(old, &format!("{new}.replaces.{old}")).unwrap();
+    blocks.create("fetched.new", 1).unwrap();
+    unsalt_log(&mut directory, ledger).unwrap();
+    assert_eq!(blocks.list().unwrap(), [new]);
+    assert!(blocks.read(new).unwrap() == bytes);
+}
