@@ -124,9 +124,10 @@ fn a_call_needs_a_local_host_name_and_its_body_in_time() {
     local.write_all(GET_K).unwrap();
     assert!(rest(local).contains("secret"));
     assert!(rest(begin_read(&net, "Host: other.example\r\n")).starts_with("HTTP/1.1 403"));
-    assert!(
-        rest(send(&net.api(0), "GET /metrics", "Host: other.example\r\n", "")).starts_with("HTTP/1.1 403")
-    );
+    for (path, status) in [("/metrics", 200), ("/livez/", 200), ("/readyz", 200), ("/v1/status", 403)] {
+        let answer = rest(send(&net.api(0), &format!("GET {path}"), "Host: other.example\r\n", ""));
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {answer}");
+    }
     let late = rest(late);
     assert!(late.contains("grpc-status: 4"), "{late}");
 }

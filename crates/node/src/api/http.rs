@@ -6,6 +6,7 @@ pub(crate) mod paths;
 use crate::api::certificate::RenewedTls;
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
+use crate::api::serving::PROBES;
 use crate::api::{auth, delivery};
 use crate::diagnostics::metrics::text::in_older_format;
 use crate::pipeline::shared::{Shared, wall_millis};
@@ -57,10 +58,12 @@ pub(crate) fn routes(grpc: Router, service: Service, local: bool, network: Stati
 /// Refuses requests whose `Host` header contains a DNS name other than `localhost`. This check
 /// prevents DNS rebinding, in which a web page reaches a local-only API through a name that
 /// resolves to 127.0.0.1. It leaves out gRPC over HTTP/2: a browser speaks HTTP/2 only with TLS,
-/// where the certificate must match the name.
+/// where the certificate must match the name. It also leaves out metrics and health probes, which
+/// hold no ledger data and are often reached through an alias or a proxy.
 async fn by_address(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).map(|host| host.to_str());
-    let is_exempt = request.version() == Version::HTTP_2 && is_grpc(request.headers());
+    let is_exempt = (request.version() == Version::HTTP_2 && is_grpc(request.headers()))
+        || PROBES.contains(&request.uri().path().trim_end_matches('/'));
     if is_exempt || host.is_none_or(|host| host.is_ok_and(is_address)) {
         return next.run(request).await;
     }

@@ -40,7 +40,7 @@ const PROBE_LIMIT: Duration = Duration::from_secs(5);
 /// not read would otherwise keep its answers in memory for ever.
 const FINISH_LIMIT: Duration = Duration::from_secs(30);
 /// The paths that health probes request.
-const PROBES: [&str; 4] = ["/livez", "/readyz", "/metrics", "/grpc.health.v1.Health/Check"];
+pub(crate) const PROBES: [&str; 4] = ["/livez", "/readyz", "/metrics", "/grpc.health.v1.Health/Check"];
 
 /// Accepts connections until `ended` resolves. When this function returns or is aborted, each
 /// connection finishes its in-flight requests, and then closes.
