@@ -76,3 +76,19 @@ fn the_payload_of_another_application_is_no_list_of_operations() {
     expiries.take(&block(1_000, "tokens", vec![put("a", "1"), expire("a", 1)]));
     assert!(expiries.take(&block(2_000, "kv", vec![])).is_empty());
 }
+
+/// Compares the time for one long list with the time for the same operations in short lists. A
+/// search through all earlier changes makes that ratio several hundred. Other work on the machine
+/// can spoil an attempt, so one good attempt is enough.
+#[test]
+fn a_long_list_of_changes_costs_about_as_much_as_many_short_ones() {
+    let keys = (0..8_192).map(|number| format!("{number:05}"));
+    let operations: Vec<_> = keys.flat_map(|key| [put(&key, ""), expire(&key, 1)]).collect();
+    let time = |length| {
+        let begun = std::time::Instant::now();
+        let found = operations.chunks(length).map(|list| changes(list.to_vec(), LedgerTime(0)).0.len());
+        assert_eq!(found.sum::<usize>(), operations.len() / 2);
+        begun.elapsed()
+    };
+    assert!((0..10).any(|_| time(operations.len()) < 20 * time(16)));
+}
