@@ -3,6 +3,7 @@
 
 use crate::api::access_log;
 use crate::api::budget::Call;
+use crate::api::delivery::append_message;
 use crate::api::service::{Service, with_blocks};
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
@@ -12,7 +13,6 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use prost::Message;
 use quorate_api::{certificate_to, header_to, transaction_to, v1};
 use quorate_crypto::{header_hash, transaction_id};
 use quorate_types::{Seq, TransactionResult, limits};
@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 
 /// Encodes a block for a subscriber. It gets the blocks in order, but may get one several times.
-type Encode = Arc<Mutex<Box<dyn FnMut(v1::Block) -> Vec<u8> + Send>>>;
+type Encode = Arc<Mutex<Box<dyn FnMut(v1::Block) -> Result<Vec<u8>, Status> + Send>>>;
 
 /// One stream of blocks.
 struct Subscription {
@@ -89,7 +89,7 @@ impl Service {
         &self,
         place: Place,
         asked: v1::SubscribeRequest,
-        encode: impl FnMut(v1::Block) -> Vec<u8> + Send + 'static,
+        encode: impl FnMut(v1::Block) -> Result<Vec<u8>, Status> + Send + 'static,
     ) -> BoxStream<'static, Result<Bytes, Status>> {
         let subscription = Subscription {
             service: self.clone(),
@@ -120,8 +120,11 @@ impl Service {
 
     /// The body of the answer to `Subscribe`.
     pub(crate) fn grpc_blocks(&self, asked: v1::SubscribeRequest) -> Result<Body, Status> {
-        let blocks =
-            self.blocks(self.subscriber_place(asked.from_height)?, asked, |block| grpc_message(&block));
+        let blocks = self.blocks(self.subscriber_place(asked.from_height)?, asked, |block| {
+            let mut message = Vec::new();
+            append_message(&mut message, &block);
+            Ok(message)
+        });
         let frames = stream::unfold(Some(blocks), |blocks| async move {
             let mut blocks = blocks?;
             let status = match blocks.next().await {
@@ -153,7 +156,7 @@ impl Subscription {
             let read = self.service.slowly(move |Service { shared, .. }| {
                 let block = stored(shared, height, without_outputs)?;
                 let block = block.ok_or_else(|| Status::out_of_range(lacks(shared, height)))?;
-                Ok::<_, Status>(lock(&encode)(block))
+                lock(&encode)(block)
             });
             let encoded = read.await?;
             if encoded.is_empty() {
@@ -169,17 +172,6 @@ impl Subscription {
             }
         }
     }
-}
-
-/// Encodes `block` as a message of a gRPC stream: a zero for "not compressed", the length, and the
-/// block.
-fn grpc_message(block: &v1::Block) -> Vec<u8> {
-    let length = block.encoded_len();
-    let mut message = Vec::with_capacity(5 + length);
-    message.push(0);
-    message.extend(u32::try_from(length).expect("a block must be below 4 GiB").to_be_bytes());
-    block.encode(&mut message).expect("a vector must have room for any message");
-    message
 }
 
 /// The error message for a missing block at `height`. The message also says which blocks this node

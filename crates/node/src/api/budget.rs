@@ -10,7 +10,7 @@ use crate::pipeline::channel::lock;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Mutex as Line, Notify, OwnedSemaphorePermit, Semaphore};
@@ -18,7 +18,10 @@ use tokio::time::{Instant, timeout};
 
 /// The budget is divided by the size of the answers, so that small ones never wait behind large
 /// ones. For each share: its largest answer, and its size in bytes.
-const SHARES: [(usize, usize); 3] = [(16 << 10, 8 << 20), (512 << 10, 16 << 20), (usize::MAX, 40 << 20)];
+const SHARES: [(usize, usize); 4] =
+    [(16 << 10, 8 << 20), (512 << 10, 16 << 20), (usize::MAX, 40 << 20), (usize::MAX, 32 << 20)];
+/// The share for receipts on streams of transactions. No reader can use it, and so delay a writer.
+const RECEIPTS: usize = 3;
 /// Each answer counts as at least this many bytes, for its bookkeeping.
 const MIN_BYTES: usize = 512;
 /// While other answers wait, a client may pause for this long, and must read at this rate.
@@ -62,6 +65,9 @@ pub(crate) struct Call {
     has_room: AtomicBool,
     /// Until when the client counts as reading, given what it has read so far.
     reads_until: Mutex<Instant>,
+    /// How many answers of this call count against the budget.
+    unread: AtomicUsize,
+    all_read: Notify,
 }
 
 /// Room in the budget for one answer.
@@ -70,12 +76,17 @@ pub(crate) struct Room {
     bytes: OwnedSemaphorePermit,
 }
 
-/// An answer that counts against the budget until it is dropped.
-struct Unread {
-    answer: Bytes,
+/// Counts an answer against the budget until it is dropped.
+pub(crate) struct Unread {
     room: Room,
-    budget: Arc<Budget>,
+    call: Arc<Call>,
     id: u64,
+}
+
+/// Encoded answers, together with what counts them.
+pub(crate) struct Counted<A, U> {
+    pub(crate) answers: A,
+    pub(crate) _unread: U,
 }
 
 impl Default for Budget {
@@ -90,17 +101,17 @@ impl Default for Budget {
     }
 }
 
-impl Budget {
-    /// The share for an answer of `bytes`, and how much of it the answer takes. An answer that is
-    /// larger than its share takes all of it.
-    fn price(&self, bytes: usize) -> (usize, u32) {
-        let share = SHARES.iter().take_while(|(largest, _)| bytes > *largest).count();
-        let price = bytes.clamp(MIN_BYTES, self.0[share].bytes);
-        (share, u32::try_from(price).expect("a share must be below 4 GiB"))
-    }
+/// The share for an answer of `bytes` to a read.
+fn share_for(bytes: usize) -> usize {
+    SHARES.iter().take_while(|(largest, _)| bytes > *largest).count()
 }
 
 impl Share {
+    /// How much of this share an answer of `bytes` takes. A larger answer than the share takes all.
+    fn price(&self, bytes: usize) -> u32 {
+        u32::try_from(bytes.clamp(MIN_BYTES, self.bytes)).expect("a share must be below 4 GiB")
+    }
+
     fn close_those_who_do_not_read(&self) {
         let now = Instant::now();
         for (call, since) in lock(&self.unread).values() {
@@ -125,7 +136,13 @@ impl Account {
 
 impl Call {
     pub(crate) fn new(account: Arc<Account>) -> Arc<Self> {
-        Arc::new(Self { account, has_room: AtomicBool::new(false), reads_until: Mutex::new(Instant::now()) })
+        Arc::new(Self {
+            account,
+            has_room: AtomicBool::new(false),
+            reads_until: Mutex::new(Instant::now()),
+            unread: AtomicUsize::new(0),
+            all_read: Notify::new(),
+        })
     }
 
     /// Runs `work` with this call as [`Call::current`].
@@ -164,26 +181,49 @@ impl Call {
     /// Drops the answer and returns its size if there is no room. The caller then waits for
     /// [`Call::room`], and makes the answer again.
     pub(crate) fn admit(self: &Arc<Self>, answer: Bytes, reserved: Option<Room>) -> Result<Bytes, usize> {
+        let unread = self.count(share_for(answer.len()), answer.len(), reserved).ok_or(answer.len())?;
+        Ok(Bytes::from_owner(Counted { answers: answer, _unread: unread }))
+    }
+
+    /// Like [`Call::admit`], for a receipt of `bytes` on a stream. If there is no room, the caller
+    /// drops the receipt and waits for [`Call::receipt_room`].
+    pub(crate) fn admit_receipt(self: &Arc<Self>, bytes: usize, reserved: Option<Room>) -> Option<Unread> {
+        self.count(RECEIPTS, bytes, reserved)
+    }
+
+    fn count(self: &Arc<Self>, index: usize, bytes: usize, reserved: Option<Room>) -> Option<Unread> {
         self.has_room.store(false, Ordering::Relaxed);
-        let budget = self.account.budget.clone();
-        let (index, price) = budget.price(answer.len());
-        let share = &budget.0[index];
+        let share = &self.account.budget.0[index];
+        let price = share.price(bytes);
         let reserved = reserved.filter(|room| room.share == index);
         let reserved = reserved.and_then(|mut room| room.bytes.split(price as usize));
         let bytes = reserved.or_else(|| share.free.clone().try_acquire_many_owned(price).ok());
-        let room = Room { share: index, bytes: bytes.ok_or(answer.len())? };
+        let room = Room { share: index, bytes: bytes? };
         let id = share.next_id.fetch_add(1, Ordering::Relaxed);
         lock(&share.unread).insert(id, (self.clone(), Instant::now()));
-        Ok(Bytes::from_owner(Unread { answer, room, budget, id }))
+        self.unread.fetch_add(1, Ordering::Relaxed);
+        Some(Unread { room, call: self.clone(), id })
     }
 
     /// Waits for room for an answer of about `bytes`.
     pub(crate) async fn room(&self, bytes: usize) -> Room {
-        let budget = &self.account.budget;
-        let (index, _) = budget.price(bytes);
+        self.room_in(share_for(bytes), bytes).await
+    }
+
+    /// Waits for room for a receipt of about `bytes` on a stream.
+    pub(crate) async fn receipt_room(&self, bytes: usize) -> Room {
+        self.room_in(RECEIPTS, bytes).await
+    }
+
+    async fn room_in(&self, index: usize, bytes: usize) -> Room {
+        // A stream first waits for its own client. In the line, it would close its own connection if
+        // that client is slow, although nobody else needs the room.
+        while self.unread.load(Ordering::Relaxed) > 0 {
+            self.all_read.notified().await;
+        }
+        let share = &self.account.budget.0[index];
         // The state can change before the answer is made again, so allow for some growth.
-        let (_, price) = budget.price((bytes + bytes / 16).min(SHARES[index].0));
-        let share = &budget.0[index];
+        let price = share.price((bytes + bytes / 16).min(SHARES[index].0));
         let _first_of_connection = self.account.lines[index].lock().await;
         let _first_of_all = share.line.lock().await;
         let mut free = pin!(share.free.clone().acquire_many_owned(price));
@@ -198,15 +238,18 @@ impl Call {
     }
 }
 
-impl AsRef<[u8]> for Unread {
+impl<A: AsRef<[u8]>, U> AsRef<[u8]> for Counted<A, U> {
     fn as_ref(&self) -> &[u8] {
-        &self.answer
+        self.answers.as_ref()
     }
 }
 
 impl Drop for Unread {
     fn drop(&mut self) {
-        lock(&self.budget.0[self.room.share].unread).remove(&self.id);
+        lock(&self.call.account.budget.0[self.room.share].unread).remove(&self.id);
+        if self.call.unread.fetch_sub(1, Ordering::Relaxed) == 1 {
+            self.call.all_read.notify_one();
+        }
     }
 }
 

@@ -53,6 +53,23 @@ impl Encoded {
     pub(crate) fn new(body: Body) -> Self {
         Self(Arc::new(Mutex::new(body)))
     }
+
+    fn put_in_place(mut response: Response) -> Response {
+        if let Some(Self(body)) = response.extensions_mut().remove() {
+            *response.body_mut() = std::mem::take(&mut *lock(&body));
+        }
+        response
+    }
+}
+
+/// Appends `message` to `bytes` as a message of a gRPC stream: a zero for "not compressed", the
+/// length, and the message.
+pub(crate) fn append_message(bytes: &mut Vec<u8>, message: &impl prost::Message) {
+    let length = message.encoded_len();
+    bytes.reserve(5 + length);
+    bytes.push(0);
+    bytes.extend(u32::try_from(length).expect("a message must be below 4 GiB").to_be_bytes());
+    message.encode(bytes).expect("a vector must have room for any message");
 }
 
 /// Middleware that makes `request` a [`Call`] on its connection, and tracks how fast the client
@@ -69,7 +86,7 @@ pub(crate) async fn track(State(account): State<Arc<Account>>, request: Request,
 pub(crate) async fn deliver(request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if STREAMED_REQUESTS.contains(&path) {
-        return next.run(request).await;
+        return Encoded::put_in_place(next.run(request).await);
     }
     let (is_stream, is_grpc) =
         (BLOCK_STREAMS.contains(&path) || path == HEALTH_STREAM, is_grpc(request.headers()));
@@ -81,9 +98,7 @@ pub(crate) async fn deliver(request: Request, next: Next) -> Response {
     if let Some(failure) = failure {
         return failure.response(is_grpc);
     }
-    if let Some(Encoded(body)) = response.extensions_mut().remove() {
-        *response.body_mut() = std::mem::take(&mut *lock(&body));
-    }
+    response = Encoded::put_in_place(response);
     if is_stream {
         return response;
     }

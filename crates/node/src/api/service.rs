@@ -7,7 +7,6 @@ use crate::api::certificate::RenewedTls;
 use crate::api::delivery::Encoded;
 use crate::api::members::Readiness;
 use crate::api::slow_reads::Reading;
-use crate::api::submit::OutcomeStream;
 use crate::pipeline::channel::{Sender, post};
 use crate::pipeline::inputs::{CoreInput, Explanation, StateInput};
 use crate::pipeline::shared::{Closed, Shared};
@@ -87,13 +86,16 @@ impl Service {
 
 #[tonic::async_trait]
 impl Ledger for Service {
-    type SubmitStreamStream = OutcomeStream;
+    /// The outcomes take the place of this stream: see [`Encoded`].
+    type SubmitStreamStream = tokio_stream::Empty<Result<v1::Outcome, Status>>;
 
     async fn submit_stream(
         &self,
         request: Request<Streaming<v1::SubmitRequest>>,
-    ) -> Result<Response<OutcomeStream>, Status> {
-        Ok(Response::new(Self::submit_stream(self, request.into_inner())))
+    ) -> Result<Response<Self::SubmitStreamStream>, Status> {
+        let mut response = Response::new(tokio_stream::empty());
+        response.extensions_mut().insert(Encoded::new(Self::submit_stream(self, request.into_inner())));
+        Ok(response)
     }
 
     async fn submit_and_wait(

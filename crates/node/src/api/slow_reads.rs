@@ -3,6 +3,7 @@
 
 use crate::api::access_log;
 use crate::api::budget::Call;
+use crate::api::http::json::expiry_tables::ExpiryTables;
 use crate::api::receipts::Receipts;
 use crate::api::service::Service;
 use quorate_storage::blocks::ProvenHeader;
@@ -18,6 +19,7 @@ const THREADS: usize = 4;
 pub(crate) struct Reading {
     threads: Arc<Semaphore>,
     pub(super) receipts: Mutex<Receipts>,
+    pub(super) expiry_tables: Arc<ExpiryTables>,
     /// The header with which a state was last proven.
     pub(super) last_proven: Mutex<Option<ProvenHeader>>,
 }
@@ -25,7 +27,12 @@ pub(crate) struct Reading {
 impl Default for Reading {
     fn default() -> Self {
         let threads = Arc::new(Semaphore::new(THREADS));
-        Self { threads, receipts: Mutex::default(), last_proven: Mutex::default() }
+        Self {
+            threads,
+            receipts: Mutex::default(),
+            expiry_tables: Arc::default(),
+            last_proven: Mutex::default(),
+        }
     }
 }
 

@@ -1,5 +1,7 @@
 //! Takes transactions from clients, and answers each with its outcome.
 
+mod queue;
+
 use crate::api::access_log;
 use crate::api::budget;
 use crate::api::outcomes::{answered, refused, unknown};
@@ -7,19 +9,17 @@ use crate::api::pace::Pace;
 use crate::api::service::Service;
 use crate::pipeline::channel::post;
 use crate::pipeline::inputs::{CoreInput, Unverified};
+use axum::body::Body;
 use futures_util::StreamExt;
+use queue::Outcomes;
 use quorate_api::{receipt_to, transaction_from, v1};
 use quorate_crypto::{HashedTransaction, transaction_id};
 use quorate_engine::{Answer, Event};
 use quorate_storage::index::number_key;
 use quorate_types::{ErrorCode, LedgerTime, NumberState, TransactionId, TransactionNonce, limits};
 use std::collections::BTreeMap;
-use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio_stream::Stream;
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
 /// The stream id that all unary calls share. The queue for signature verification serves streams
@@ -27,45 +27,6 @@ use tonic::{Status, Streaming};
 const UNARY_CALLS: u64 = 0;
 /// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
-
-pub(crate) type OutcomeStream = Pin<Box<dyn Stream<Item = Result<v1::Outcome, Status>> + Send>>;
-
-/// How many bytes of large receipts one stream may have queued. The node then waits for the client to
-/// read them. A transaction of 200 bytes can have a receipt of 256 KiB.
-const QUEUED_BYTES: u32 = 1 << 20;
-/// Smaller receipts are limited by their number alone.
-const LARGE_RECEIPT_BYTES: usize = 2 << 10;
-
-/// The outcomes of a stream that the connection has not taken yet.
-struct Outcomes {
-    queue: mpsc::Sender<(Result<v1::Outcome, Status>, Option<OwnedSemaphorePermit>)>,
-    room: Arc<Semaphore>,
-}
-
-impl Outcomes {
-    fn new() -> (Self, OutcomeStream) {
-        let (queue, receiver) = mpsc::channel(limits::SUBMITS_IN_FLIGHT);
-        let room = Arc::new(Semaphore::new(QUEUED_BYTES as usize));
-        (Self { queue, room }, Box::pin(ReceiverStream::new(receiver).map(|(outcome, _)| outcome)))
-    }
-
-    /// Waits for room, and queues `outcome`. Fails if the client has disconnected.
-    async fn send(&self, outcome: Result<v1::Outcome, Status>) -> Result<(), ()> {
-        use v1::outcome::Result::{Receipt, Superseded};
-        let bytes = match outcome.as_ref().map(|outcome| &outcome.result) {
-            Ok(Some(Receipt(receipt) | Superseded(receipt))) => {
-                receipt.result.len() + receipt.tx.as_ref().map_or(0, |tx| tx.payload.len())
-            }
-            _ => 0,
-        };
-        let mut room = None;
-        if bytes >= LARGE_RECEIPT_BYTES {
-            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUED_BYTES);
-            room = self.room.clone().acquire_many_owned(bytes).await.ok();
-        }
-        self.queue.send((outcome, room)).await.map_err(drop)
-    }
-}
 
 /// A transaction that waits for its outcome.
 #[derive(Clone, Copy)]
@@ -138,9 +99,9 @@ impl Service {
     /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
     /// So before passing on a refusal, this function checks whether a transaction in an older block
     /// has already used the same session and number.
-    async fn settle(&self, submitted: Submitted, answer: Answer) -> v1::Outcome {
+    async fn settle(&self, submitted: Submitted, answer: &Answer) -> v1::Outcome {
         let (id, sender) = (submitted.id, submitted.nonce.sender);
-        let Answer::Refused(refusal) = &answer else { return answered(id, &answer) };
+        let Answer::Refused(refusal) = answer else { return answered(id, answer) };
         if refusal.code == ErrorCode::Unregistered {
             let name = || access_log::name_of(&self.shared.state.read(), &sender);
             access_log::refused_sender(&sender, name);
@@ -150,9 +111,9 @@ impl Service {
         // unverified (`Busy`) or invalid (`BadSignature`): anybody could have sent such a
         // transaction.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
-            return answered(id, &answer);
+            return answered(id, answer);
         }
-        let code = refusal.code;
+        let (code, answer) = (refusal.code, Answer::Refused(*refusal));
         let read =
             self.slowly(move |service| Ok::<_, Status>(service.settle_refusal(&submitted, code, &answer)));
         read.await.unwrap_or_else(|_| refused(id, ErrorCode::NotReady, 100))
@@ -195,14 +156,15 @@ impl Service {
         post(&self.core, CoreInput::Event(Event::Forget { token }));
     }
 
-    /// Answers each transaction of a client's stream as soon as its outcome is known.
-    pub(crate) fn submit_stream(&self, requests: Streaming<v1::SubmitRequest>) -> OutcomeStream {
-        let (outcomes, stream) = Outcomes::new();
+    /// Answers each transaction of a client's stream as soon as its outcome is known. Returns the
+    /// body of the answer.
+    pub(crate) fn submit_stream(&self, requests: Streaming<v1::SubmitRequest>) -> Body {
+        let (outcomes, body) = Outcomes::new(budget::Call::current());
         self.shared.metrics.stream_opened();
         let client = self.shared.next_client();
         let serving = access_log::in_call(self.clone().serve_stream(client, requests, outcomes));
         tokio::spawn(budget::Call::current().scope(serving));
-        stream
+        body
     }
 
     async fn serve_stream(self, client: u64, mut requests: Streaming<v1::SubmitRequest>, outcomes: Outcomes) {
@@ -232,12 +194,12 @@ impl Service {
                 Some((token, answer)) = answers.recv() => {
                     if let Some(submitted) = in_flight.remove(&token) {
                         pace.answered(&answer, submitted.bytes);
-                        if outcomes.send(Ok(self.settle(submitted, answer).await)).await.is_err() {
+                        if outcomes.send_made(|| self.settle(submitted, &answer)).await.is_err() {
                             break;
                         }
                     }
                 }
-                () = outcomes.queue.closed() => break,
+                () = outcomes.closed() => break,
                 () = &mut ended => break,
             }
             if let Some(invalid) = pace.too_many_invalid() {
@@ -262,7 +224,7 @@ impl Service {
         let call = Call { service: self, token, waits: true };
         let wait = Duration::from_millis(u64::from(request.wait_ms)).min(MAX_WAIT);
         match self.within(wait, receiver.recv()).await {
-            Some(Some((_, answer))) => call.answered(self.settle(submitted, answer).await),
+            Some(Some((_, answer))) => call.answered(self.settle(submitted, &answer).await),
             _ => unknown(submitted.id, "no certificate came in time"),
         }
     }
@@ -311,6 +273,3 @@ async fn sleep_until(moment: Option<tokio::time::Instant>) {
         None => std::future::pending().await,
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -58,3 +58,15 @@ async fn the_reads_of_one_connection_wait_for_each_other_unless_they_hold_room()
     let _room = further.room(1).await;
     assert!(further.turn().now_or_never().is_some());
 }
+
+#[tokio::test]
+async fn a_slow_stream_waits_for_its_own_client_outside_the_line() {
+    let budget = Arc::<Budget>::default();
+    let slow = call(&budget);
+    let previous = slow.admit(answer(LARGE + 1), None).unwrap();
+    let mut room = pin!(slow.room(LARGE));
+    assert!(room.as_mut().now_or_never().is_none());
+    assert!(budget.0[2].line.try_lock().is_ok(), "only the first in the line closes connections");
+    drop(previous);
+    assert!(slow.admit(answer(LARGE), Some(room.await)).is_ok());
+}

@@ -4,6 +4,7 @@
 mod access;
 mod blocks;
 mod changes;
+pub(crate) mod expiry_tables;
 mod input;
 mod lists;
 pub(crate) mod problem;

@@ -1,6 +1,6 @@
 //! Serves single blocks, and streams new blocks as server-sent events.
 
-use super::changes::Expiries;
+use super::expiry_tables::Follower;
 use super::input::NoParameters;
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Block;
@@ -14,16 +14,13 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{KvExpiring, Query as Local};
-use quorate_types::{LedgerTime, Seq};
+use quorate_types::Seq;
 use serde::Deserialize;
 use std::convert::Infallible;
 use std::time::Duration;
+use tonic::Status;
 use utoipa::IntoParams;
 
-/// How many extra blocks the node reads before the first block of an event stream that starts in
-/// the past. Each event lists the keys that expired in its block. The state no longer holds expired
-/// keys, so the node must learn their expiry times from the earlier blocks that wrote them.
-const BLOCKS_BEFORE: u64 = 256;
 /// After this long without an event, the node sends a comment, so that proxies keep the stream open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
@@ -95,15 +92,9 @@ pub(super) async fn events(
             Err(Problem::pruned(why))
         };
     }
-    // Events for past blocks must list the keys that expired in those blocks, but the state no
-    // longer has these keys. So start reading earlier, to learn the keys' expiry times from the
-    // blocks that wrote them.
-    let mut from_height = first;
-    if first <= newest {
-        from_height = first.saturating_sub(BLOCKS_BEFORE).max(oldest.get());
-    }
-    let place = service.subscriber_place(from_height)?;
-    let encode = event_encoder(first, expiries(&service).await?);
+    let place = service.subscriber_place(first)?;
+    let (follower, from_height) = follow(&service, first, oldest.get(), newest).await?;
+    let encode = event_encoder(first, follower);
     let blocks = service.blocks(place, v1::SubscribeRequest { from_height, without_outputs: false }, encode);
     let events = stream::unfold(blocks, |mut blocks| async move {
         let event = match tokio::time::timeout(KEEP_ALIVE, blocks.next()).await {
@@ -119,24 +110,25 @@ pub(super) async fn events(
 }
 
 /// Returns a function that encodes each block of a stream as an event. The blocks before `first`
-/// only update `expiries`, and yield no bytes.
-fn event_encoder(first: u64, mut expiries: Expiries) -> impl FnMut(v1::Block) -> Vec<u8> {
-    let (mut last, mut expired) = (0, Vec::new());
+/// only update the table of `follower`, and yield no bytes.
+fn event_encoder(first: u64, follower: Follower) -> impl FnMut(v1::Block) -> Result<Vec<u8>, Status> {
     move |block| {
         let height = block.header.as_ref().map_or(0, |header| header.height);
-        // A block comes again if its event had to wait for room in the budget.
-        if height != last {
-            (last, expired) = (height, expiries.take(&block));
-        }
+        let expired = follower.expired(height, &block)?;
         if height < first {
-            return Vec::new();
+            return Ok(Vec::new());
         }
+        let expired = expired.ok_or_else(|| {
+            Status::resource_exhausted(
+                "this stream has fallen too far behind: connect again with Last-Event-ID",
+            )
+        })?;
         let mut event = format!("event: block\nid: {height}\ndata: ").into_bytes();
-        let block = Block::from(block).with_expired(expired.clone());
+        let block = Block::from(block).with_expired(expired);
         serde_json::to_writer(&mut event, &block).expect("a block must have a JSON form");
         event.extend(b"\n\n");
         event.shrink_to_fit();
-        event
+        Ok(event)
     }
 }
 
@@ -154,19 +146,21 @@ fn is_event_source(headers: &HeaderMap) -> bool {
         || accepts.is_some_and(|accepted| accepted.contains("text/event-stream"))
 }
 
-/// Reads the expiry time of each expiring key from the state.
-async fn expiries(service: &Service) -> Result<Expiries, Problem> {
-    let (mut expiries, mut after) = (Expiries::default(), Vec::new());
+/// Returns a table that has the expiry time of each expiring key in the state, and the first block
+/// that the stream must read.
+async fn follow(service: &Service, first: u64, oldest: u64, newest: u64) -> Result<(Follower, u64), Status> {
+    let found = service
+        .slowly(move |service| Ok::<_, Status>(service.reading.expiry_tables.follow(first, oldest, newest)));
+    let (follower, from_height) = found.await?;
     loop {
-        let query = Some(Local::KvExpiring(KvExpiring { after, ..KvExpiring::default() }));
-        let answer = service.read_local(v1::ReadLocalRequest { query, asked_ms: 0 }).await?;
-        for entry in answer.entries {
-            expiries.set(entry.key, entry.expires_ms.map(LedgerTime));
+        let loading = follower.clone();
+        let page = service.slowly(move |service| {
+            loading
+                .load(|after| service.read(Local::KvExpiring(KvExpiring { after, ..KvExpiring::default() })))
+        });
+        if !page.await? {
+            return Ok((follower, from_height));
         }
-        if answer.next.is_empty() {
-            return Ok(expiries);
-        }
-        after = answer.next;
     }
 }
 

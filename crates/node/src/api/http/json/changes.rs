@@ -7,6 +7,9 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use utoipa::ToSchema;
 
+/// The approximate memory for a key in a collection, apart from the key's bytes.
+pub(super) const KEY_OVERHEAD_BYTES: usize = 64;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub(super) struct Change {
     key: Bytes,
@@ -89,9 +92,15 @@ pub(super) fn changes(
 pub(super) struct Expiries {
     times: BTreeMap<Vec<u8>, LedgerTime>,
     due: BTreeSet<(LedgerTime, Vec<u8>)>,
+    key_bytes: usize,
 }
 
 impl Expiries {
+    /// The approximate memory that this table takes.
+    pub(super) fn bytes(&self) -> usize {
+        2 * (self.key_bytes + self.times.len() * KEY_OVERHEAD_BYTES)
+    }
+
     /// Sets when `key` expires. `None` means never.
     pub(super) fn set(&mut self, key: Vec<u8>, expires: Option<LedgerTime>) {
         let before = match expires {
@@ -100,7 +109,9 @@ impl Expiries {
         };
         if let Some(before) = before {
             self.due.remove(&(before, key.clone()));
+            self.key_bytes -= key.len();
         }
+        self.key_bytes += expires.map_or(0, |_| key.len());
         self.due.extend(expires.map(|expires| (expires, key)));
     }
 
@@ -109,7 +120,7 @@ impl Expiries {
         let later = self.due.split_off(&(LedgerTime(time.0.saturating_add(1)), Vec::new()));
         let expired = std::mem::replace(&mut self.due, later);
         let keys = expired.into_iter().map(|(_, key)| key);
-        keys.inspect(|key| _ = self.times.remove(key)).collect()
+        keys.inspect(|key| self.key_bytes -= self.times.remove(key).map_or(0, |_| key.len())).collect()
     }
 
     /// Applies `block`, the next block in the stream. Returns the keys that have expired since the

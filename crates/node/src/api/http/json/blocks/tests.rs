@@ -22,12 +22,11 @@ fn the_last_event_id_must_be_a_height() {
 
 #[test]
 fn an_event_that_is_made_again_lists_the_same_expired_keys() {
-    let mut expiries = Expiries::default();
-    expiries.set(b"gone".to_vec(), Some(LedgerTime(15)));
-    let mut encode = event_encoder(2, expiries);
+    let follower = super::super::expiry_tables::tests::follow(&Default::default(), 2, &[(b"gone", 15)]);
+    let mut encode = event_encoder(2, follower.unwrap());
     let mut event = |height| {
         let header = Some(v1::Header { height, time_ms: 10 * height, ..Default::default() });
-        String::from_utf8(encode(v1::Block { header, ..Default::default() })).unwrap()
+        String::from_utf8(encode(v1::Block { header, ..Default::default() }).unwrap()).unwrap()
     };
     assert_eq!(event(1), "");
     let first = event(2);
