@@ -90,7 +90,11 @@ impl Service {
             proven,
             index,
             || with_blocks(&self.shared, |blocks| blocks.batch(height)),
-            || with_blocks(&self.shared, |blocks| blocks.block(height)),
+            || {
+                with_blocks(&self.shared, |blocks| {
+                    Ok(blocks.block(height)?.map(|stored| (stored.block, stored.results)))
+                })
+            },
         )
     }
 }

@@ -6,9 +6,8 @@
 
 use quorate_crypto::{MerkleTree, transaction_id};
 use quorate_proof::Receipt;
-use quorate_storage::StoredBlock;
 use quorate_storage::blocks::ProvenHeader;
-use quorate_types::{Batch, Header, Seq, TransactionResult};
+use quorate_types::{Batch, Block, Header, Seq, TransactionResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,6 +18,9 @@ const SMALL_RESULT_BYTES: usize = 1_024;
 /// The approximate memory for a block, or for a transaction in the trees.
 const OVERHEAD_BYTES: usize = 384;
 
+/// A block, and the result of each of its transactions.
+type WithResults = (Block, Vec<TransactionResult>);
+
 /// The trees of the blocks from which receipts were recently made.
 #[derive(Default)]
 pub(crate) struct Receipts {
@@ -27,7 +29,7 @@ pub(crate) struct Receipts {
     /// Counts the receipts, to tell which trees were used least recently.
     made: u64,
     /// The block that was last read in full.
-    last: Option<StoredBlock>,
+    last: Option<WithResults>,
 }
 
 struct Trees {
@@ -40,19 +42,19 @@ struct Trees {
 }
 
 impl Trees {
-    fn of(stored: &StoredBlock) -> Self {
-        let all = stored.block.batch.as_ref().map_or(&[][..], |batch| &batch.transactions);
+    fn of((block, results): &WithResults) -> Self {
+        let all = block.batch.as_ref().map_or(&[][..], |batch| &batch.transactions);
         let ids: Vec<_> = all.iter().map(|signed| transaction_id(&signed.transaction)).collect();
         let leaves = ids.iter().zip(all).map(|(id, signed)| [&id.0[..], &signed.signature.0[..]].concat());
         let (mut small_results, mut bytes) = (Vec::new(), OVERHEAD_BYTES * (1 + ids.len()));
-        let results = MerkleTree::new(ids.iter().zip(&stored.results).map(|(id, result)| {
+        let results = MerkleTree::new(ids.iter().zip(results).map(|(id, result)| {
             let leaf = result.leaf_bytes(id);
             let is_small = leaf.len() <= SMALL_RESULT_BYTES;
             small_results.push(is_small.then(|| result.clone()));
             bytes += if is_small { leaf.len() } else { 0 };
             leaf
         }));
-        let header = stored.block.header.clone();
+        let header = block.header.clone();
         Self { header, transactions: MerkleTree::new(leaves), results, small_results, bytes, used: 0 }
     }
 }
@@ -65,13 +67,13 @@ impl Receipts {
         (header, links, certificate): ProvenHeader,
         index: u32,
         read_batch: impl FnOnce() -> Result<Option<Arc<Batch>>, E>,
-        read_block: impl FnOnce() -> Result<Option<StoredBlock>, E>,
+        read_block: impl FnOnce() -> Result<Option<WithResults>, E>,
     ) -> Result<Option<Receipt>, E> {
         let (height, at) = (header.height, index as usize);
         let trees = self.trees.get(&height).filter(|trees| trees.header == header);
         let (has_trees, small) =
             (trees.is_some(), trees.and_then(|trees| trees.small_results.get(at)?.clone()));
-        let is_last = self.last.as_ref().is_some_and(|last| last.block.header == header);
+        let is_last = self.last.as_ref().is_some_and(|(last, _)| last.header == header);
         let (batch, result) = if small.is_some() && !is_last {
             (read_batch()?, small)
         } else {
@@ -79,8 +81,8 @@ impl Receipts {
                 self.last = None;
                 self.last = read_block()?;
             }
-            let Some(stored) = &self.last else { return Ok(None) };
-            let found = (stored.block.batch.clone(), stored.results.get(at).cloned());
+            let Some(stored @ (block, results)) = &self.last else { return Ok(None) };
+            let found = (block.batch.clone(), results.get(at).cloned());
             if !has_trees {
                 self.keep(height, Trees::of(stored));
             }

@@ -1,11 +1,11 @@
 use super::*;
 use quorate_types::{
-    Block, BlockCertificate, CertificateKind, Digest, Epoch, LedgerId, LedgerTime, Number, PublicKey,
-    SessionId, Signature, SignedTransaction, Transaction,
+    BlockCertificate, CertificateKind, Digest, Epoch, LedgerId, LedgerTime, Number, PublicKey, SessionId,
+    Signature, SignedTransaction, Transaction,
 };
 
 /// A block whose transactions have outputs of the given sizes.
-fn block(height: u64, outputs: &[usize]) -> StoredBlock {
+fn block(height: u64, outputs: &[usize]) -> WithResults {
     let signed = |number| {
         let transaction = Transaction {
             ledger: LedgerId([1; 32]),
@@ -22,12 +22,12 @@ fn block(height: u64, outputs: &[usize]) -> StoredBlock {
     let header = Header::for_tests(LedgerId([1; 32]), Seq::new(height));
     let results =
         outputs.iter().map(|size| TransactionResult::Committed { output: vec![3; *size] }).collect();
-    StoredBlock { block: Block { header, batch: Some(Arc::new(batch)) }, results }
+    (Block { header, batch: Some(Arc::new(batch)) }, results)
 }
 
 /// Makes a receipt, and says whether the whole block was read for it.
-fn make(receipts: &mut Receipts, stored: &StoredBlock, index: u32) -> (Receipt, bool) {
-    let header = stored.block.header.clone();
+fn make(receipts: &mut Receipts, stored: &WithResults, index: u32) -> (Receipt, bool) {
+    let header = stored.0.header.clone();
     let certificate = BlockCertificate {
         epoch: Epoch::ZERO,
         height: header.height,
@@ -40,8 +40,7 @@ fn make(receipts: &mut Receipts, stored: &StoredBlock, index: u32) -> (Receipt, 
         is_read = true;
         Ok::<_, ()>(Some(stored.clone()))
     };
-    let made =
-        receipts.make((header, Vec::new(), certificate), index, || Ok(stored.block.batch.clone()), whole);
+    let made = receipts.make((header, Vec::new(), certificate), index, || Ok(stored.0.batch.clone()), whole);
     (made.unwrap().unwrap(), is_read)
 }
 
@@ -60,7 +59,7 @@ fn a_block_is_read_once_for_all_its_small_results() {
     ];
     for (at, index, is_read) in asked {
         let (fresh, _) = make(&mut Receipts::default(), &blocks[at], index);
-        assert_eq!(fresh.result, blocks[at].results[index as usize]);
+        assert_eq!(fresh.result, blocks[at].1[index as usize]);
         assert_eq!(make(&mut receipts, &blocks[at], index), (fresh, is_read), "block {at}, index {index}");
     }
 }
