@@ -5,7 +5,7 @@ use crate::application::{Execution, TransactionContext};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::config::LedgerConfig;
 use crate::governance::{Epochs, GovernanceCall};
-use crate::kv::{self, BlindPuts, PassedExpiries};
+use crate::kv::{self, BlindPuts, Sweeps};
 use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
@@ -13,7 +13,7 @@ use crate::program::{ActiveRules, Chosen};
 use crate::registry::{is_registered, remove_ended_keys};
 use crate::sessions::{Sessions, check_validity};
 use crate::state::State;
-use crate::tree::{Tails, Tree};
+use crate::tree::Tails;
 use quorate_types::{
     FailReason, LedgerTime, Seq, SignedTransaction, Transaction, TransactionId, TransactionNonce,
     TransactionResult, VoidReason, governance,
@@ -30,8 +30,8 @@ pub(crate) struct BlockEffects {
     pub(crate) changes: Changes,
     /// New ends for stored values that `changes` leaves alone.
     pub(crate) tails: Tails,
-    /// Further removals, if the block has too many for `changes`.
-    pub(crate) expiries: Option<PassedExpiries>,
+    /// Removals that come before `changes`.
+    pub(crate) sweeps: Sweeps,
     /// The puts that did not read the old value (see `kv/blind_puts.rs`). A put's output says
     /// whether its key existed, but these puts do not know that yet. Their outputs in `results`
     /// provisionally say that it did not. `Machine` corrects the outputs when it applies the block.
@@ -48,8 +48,6 @@ pub(crate) struct BlockExecution<'a> {
     epochs: &'a Epochs,
     height: Seq,
     time: LedgerTime,
-    /// The state before the block.
-    tree: &'a Tree,
     state: BlockState<'a>,
     sessions: Sessions,
     results: Vec<TransactionResult>,
@@ -83,7 +81,6 @@ impl<'a> BlockExecution<'a> {
             epochs,
             height,
             time,
-            tree: &before.tree,
             state,
             sessions,
             results: Vec::new(),
@@ -207,14 +204,10 @@ impl<'a> BlockExecution<'a> {
     /// during the block.
     pub(crate) fn finish(mut self) -> std::io::Result<BlockEffects> {
         let defers_sweeps = Arc::ptr_eq(&self.program.application, &kv::BUILT_IN);
-        let mut expiries = if defers_sweeps { PassedExpiries::of(&self.state, self.tree)? } else { None };
-        if let Some(expiries) = &mut expiries {
-            expiries.remove_some(&mut self.state)?;
-        }
-        self.state.sweep(self.time)?;
+        let sweeps = if defers_sweeps { Sweeps::of(&mut self.state) } else { Sweeps::default() };
         self.sessions.write_to(&mut self.state);
         let (changes, tails) = self.state.into_changes()?;
         let Self { results, consumed, blind_puts, panics, .. } = self;
-        Ok(BlockEffects { results, consumed, changes, tails, expiries, blind_puts, panics })
+        Ok(BlockEffects { results, consumed, changes, tails, sweeps, blind_puts, panics })
     }
 }

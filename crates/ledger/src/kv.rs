@@ -7,7 +7,7 @@ mod sweeps;
 
 pub(crate) use blind_puts::{BlindPut, BlindPuts};
 pub(crate) use entry::without_value;
-pub(crate) use sweeps::{PassedExpiries, has_ended};
+pub(crate) use sweeps::Sweeps;
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;
@@ -20,7 +20,7 @@ use quorate_types::{
     FailReason, Lease, LedgerTime, Operation, OperationOutput, Operations, PublicKey, RuleSet, TopicLeaf,
 };
 use std::sync::{Arc, LazyLock};
-use sweeps::sweep;
+use sweeps::{sweep_entry, sweep_lease};
 
 /// The application `kv`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -342,7 +342,7 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
     }
     let Some((_, key)) = due_of(&due).filter(|(time, _)| *time <= context.time) else { return };
     if !state.defers_sweeps {
-        sweep(state, &entry_key(key), context.time);
+        sweep_entry(state, &entry_key(key), context.time);
         state.delete(&due);
     }
     state.put(&LAST, due);
@@ -376,7 +376,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
             }
             break;
         };
-        sweep(state, &key, context.time);
+        sweep_lease(state, &key, context.time);
         review = Review::After(key[1..].to_vec());
     }
     if review != begin {

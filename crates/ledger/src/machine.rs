@@ -286,7 +286,7 @@ impl Machine {
         batch: Option<Arc<HashedBatch>>,
         effects: BlockEffects,
     ) -> io::Result<Arc<ExecutedBlock>> {
-        let BlockEffects { mut results, consumed, changes, tails, expiries, blind_puts, panics } = effects;
+        let BlockEffects { mut results, consumed, changes, tails, sweeps, blind_puts, panics } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
             MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, signed)));
@@ -298,13 +298,15 @@ impl Machine {
         // so its output is corrected below, when the writes are applied (see `kv/blind_puts.rs`).
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let (own_changes, oversized_leaf) = (own_changes(&changes), OversizedLeaf::among(&changes));
+        // The sweeps work on a copy, so readers need not wait for them.
+        let swept = sweeps.carry_out(&self.state.read().tree, time)?;
         let mut state = self.state.write();
+        if let Some(swept) = swept {
+            state.tree = swept;
+        }
         state
             .tree
             .replace((&changes, &tails), |key, old| blind_puts.correct(&mut results, time, key, old))?;
-        if let Some(expiries) = expiries {
-            expiries.remove_rest(&mut state.tree, time).inspect_err(|_| state.tree.spoil())?;
-        }
         let results_tree = results_tree.unwrap_or_else(|| hash_results(&results));
         let parent = state.header_hash();
         let epoch = self.epochs.members.epoch();

@@ -5,14 +5,14 @@ mod key;
 mod layer;
 mod searches;
 
-use crate::kv::{self, BlindPut};
+use crate::kv::BlindPut;
 use crate::leaves::{Changes, Leaves};
 use crate::program::ActiveRules;
 use crate::registry;
 use crate::tree::{Glimpse, Outline, Tail, Tails, Tree};
 use key::Key;
 use layer::{Found, Layer};
-use quorate_types::{LedgerTime, PublicKey, Refusal, RuleSet, StateKey, TransactionId};
+use quorate_types::{PublicKey, Refusal, RuleSet, StateKey, TransactionId};
 use searches::Searches;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -205,14 +205,9 @@ impl<'a> BlockState<'a> {
         self.changes.get(&key.to_vec().into())?.clone()
     }
 
-    /// Adds `key` to those that [`BlockState::sweep`] examines.
-    pub(crate) fn defer_sweep(&mut self, key: Vec<u8>) {
-        self.changes.sweeps.push(key.into());
-    }
-
-    /// Carries out the sweeps that transactions have deferred (see `kv/sweeps.rs`).
-    pub(crate) fn sweep(&mut self, time: LedgerTime) -> io::Result<()> {
-        self.changes.sweep(|key| kv::has_ended(self.tree, key, time))
+    /// The keys whose sweeps transactions have deferred (see `kv/sweeps.rs`).
+    pub(crate) fn take_sweeps(&mut self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.changes.sweeps)
     }
 
     /// Returns the changes that the block has made, or the error if a read of the state has failed.
@@ -319,12 +314,9 @@ impl<'a> Namespace<'a> {
         true
     }
 
-    /// Leaves the sweep of `key` to the end of the block, if that is allowed.
-    pub(crate) fn defer_sweep(&mut self, key: &[u8]) -> bool {
-        if self.defers_sweeps {
-            self.changes.sweeps.push(self.full_key(key));
-        }
-        self.defers_sweeps
+    /// Leaves the sweep of the lease `key` to the end of the block.
+    pub(crate) fn defer_sweep(&mut self, key: &[u8]) {
+        self.changes.sweeps.push([&self.prefix, key].concat());
     }
 
     /// Sets a key. Keep key and value below [`crate::SAFE_LEAF_BYTES`] together, or other replicas

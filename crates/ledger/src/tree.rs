@@ -29,6 +29,7 @@ mod page;
 mod pages;
 mod prefetch;
 mod row;
+mod sweep;
 
 use crate::leaves::Changes;
 use merkle::{Change, Replaced};
@@ -47,6 +48,7 @@ pub use builder::TreeBuilder;
 pub use check::PageCheck;
 pub(crate) use outline::{Glimpse, Outline, Tail};
 pub use pages::{PageLog, PageReader, TreeSizes};
+pub(crate) use sweep::{Candidate, Condition};
 
 /// A key with its value.
 pub type Leaf = (Vec<u8>, Vec<u8>);
@@ -165,7 +167,7 @@ impl Tree {
     }
 
     /// Makes every read fail, because a change was applied only in part.
-    pub(crate) fn spoil(&mut self) {
+    fn spoil(&mut self) {
         self.keys.target = Target::Page(Place { address: 0, length: 0, checksum: [0; 8] });
         (self.merkle.link, self.pages) = (self.keys.clone(), Pages::default());
     }

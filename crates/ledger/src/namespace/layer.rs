@@ -3,11 +3,9 @@
 use super::key::Key;
 use crate::leaves::Changes;
 use crate::tree::{Tail, Tails};
-use quorate_crypto::sparse::key_hash;
 use quorate_types::StateKey;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 /// A key that a search has found, with its value if a layer has written one.
@@ -24,8 +22,8 @@ pub(crate) struct Layer {
     /// New ends for the values in `written` or below the layer. Keeping them apart saves a copy of
     /// the value for each change.
     tails: BTreeMap<Key, Tail>,
-    /// Keys to remove at the end of the block if their leaves have ended (see `kv/sweeps.rs`).
-    pub(super) sweeps: Vec<Key>,
+    /// Leases to remove at the end of the block if they have ended (see `kv/sweeps.rs`).
+    pub(super) sweeps: Vec<Vec<u8>>,
     /// Ranges that searches have stepped over, from the first key to the first key after the range.
     /// The layer has changed every key that the state below it has in such a range. That stays true
     /// whatever the layer changes later.
@@ -68,24 +66,6 @@ impl Layer {
         above.removed.into_iter().for_each(|key| self.set(key, None));
         self.tails.extend(above.tails);
         self.sweeps.extend(above.sweeps);
-    }
-
-    /// Removes those keys of `sweeps` that the layer has not changed, and for which `has_ended` says
-    /// so. Asks in the order of the Merkle tree, so that each of its pages is read once.
-    pub(super) fn sweep(&mut self, has_ended: impl Fn(&[u8]) -> io::Result<bool>) -> io::Result<()> {
-        let mut keys = std::mem::take(&mut self.sweeps);
-        keys.retain(|key| !self.has_changed(key));
-        let place = |key: &Key| key_hash(key).0.first_chunk().copied().map(u64::from_be_bytes);
-        let mut order: Vec<_> = keys.iter().map(place).zip(0..).collect();
-        order.sort_unstable();
-        let mut ended = vec![false; keys.len()];
-        for (_, at) in order {
-            ended[at] = has_ended(&keys[at])?;
-        }
-        self.removed.append(
-            &mut keys.into_iter().zip(ended).filter_map(|(key, ended)| ended.then_some(key)).collect(),
-        );
-        Ok(())
     }
 
     /// The first application key that is `from` or greater. `below` answers the same question for

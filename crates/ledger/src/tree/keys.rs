@@ -79,11 +79,20 @@ fn rows(pages: &Pages, row: &[u8], changes: &[Change<'_>]) -> Vec<Bounded> {
         bytes += row::size(*entry);
         if bytes >= share || at + 1 == entries.len() {
             let row = row::of(entries[first..=at].iter().copied());
-            rows.push((entries[first].0.into(), Link::to(Node::Row(row))));
+            let key = entries[first].0;
+            let bound = first.checked_sub(1).map_or(key, |before| separator(entries[before].0, key));
+            rows.push((bound.into(), Link::to(Node::Row(row))));
             (first, bytes) = (at + 1, 0);
         }
     }
     rows
+}
+
+/// The shortest beginning of `key` that is greater than `before`, which must be less than `key`. With
+/// whole keys as bounds, the branches above long keys would be as large as the rows.
+fn separator<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
+    let shared = before.iter().zip(key).take_while(|(one, other)| one == other).count();
+    key.get(..=shared).unwrap_or(key)
 }
 
 /// Iterates over a range of keys. The iteration ends after an error.

@@ -68,7 +68,7 @@ impl<'a> Change<'a> {
 /// A key hash, with its key and value.
 type Leaf<'a> = (Digest, row::Entry<'a>);
 
-fn leaves_in(row: &[u8]) -> impl Iterator<Item = Leaf<'_>> {
+pub(super) fn leaves_in(row: &[u8]) -> impl Iterator<Item = Leaf<'_>> {
     row::entries(row).map(|entry| (key_hash(entry.0), entry))
 }
 
@@ -97,11 +97,11 @@ fn bytes_of(leaves: &[Leaf<'_>]) -> u64 {
     leaves.iter().map(|(_, (key, value))| (key.len() + value.len()) as u64).sum()
 }
 
-fn fits_row(sizes: &TreeSizes, leaves: u64, bytes: u64) -> bool {
+pub(super) fn fits_row(sizes: &TreeSizes, leaves: u64, bytes: u64) -> bool {
     leaves <= 1 || (leaves <= sizes.row_leaves && bytes <= sizes.row_bytes as u64)
 }
 
-fn misplaced() -> io::Error {
+pub(super) fn misplaced() -> io::Error {
     damaged("a page does not match its position in the Merkle tree")
 }
 
@@ -154,7 +154,7 @@ impl Subtree {
         Self { hash: hash_of(depth, leaves), leaves: count, bytes, link }
     }
 
-    fn is_large_leaf(&self, sizes: &TreeSizes) -> bool {
+    pub(super) fn is_large_leaf(&self, sizes: &TreeSizes) -> bool {
         self.leaves == 1 && self.bytes > sizes.row_bytes as u64
     }
 
@@ -230,17 +230,25 @@ impl Subtree {
                     self.link.sum_up();
                     return Ok(());
                 }
-                if self.leaves == 1 {
-                    // The last leaf moves up with its row, which may be large.
-                    std::mem::take(if left.leaves == 1 { left } else { right })
-                } else {
-                    let mut joined = Vec::new();
-                    self.each_row(pages, &mut |row| joined.extend_from_slice(row))?;
-                    Self::changed_row(pages, depth, &joined, &[], replaced)?
-                }
+                Self::joined(pages, std::mem::take(left), std::mem::take(right))?
             }
         };
         Ok(())
+    }
+
+    /// The parent of two subtrees whose leaves fit into one row. No leaf is hashed again.
+    pub(super) fn joined(pages: &Pages, left: Self, right: Self) -> io::Result<Self> {
+        let (leaves, bytes) = (left.leaves + right.leaves, left.bytes + right.bytes);
+        if leaves <= 1 {
+            // The last leaf moves up with its row, which may be large.
+            return Ok(if left.leaves == 1 { left } else { right });
+        }
+        let mut joined = Vec::new();
+        for half in [&left, &right] {
+            half.each_row(pages, &mut |row| joined.extend_from_slice(row))?;
+        }
+        let link = Link::to(Node::Row(joined.into()));
+        Ok(Self { hash: node_hash(&left.hash, &right.hash), leaves, bytes, link })
     }
 
     fn changed_row(

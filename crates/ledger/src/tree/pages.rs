@@ -277,6 +277,31 @@ impl Pages {
         cached.map_or_else(|| self.read(link), Ok)
     }
 
+    /// Shows the node at `link` to `replace`, which may return what takes its place. Afterwards the
+    /// cache holds the node only if it stays.
+    pub(super) fn revise<T>(
+        &self,
+        link: &Link,
+        replace: impl FnOnce(&Node) -> io::Result<Option<T>>,
+    ) -> io::Result<Option<T>> {
+        if let Target::Memory { node, .. } = &link.target {
+            return replace(node);
+        }
+        let (Some(place), Some(backing)) = (link.place(), &self.backing) else {
+            return replace(&self.read(link)?);
+        };
+        let cached = backing.cache().get(place.address);
+        let was_cached = cached.is_some();
+        let node = cached.map_or_else(|| self.read(link), Ok)?;
+        let replacement = replace(&node)?;
+        if was_cached && replacement.is_some() {
+            self.forget(link);
+        } else if !was_cached && replacement.is_none() {
+            backing.cache().insert(place.address, node.clone(), Link::to(node).memory());
+        }
+        Ok(replacement)
+    }
+
     /// Describes the only leaf of the row at `link`. Reads the row only if the link lacks the
     /// description, and then only once.
     pub(super) fn large_leaf(&self, link: &Link) -> io::Result<LargeLeaf> {

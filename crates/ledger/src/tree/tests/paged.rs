@@ -346,3 +346,51 @@ fn a_large_value_without_an_outline_is_read_once() {
     assert!((500_000..550_000).contains(&log.disk().bytes_read));
     check(&tree, &model);
 }
+
+/// Sweeps the keys `numbers`.
+fn swept(tree: &Tree, numbers: &[u16], condition: &Condition<'_>) -> Option<Tree> {
+    tree.swept(|| numbers.iter().map(|number| Ok((key(*number).into(), condition)))).unwrap()
+}
+
+#[test]
+fn a_sweep_removes_the_candidates_that_meet_their_condition() {
+    let by_outline = Condition::Outline(&|outline| outline.length % 2 == 0);
+    let by_value = Condition::Value(&|value| value.len() % 2 == 0);
+    // Some candidates are absent, and some come twice.
+    let numbers: Vec<u16> = (100..1_600).chain((0..300).rev()).filter(|number| number % 7 > 0).collect();
+    for condition in [by_outline, by_value] {
+        let (_, mut tree, mut model) = filled(1_500, 4);
+        for (step, length) in [(4, 5), (9, 300), (10, 301)] {
+            apply(&mut tree, &mut model, set((0..1_500).step_by(step), Some(length)));
+        }
+        let after = swept(&tree, &numbers, &condition).unwrap();
+        check(&tree, &model);
+        for number in &numbers {
+            if model.get(&key(*number)).is_some_and(|value| value.len() % 2 == 0) {
+                model.remove(&key(*number));
+            }
+        }
+        check(&after.saved().unwrap(), &model);
+        assert!(swept(&after, &numbers, &condition).is_none());
+        let all = Vec::from_iter(0..1_500);
+        check(&swept(&after, &all, &Condition::Always).unwrap(), &Model::new());
+    }
+}
+
+#[test]
+fn a_sweep_that_removes_nothing_writes_nothing() {
+    let (log, tree, _) = filled(1_500, 4);
+    let written = log.disk().bytes.len();
+    assert!(swept(&tree, &Vec::from_iter(0..1_500), &Condition::Value(&|_| false)).is_none());
+    assert_eq!(log.disk().bytes.len(), written);
+}
+
+#[test]
+fn branches_do_not_repeat_long_keys() {
+    let long = |number| ([key(number), vec![0; 1_000]].concat(), Some(Arc::default()));
+    let (mut tree, mut model) = (MemoryLog::default().tree(TINY), Model::new());
+    apply(&mut tree, &mut model, (0..300).map(long).collect());
+    let tree = tree.saved().unwrap();
+    assert!(tree.keys.page_bytes < tree.bytes() * 5 / 4, "{}", tree.keys.page_bytes);
+    check(&tree, &model);
+}
