@@ -72,6 +72,11 @@ impl ExpectedLog {
 }
 
 impl ExpectedLog {
+    /// Notes that a write has stated that all durable records were synced.
+    pub(crate) fn confirm(&mut self) {
+        self.claimed = self.durable.len();
+    }
+
     /// Adds `bytes` to the count of damaged bytes in the log.
     pub(crate) fn damage(&mut self, bytes: usize) {
         self.spoilt += bytes;
@@ -112,7 +117,7 @@ impl WatchedLog<'_> {
     /// Confirms all durable records, as a node does at the end of its start.
     pub(crate) fn mark_synced(&mut self) -> Result<(), LogError> {
         self.log.mark_synced()?;
-        self.expected_log.claimed = self.expected_log.durable.len();
+        self.expected_log.confirm();
         Ok(())
     }
 }
@@ -133,7 +138,7 @@ impl Log for WatchedLog<'_> {
         self.log.sync()?;
         let appended = std::mem::take(&mut self.expected_log.appended);
         if !appended.is_empty() {
-            self.expected_log.claimed = self.expected_log.durable.len();
+            self.expected_log.confirm();
         }
         self.expected_log.durable.extend(appended);
         Ok(())

@@ -70,7 +70,11 @@ pub(crate) fn damage_is_repaired(retain_blocks: Option<u64>) {
     let mut world = filled(retain_blocks);
     assert_eq!(world.cluster.first_block(id(3)) > Some(Seq::new(1)), retain_blocks.is_some());
     let mut stops = 0;
-    for _ in 0..5 {
+    for round in 0..40 {
+        // A start notices most damage, so go on until the running replica has met some too.
+        if round >= 5 && stops > 0 {
+            break;
+        }
         world.cluster.crash(id(3));
         world.cluster.damage(id(3), DiskFault::StateBits);
         world.cluster.start(id(3));

@@ -167,6 +167,7 @@ fn d4_a_damaged_log_that_is_cut_short() {
     let record = |seq| Record::Vote(cluster.signed_by(ONE, prepare(0, seq, 1)));
     let mut expected = ExpectedLog::default();
     expected.found(&[record(1), record(2)]).unwrap();
+    expected.confirm();
     expected.damage(1);
     assert!(expected.clone().found(&[record(1), record(2)]).is_ok());
     assert!(expected.clone().found(&[record(1)]).is_err());
