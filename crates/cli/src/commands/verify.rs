@@ -108,8 +108,8 @@ impl Invalid {
             .what(format!("the ledger in {} is not what the members signed", files.named.display()))
             .why(format!("{why}; the blocks up to {good} are good"))
             .fix(
-                "verify the files of another replica, and restore this ledger from a replica whose files \
-                 are valid",
+                "a running node mends damaged block files from its peers. Otherwise verify the files of \
+                 another replica, and restore this ledger from a replica whose files are valid",
             )
     }
 }

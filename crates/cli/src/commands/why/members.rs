@@ -124,7 +124,7 @@ impl Snapshot<'_> {
         let of_alarm = |(member, alarm): (usize, String)| {
             if alarm.starts_with(quorate_node::HISTORY_GAP) {
                 let action = "the replica fetches these blocks by itself; if the gap stays, start or upgrade a \
-                              member that has them: see 'Damaged files' in docs/troubleshooting.md";
+                              member that has them: see 'Gaps in old blocks' in docs/troubleshooting.md";
                 return finding(
                     member,
                     "history",
