@@ -2,8 +2,10 @@
 //! gap, and close it with the help of its peers (D8).
 
 use crate::harness::{Net, Place, all_equal, copy, until};
+use crate::http::send;
 use crate::scrape::{get, value};
 use serde_json::Value;
+use std::io::read_to_string;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
@@ -59,6 +61,12 @@ fn flip(net: &Net<'_>, node: usize, entry: &str) {
     file.write_all_at(&[entry.as_bytes()[0] ^ 1], at as u64).unwrap();
 }
 
+fn index_files(net: &Net<'_>, node: usize) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(net.dir().join(format!("node{node}/data/state"))).unwrap();
+    let paths = files.map(|file| file.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|kind| kind == "index")).collect()
+}
+
 fn json_at(net: &Net<'_>, node: usize, path: &str) -> Value {
     let text = get(&net.api(node), path);
     serde_json::from_str(text.split_once("\r\n\r\n").unwrap().1).unwrap()
@@ -108,6 +116,17 @@ fn d8_a_flipped_bit_on_each_replica_costs_no_entry_and_no_receipt() {
         until("the replica mends its file", || count_logged(&net, node, "blocks_mended") > 0);
         until("the replica votes, and shows no gap", || all_equal(&net) && has_no_gap(&net, node));
     }
+    // Mending reads the index. Damage there must lead to a repair, and not end the process.
+    let height = json_at(&net, 0, "/v1/topics/log?limit=1")["entries"][0]["height"].as_u64().unwrap();
+    flip(&net, 0, &written[0].entry);
+    for path in index_files(&net, 0) {
+        let byte = std::fs::read(&path).unwrap()[40];
+        std::fs::File::options().write(true).open(path).unwrap().write_all_at(&[!byte], 40).unwrap();
+    }
+    get(&net.api(0), &format!("/v1/blocks/{height}"));
+    until("the replica rebuilds its index", || count_logged(&net, 0, "builds its index") > 0);
+    until("the replica mends its file", || count_logged(&net, 0, "blocks_mended") > 1);
+    until("the replica votes, and shows no gap", || all_equal(&net) && has_no_gap(&net, 0));
     (0..4).for_each(|node| serves(&net, node, &written));
     net.json(&["kv", "put", "after", "1"]);
     net.succeed(&["testnet", "down"]);
@@ -140,6 +159,50 @@ fn d8_a_gap_shows_until_a_peer_closes_it() {
     net.succeed(&["testnet", "start", "3"]);
     until("all replicas vote", || all_equal(&net));
     (0..2).for_each(|node| serves(&net, node, &written));
+}
+
+#[test]
+fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() {
+    let place = Place::beside_others(214);
+    let (net, _) = ledger_with_entries(&place);
+    net.succeed(&["testnet", "kill", "3"]);
+    let operations = r#"{"operations":[{"append":{"topic":"log","entry":"entry-number-5"}}]}"#;
+    std::fs::write(net.dir().join("tx.json"), operations).unwrap();
+    let signed = net.json(&["tx", "submit", "--dry-run", "--file", "tx.json"]);
+    let lost = net.json(&["tx", "submit", "--hex", signed["hex"].as_str().unwrap()])["height"].as_u64();
+    let height = || net.json(&["kv", "put", "small", "1"])["height"].as_u64().unwrap();
+    until("the logs drop the block", || height() > lost.unwrap() + 4 * CHECKPOINT_EVERY);
+    net.succeed(&["testnet", "down"]);
+    (0..3).for_each(|node| flip(&net, node, "entry-number-5"));
+    // Replica 0 rebuilds its index without the block. The others find the block in their indexes.
+    index_files(&net, 0).into_iter().for_each(|path| std::fs::remove_file(path).unwrap());
+    place.succeed(&["testnet", "up", "net", "--detach", "--only", "0"]);
+    net.succeed(&["testnet", "start", "1"]);
+    net.succeed(&["testnet", "start", "2"]);
+    until("the ledger commits", || net.run(&["kv", "put", "after", "1"]).status.success());
+
+    let (address, mut answer) = (net.api(0), String::new());
+    until("the replica is ready", || {
+        let host = format!("Host: {address}\r\n");
+        answer =
+            read_to_string(send(&address, "POST /v1/tx?wait_ms=30000", &host, &signed.to_string())).unwrap();
+        !answer.starts_with("HTTP/1.1 503")
+    });
+    assert!(answer.contains("Q0509"), "{answer}");
+    let outcome = get(&address, &format!("/v1/tx/{}", signed["txid"].as_str().unwrap()));
+    assert!(outcome.contains("its block is damaged on this replica (Q0509)"), "{outcome}");
+    for address in [address, net.api(1)] {
+        let read = get(&address, "/v1/topics/log?from=5");
+        assert!(read.starts_with("HTTP/1.1 503") && read.contains("is being fetched"), "{read}");
+        let error = net
+            .fail(&["--genesis", "genesis.toml", "-e", &address, "topic", "read", "log", "--from", "5"], 7)
+            .to_string();
+        assert!(error.contains("Q0503") && error.contains("is being fetched"), "{error}");
+    }
+
+    net.succeed(&["testnet", "start", "3"]);
+    until("the replica installs a state", || count_logged(&net, 3, "state_installed") > 0);
+    until("all replicas vote", || all_equal(&net));
 }
 
 #[test]

@@ -162,6 +162,12 @@ impl From<ClientError> for Failure {
         match error {
             ClientError::Key(error) => Self::from(error).recoded(failure.code),
             ClientError::NoTrustRoot | ClientError::NoEndpoint => failure,
+            ClientError::Unreachable(why) if why.contains(quorate_node::BLOCK_DAMAGED) => {
+                Self::new(ErrorCode::NotReady)
+                    .what("the replica cannot read a block at present")
+                    .why(why)
+                    .fix("ask another replica with --endpoint URL, or try again later")
+            }
             ClientError::Unreachable(why) => failure.fix(unreachable_fix(&why)).why(why),
             ClientError::NoKey => failure
                 .what("there is no key to sign with")

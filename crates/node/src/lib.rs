@@ -35,7 +35,7 @@ pub use diagnostics::{metrics, recording};
 pub use error::NodeError;
 pub use node::{RunningNode, run, run_with};
 pub use pipeline::dispatch::Outgoing;
-pub use pipeline::history::HISTORY_GAP;
+pub use pipeline::history::{BLOCK_DAMAGED, HISTORY_GAP};
 pub use quorate_storage::directory::{StoreAt, store_at};
 pub use signals::stop_signal;
 pub use startup::epochs::gateways;

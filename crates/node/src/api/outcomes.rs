@@ -47,15 +47,25 @@ impl Service {
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
         let mut outcome = self.wait_for(id, wait).await;
         // The transaction is not in the index. Either the transaction is still pending, or it is in
-        // a pruned block, which the index does not cover. The node cannot tell which. So the
-        // outcome stays unknown, and its text mentions pruning as a possible cause.
+        // a pruned or damaged block, which the index does not cover. The node cannot tell which. So
+        // the outcome stays unknown, and its text mentions the possible cause.
         if let Some(v1::outcome::Result::Unknown(unknown)) = &mut outcome.result
             && place.is_none()
-            && self.slowly(|service| service.first_block()).await.is_ok_and(|first| first > Seq::new(1))
+            && let Ok(Some(cause)) = self.slowly(|service| service.why_unindexed()).await
         {
-            unknown.why += &format!(", or this replica has removed its block ({})", ErrorCode::Pruned.code());
+            unknown.why += &format!(", or {cause} ({})", ErrorCode::Pruned.code());
         }
         Ok(outcome)
+    }
+
+    /// Why the index may lack a transaction that has executed.
+    fn why_unindexed(&self) -> Result<Option<&'static str>, Status> {
+        Ok(match (self.first_block()? > Seq::new(1), self.shared.index_may_have_gap()) {
+            (true, true) => Some("this replica has removed its block, or the block is damaged here"),
+            (true, false) => Some("this replica has removed its block"),
+            (false, true) => Some("its block is damaged on this replica"),
+            (false, false) => None,
+        })
     }
 
     /// The height of the block that has the transaction `id`, and the outcome if the stored blocks

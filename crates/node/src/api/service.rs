@@ -8,11 +8,13 @@ use crate::api::delivery::Encoded;
 use crate::api::members::Readiness;
 use crate::api::slow_reads::Reading;
 use crate::pipeline::channel::{Sender, post};
+use crate::pipeline::history::BLOCK_DAMAGED;
 use crate::pipeline::inputs::{CoreInput, Explanation, StateInput};
 use crate::pipeline::shared::{Closed, Shared};
 use crate::pipeline::verify::VerifyQueue;
 use quorate_api::v1;
 use quorate_api::v1::ledger_server::Ledger;
+use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, Index, RealDisk};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +47,14 @@ pub(crate) fn with_blocks<R>(
     shared: &Shared,
     work: impl FnOnce(&mut BlockStore<RealDisk>) -> std::io::Result<R>,
 ) -> Result<R, Status> {
-    shared.with_blocks(work).map_err(stopping)?.map_err(|error| Status::data_loss(error.to_string()))
+    let failed =
+        |error| if is_damage(&error) { damaged(error) } else { Status::data_loss(error.to_string()) };
+    shared.with_blocks(work).map_err(stopping)?.map_err(failed)
+}
+
+/// The error for a read that needs a damaged block.
+pub(crate) fn damaged(detail: impl std::fmt::Display) -> Status {
+    Status::data_loss(format!("{BLOCK_DAMAGED} ({detail}): ask another replica, or try again later"))
 }
 
 impl Service {

@@ -73,15 +73,18 @@ impl Service {
     }
 
     /// Whether a refused transaction may already have executed in a block that has since been
-    /// pruned. `code` is the core's reason for the refusal. If the transaction may have executed,
-    /// the client must get `Pruned` instead of that reason. Otherwise the client would conclude
-    /// that the transaction had no effect, and might perform the same operation twice.
+    /// pruned or damaged. `code` is the core's reason for the refusal. If the transaction may have
+    /// executed, the client must get `Pruned` instead of that reason. Otherwise the client would
+    /// conclude that the transaction had no effect, and might perform the same operation twice.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
             return false;
         }
         let last_removed = self.shared.blocks.with(|blocks| blocks.base().map(|base| base.header.time));
-        let Ok(Some(time)) = last_removed else { return false };
+        let (last_removed, has_gap) = (last_removed.ok().flatten(), self.shared.index_may_have_gap());
+        if last_removed.is_none() && !has_gap {
+            return false;
+        }
         let parameters = &self.shared.trust.genesis().parameters;
         let state = self.shared.state.read();
         let session = state.session(nonce.sender, nonce.session);
@@ -91,7 +94,9 @@ impl Service {
             // forgets a session only after all the session's transactions have expired. So if this
             // transaction executed in a forgotten session, it must have expired by now.
             None => {
-                *valid_until < state.time() && *valid_until <= time.plus_millis(parameters.max_validity_ms)
+                let was_valid =
+                    |time: LedgerTime| *valid_until <= time.plus_millis(parameters.max_validity_ms);
+                *valid_until < state.time() && (has_gap || last_removed.is_some_and(was_valid))
             }
         }
     }
@@ -123,10 +128,14 @@ impl Service {
     /// This is a slow read.
     fn settle_refusal(&self, submitted: &Submitted, code: ErrorCode, answer: &Answer) -> v1::Outcome {
         let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
+        // A gap may close during the lookup, and blocks may be pruned, so ask before and after it.
+        let was_in_doubt = self.may_be_pruned(submitted, code);
         match self.look_up(|found| found.number(&number_key(&sender, session, number))) {
             // The lookup found no transaction with this number, but one may still have executed.
-            // This replica may have pruned its block, or skipped the block in a state transfer.
-            Ok(None) if self.may_be_pruned(submitted, code) => refused(id, ErrorCode::Pruned, 0),
+            // This replica may have pruned or lost its block, or skipped it in a state transfer.
+            Ok(None) if was_in_doubt || self.may_be_pruned(submitted, code) => {
+                refused(id, ErrorCode::Pruned, 0)
+            }
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {
                 Ok(Some(receipt)) => {

@@ -2,7 +2,7 @@
 //! there are, and a running hash over them. So this module reads the entries from the blocks that
 //! this replica still has.
 
-use crate::api::service::{Service, with_blocks};
+use crate::api::service::{Service, damaged, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
 use quorate_crypto::transaction_id;
 use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId, limits};
@@ -45,7 +45,7 @@ impl Service {
         limit: usize,
         (length, height): (u64, Seq),
     ) -> Result<Vec<TopicEntry>, Status> {
-        let first = self.first_block()?;
+        let (first, has_gap) = (self.first_block()?, self.shared.index_may_have_gap());
         let place = |index| -> Result<Option<Place>, Status> {
             let place = self.look_up(|found| found.topic_entry(&read.topic, index))?;
             Ok(place.filter(|(height, ..)| *height >= first))
@@ -74,6 +74,10 @@ impl Service {
         // instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
+            // Pruning removes only the oldest entries.
+            if has_gap && (first == Seq::new(1) || (read.from > 0 && place(read.from - 1)?.is_some())) {
+                return Err(damaged(format_args!("it holds entry {} of the topic", read.from)));
+            }
             let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;
             return Err(Status::not_found(lacks(read.from, held)));
         }

@@ -77,6 +77,12 @@ impl Shared {
         Ok(result)
     }
 
+    /// Whether the index may lack the records of a block that the replica should have. An index
+    /// that was rebuilt while a block was damaged lacks that block until its file is mended.
+    pub(crate) fn index_may_have_gap(&self) -> bool {
+        self.needs_repair() || self.blocks.with(|blocks| !blocks.damaged_files().is_empty()).unwrap_or(true)
+    }
+
     /// Whether the node must repair its state store.
     pub(crate) fn needs_repair(&self) -> bool {
         *self.needs_repair.borrow()

@@ -14,6 +14,7 @@ use quorate_codec::Caps;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
 use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
+use quorate_storage::state::is_damage;
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
 use quorate_storage::{BlockStore, RealDisk, StateStore};
 use quorate_types::{ReplicaId, Seq, TransactionResult};
@@ -154,7 +155,8 @@ fn read_blocks(shared: &Shared, to: ReplicaId, from: Seq) -> Option<Event> {
         Ok(PeerBlocks::Blocks(blocks)) => Some(Event::BlocksRead { to, blocks }),
         Err(error) => {
             tracing::error!(event = "block_read_failed", %error, "cannot read blocks");
-            None
+            // The peer then asks the others. If f + 1 lack the block, it fetches a state (T1).
+            is_damage(&error).then(|| Event::BlocksGone { to, first: from.next() })
         }
     }
 }

@@ -17,7 +17,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 use wire::{Ask, Frame, Piece};
 
-pub use gap::HISTORY_GAP;
+pub use gap::{BLOCK_DAMAGED, HISTORY_GAP};
 pub(crate) use wire::FEATURE;
 
 /// How many bytes a second a replica fetches or rewrites, and how many it sends to each peer.

@@ -5,6 +5,9 @@ use quorate_types::Seq;
 /// How the alarm about a gap begins. `quorate why` recognises the alarm by this text.
 pub const HISTORY_GAP: &str = "its history has a gap";
 
+/// How the error for a read of a damaged block begins. The command line recognises it by this text.
+pub const BLOCK_DAMAGED: &str = "a block is damaged on this replica and is being fetched from its peers";
+
 /// The most file numbers that the alarm lists.
 const LISTED_FILES: usize = 4;
 

@@ -13,6 +13,7 @@ use quorate_network::Network;
 use quorate_pbft::Phase;
 use quorate_storage::blocks::{self, Extended, Keeper, Mended, OldBlock, Wanted};
 use quorate_storage::index::stored_entries;
+use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, Handovers, RealDisk, StoredBlock};
 use quorate_types::{BlockCertificate, ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
@@ -284,6 +285,18 @@ impl HistoryKeeper {
         }
     }
 
+    /// Runs `work` on the state store or its index. Damage there starts a repair of the store (D4),
+    /// and interrupts the work on the blocks until the replica has restarted.
+    fn unless_state_damaged<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        if !self.shared.needs_repair() {
+            match work() {
+                Err(error) if is_damage(&error) => self.shared.repair_state(&error),
+                result => return Ok(self.shared.or_stop(result)),
+            }
+        }
+        Err(io::Error::new(io::ErrorKind::Interrupted, "the state store awaits its repair"))
+    }
+
     /// Whether `answer` is true. A certificate alone proves a block only if the present members
     /// have signed it, because former members may have lost their keys.
     fn is_true(&self, wanted: &Wanted, answer: &[OldBlock]) -> bool {
@@ -376,9 +389,9 @@ impl Keeper<RealDisk> for HistoryKeeper {
         // Add a block that is below the store in any case: the index may have dropped a part of it.
         let is_new = stored.block.header.height < self.gap.first;
         if let Some(last) = entries.last()
-            && (is_new || self.shared.or_stop(index.transaction(&last.id)).is_none())
+            && (is_new || self.unless_state_damaged(|| index.transaction(&last.id))?.is_none())
         {
-            self.shared.or_stop(index.add_entries(&entries));
+            self.unless_state_damaged(|| index.add_entries(&entries))?;
             self.has_unstored_index = true;
         }
         Ok(())
@@ -391,7 +404,7 @@ impl Keeper<RealDisk> for HistoryKeeper {
         if std::mem::take(&mut self.has_unstored_index)
             && let Some((state, proof)) = store.stored()
         {
-            self.shared.or_stop(store.commit(state, proof, Seq::ZERO));
+            self.unless_state_damaged(|| store.commit(state, proof, Seq::ZERO))?;
         }
         Ok(())
     }

@@ -97,9 +97,10 @@ impl From<tonic::Status> for Problem {
         let code = match status.code() {
             tonic::Code::InvalidArgument => StatusCode::BAD_REQUEST,
             tonic::Code::NotFound => StatusCode::NOT_FOUND,
-            tonic::Code::Unavailable | tonic::Code::FailedPrecondition | tonic::Code::ResourceExhausted => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            tonic::Code::Unavailable
+            | tonic::Code::DataLoss
+            | tonic::Code::FailedPrecondition
+            | tonic::Code::ResourceExhausted => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(code, status.message())
