@@ -167,7 +167,7 @@ fn restarts_serve_no_old_reads() -> bool {
 /// D4: at startup, a replica syncs the data that it reads from its files, because the previous
 /// process may have died before syncing that data.
 fn starts_make_durable_what_they_read() -> bool {
-    [1, 8, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
+    [1, 8, 10, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
 
 /// A6: the removal of a client revokes all its keys.
@@ -211,6 +211,28 @@ fn found_checkpoints_are_durable() -> bool {
         let found = open().position();
         disk.crash(|_| 0);
         open().position() == found
+    })
+}
+
+/// D1: a process that is killed anywhere in a commit leaves a checkpoint with all its pages. Each
+/// round replaces every value, so that old page files fall out of use.
+fn killed_commits_keep_the_old_pages() -> bool {
+    let disk = SimulatedDisk::new();
+    (1..150_u8).all(|round| {
+        let Ok(store) = StateStore::open(Arc::new(disk.clone()), LedgerId([1; 32]), TreeSizes::TINY) else {
+            return false;
+        };
+        let tree = store.stored().map_or_else(|| store.empty_tree().clone(), |(state, _)| state.tree);
+        if tree.verify().is_err() {
+            return false;
+        }
+        let changes = (0..20).map(|key| (vec![1, key], Some(Arc::from([round; 600])))).collect();
+        let tree = tree.changed(&changes).unwrap().saved().unwrap();
+        disk.fail_at(disk.operations() + u64::from(round % 29));
+        let state = StoredState { height: Seq::new(round.into()), header_hash: Digest::ZERO, tree };
+        let _ = store.commit(state, None, Seq::ZERO);
+        disk.mend();
+        true
     })
 }
 
@@ -273,7 +295,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::TrustPages, || catch_unwind(|| state_store::damage_is_repaired(None)).is_ok()),
     (Mutant::ForgetOldPages, crashes_damage_no_state),
     (Mutant::CommitUnsyncedPages, crashes_damage_no_state),
-    (Mutant::RemovePagesEarly, crashes_damage_no_state),
+    (Mutant::RemovePagesEarly, killed_commits_keep_the_old_pages),
     (Mutant::TrustUnsyncedCheckpoint, found_checkpoints_are_durable),
 ];
 
