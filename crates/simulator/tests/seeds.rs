@@ -68,6 +68,7 @@ fn seeds_with_past_defects_pass() {
         8_000_080,         // On a slow network, backups suspect the clock of every primary.
         9_000_161,         // The checker forbids a new ATTEST after a power cut erased the block.
         9_000_363,         // One missing certificate makes a replica keep all later ones.
+        38_005_794,        // The checker misses that a block revokes a lease that it has renewed.
         50_002_499,        // Headers that travel with a block are left out of the repair budget.
         50_002_629,        // The checker objects when a log opens despite damage in two places.
         70_000_418,        // A replica that has lost votes still sends an old VIEW-CHANGE.

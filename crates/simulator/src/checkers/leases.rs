@@ -43,21 +43,17 @@ impl Leases {
         self.clocks_err = true;
     }
 
-    /// Records that operators have revoked the lease `name`. The ledger may then grant the lease
-    /// again, even though the old holder may still rely on it (A8).
-    pub(crate) fn ended(&mut self, name: &[u8]) {
-        self.held.remove(name);
-    }
-
     /// Checks the leases that a block grants. Called once per block, when the first replica
-    /// executes it.
+    /// executes it. `ended` has the names and tokens of the leases that operators revoke in the
+    /// block. The ledger may grant those again, even though the old holder may still rely on them (A8).
     pub(crate) fn block(
         &mut self,
-        block: &ExecutedBlock,
+        (block, ended): (&ExecutedBlock, &[(Vec<u8>, u64)]),
         submitted: &BTreeMap<TransactionId, Duration>,
         now: Duration,
         max_clock_skew: Duration,
     ) -> Result<(), Violation> {
+        self.held.retain(|name, _| ended.iter().all(|(revoked, _)| revoked != name));
         for (id, signed, result) in block.transactions() {
             let TransactionResult::Committed { output } = result else { continue };
             let (Ok(Operations(operations)), Ok(outputs)) = (
@@ -74,7 +70,11 @@ impl Leases {
                         let wall = wall_clock(&id, asked, max_clock_skew);
                         let until = asked + holds_for(lasts, wall, lease.expires, max_clock_skew);
                         self.counted_on(&name, (asked, until), lease.expires, max_clock_skew)?;
-                        self.granted(name, (lease.fence, until), now)?;
+                        self.granted(name.clone(), (lease.fence, until), now)?;
+                        // The block may grant or renew a lease, and then revoke it.
+                        if ended.contains(&(name.clone(), lease.fence)) {
+                            self.held.remove(&name);
+                        }
                     }
                     (Operation::Release { name, .. }, OperationOutput::Done { existed: true }) => {
                         self.held.remove(&name);

@@ -222,9 +222,9 @@ impl Checkers {
             self.note(checked);
             let checked = self.reference.block(block, state, &self.parameters);
             self.note(checked);
-            self.reference.ended_leases.drain(..).for_each(|name| self.leases.ended(&name));
+            let ended = std::mem::take(&mut self.reference.ended_leases);
             let skew = Duration::from_millis(self.parameters.max_clock_skew_ms);
-            let checked = self.leases.block(block, &self.submitted, now, skew);
+            let checked = self.leases.block((block, &ended), &self.submitted, now, skew);
             self.note(checked);
             self.outcomes.block(block);
         }

@@ -27,8 +27,8 @@ pub(crate) struct Reference {
     values: BTreeMap<Vec<u8>, StoredValue>,
     topics: BTreeMap<Vec<u8>, u64>,
     leases: BTreeMap<Vec<u8>, Lease>,
-    /// The leases that operators have revoked.
-    pub(crate) ended_leases: Vec<Vec<u8>>,
+    /// The leases that operators have revoked, with their fencing tokens.
+    pub(crate) ended_leases: Vec<(Vec<u8>, u64)>,
     /// The last block of each epoch whose end is known.
     ends: Vec<Seq>,
     /// The membership change in the block that is being checked.
@@ -187,7 +187,7 @@ impl Reference {
             .into_iter()
             .partition(|(name, _)| self.access.leases.contains(name));
         self.leases = kept;
-        self.ended_leases.extend(ended.into_keys());
+        self.ended_leases.extend(ended.into_iter().map(|(name, lease)| (name, lease.fence)));
         let pending = self.ends.last().is_some_and(|end| *end >= call.height);
         match step {
             Step::Done => return done,
