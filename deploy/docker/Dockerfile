@@ -1,6 +1,6 @@
 # An image with the program and its licences. Build it in the top directory of the repository:
 #   docker build -f deploy/docker/Dockerfile -t quorate .
-# Run a node whose directory is ./alice, with quorate.toml, genesis.toml and keys (docs/set-up.md):
+# Run a node whose directory is ./alice, with quorate.toml, genesis.toml and keys (docs/operate/one-organisation.md):
 #   docker run --user "$(id -u):$(id -g)" -v "$PWD/alice:/data" quorate node init
 #   docker run --user "$(id -u):$(id -g)" -v "$PWD/alice:/data" -p 7238:7238/tcp -p 7238:7238/udp quorate
 FROM rust:1.95-bookworm AS build

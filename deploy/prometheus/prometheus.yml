@@ -1,4 +1,4 @@
-# Scrapes the four members of docs/set-up.md. Each client API serves /metrics.
+# Scrapes the four members of docs/operate/one-organisation.md. Each client API serves /metrics.
 global:
   # With the default of one minute, alerts would come up to a minute later.
   evaluation_interval: 5s

@@ -1,4 +1,4 @@
-//! Sets up a ledger with encrypted keys, as four operators do when they follow docs/set-up.md.
+//! Sets up a ledger with encrypted keys, as four operators do when they follow docs/operate/one-organisation.md.
 
 use crate::harness::{Place, until};
 use serde_json::Value;
@@ -33,7 +33,7 @@ pub(crate) fn free_port(address: &str) -> u16 {
 /// The command-line options that decrypt the keys created by [`set_up`].
 pub(crate) const SECRET: [&str; 2] = ["--passphrase-file", "words"];
 
-/// Sets up and starts a ledger of four members as docs/set-up.md describes, with encrypted keys.
+/// Sets up and starts a ledger of four members as docs/operate/one-organisation.md describes, with encrypted keys.
 /// `options` are passed to `genesis new`. `api` maps a member's name to extra lines for the `[api]`
 /// section of that member's configuration. The replicas listen on the addresses 127.77.N.1 to
 /// 127.77.N.4, where N is `subnet`. Returns the replicas and their addresses.

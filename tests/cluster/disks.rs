@@ -29,7 +29,7 @@ enum Fate {
 type Damage = fn(&Path, usize);
 
 /// How many leading bytes of `bytes` form complete frames. `file` is the number in the file's name
-/// (docs/formats.md). Log files are preallocated and reused, so a file may end with stale frames
+/// (docs/reference/formats.md). Log files are preallocated and reused, so a file may end with stale frames
 /// from its earlier use. A frame's checksum includes the file number, so stale frames fail the
 /// check and are not counted. `salt_bytes` stand before each frame but the first.
 fn framed(bytes: &[u8], ledger: LedgerId, file: u64, salt_bytes: usize) -> usize {

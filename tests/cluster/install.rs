@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/install.md` in empty folders, with a clone of the last commit.
+//! Runs the commands of `docs/start/install.md` in empty folders, with a clone of the last commit.
 
 use crate::pages;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn the_commands_in_install_md_work() {
     assert!(cloned.unwrap().success());
     let installed = place.path().join("installed");
     let path = format!("{}/bin:{}", installed.display(), std::env::var("PATH").unwrap());
-    for (part, block) in pages::blocks(include_str!("../../docs/install.md")).into_iter().enumerate() {
+    for (part, block) in pages::blocks(include_str!("../../docs/start/install.md")).into_iter().enumerate() {
         let folder = place.path().join(part.to_string());
         std::fs::create_dir(&folder).unwrap();
         // Add `--debug`, which builds the program in a quarter of the time. Add `--port 0` to

@@ -7,15 +7,15 @@ use std::path::Path;
 use std::sync::Mutex;
 
 pub(crate) const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
-const SET_UP: &str = include_str!("../../docs/set-up.md");
-const SECURE: &str = include_str!("../../docs/secure.md");
+const SET_UP: &str = include_str!("../../docs/operate/one-organisation.md");
+const SECURE: &str = include_str!("../../docs/operate/tls-and-keys.md");
 const OTHER_PAGES: [&str; 6] = [
-    include_str!("../../docs/access.md"),
-    include_str!("../../docs/backup.md"),
-    include_str!("../../docs/members.md"),
-    include_str!("../../docs/upgrading.md"),
-    include_str!("../../docs/operating.md"),
-    include_str!("../../docs/troubleshooting.md"),
+    include_str!("../../docs/operate/access.md"),
+    include_str!("../../docs/operate/backup.md"),
+    include_str!("../../docs/operate/members.md"),
+    include_str!("../../docs/operate/upgrading.md"),
+    include_str!("../../docs/operate/checklist.md"),
+    include_str!("../../docs/operate/troubleshooting.md"),
 ];
 
 /// The shell blocks from the operator documentation that no test has run yet.
@@ -35,7 +35,7 @@ impl Blocks {
     }
 }
 
-/// A node's configuration, merged from the TOML blocks of docs/set-up.md and docs/secure.md. If
+/// A node's configuration, merged from the TOML blocks of docs/operate/one-organisation.md and docs/operate/tls-and-keys.md. If
 /// `words` is true, the configuration also sets `key-passphrase-file`.
 fn configuration(words: bool) -> String {
     let mut whole = toml::Table::new();

@@ -1,11 +1,11 @@
-//! Runs the commands of docs/recipes.md.
+//! Runs the commands of docs/develop/recipes.md.
 
 use crate::harness::Place;
 use crate::pages;
 
 #[test]
 fn the_commands_of_the_recipes_run() {
-    let blocks = pages::blocks(include_str!("../../docs/recipes.md"));
+    let blocks = pages::blocks(include_str!("../../docs/develop/recipes.md"));
     assert!(blocks.len() >= 6, "{}", blocks.len());
     let place = Place::beside_others(101);
     let net = place.testnet(&[]);

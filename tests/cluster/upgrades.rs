@@ -83,7 +83,7 @@ impl<'p> Mixed<'p> {
         self.replicas[node].take().unwrap().wait().unwrap()
     }
 
-    /// Replaces the program of a replica, as docs/upgrading.md describes.
+    /// Replaces the program of a replica, as docs/operate/upgrading.md describes.
     fn upgrade(&mut self, node: usize, which: &str) {
         self.stop(node);
         if which == OLD {

@@ -1,7 +1,7 @@
 """Submits a transaction whose payload no client would send, such as an unknown operation.
 
 Run `submit.py PROGRAM KEY APPLICATION PAYLOAD-IN-HEX` in a testnet's directory. The script encodes the transaction as
-docs/formats.md describes. It fails unless the ledger executes the transaction and reports a malformed payload (Q0414).
+docs/reference/formats.md describes. It fails unless the ledger executes the transaction and reports a malformed payload (Q0414).
 """
 
 import json

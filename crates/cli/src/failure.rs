@@ -251,7 +251,7 @@ impl From<NodeError> for Failure {
                 failure
                     .what(format!("{} does not exist", path.display()))
                     .why("a node needs this configuration file")
-                    .fix("create it as in docs/set-up.md, or name another file: --config FILE")
+                    .fix("create it as in docs/operate/one-organisation.md, or name another file: --config FILE")
             }
             _ => match error.socket() {
                 Some((protocol, address, cause)) => Self::listen(protocol, address, cause),

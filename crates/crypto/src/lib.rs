@@ -6,7 +6,7 @@
 //! Seven modules build on each other, in this order: `digest`, `claim`, `cache`, `verify`,
 //! `hashed`, `checked`, `attested`. Each module uses only the ones listed before it.
 //!
-//! Labels such as M3 refer to clauses of `docs/protocol.md`.
+//! Labels such as M3 refer to clauses of `docs/internals/protocol.md`.
 
 #![warn(missing_docs)]
 

@@ -347,7 +347,7 @@ impl<S: Signer> Host<S> {
     }
 
     /// Lists the replica's in-memory collections that can grow when peers send messages. Yields
-    /// each collection's name, size and upper bound (section S of `docs/protocol.md`).
+    /// each collection's name, size and upper bound (section S of `docs/internals/protocol.md`).
     pub fn sizes(&self) -> impl Iterator<Item = (&'static str, usize, usize)> + use<S> {
         self.replica.sizes()
     }

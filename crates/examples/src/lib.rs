@@ -1,5 +1,5 @@
 //! Example applications for a Quorate ledger: tokens, seat reservations, and a hand of poker.
-//! `docs/applications.md` explains how to run them and how to write your own.
+//! `docs/develop/applications.md` explains how to run them and how to write your own.
 
 mod poker;
 mod seats;

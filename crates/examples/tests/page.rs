@@ -1,4 +1,4 @@
-//! Compiles and runs the example code from `docs/applications.md`. The last test checks that the
+//! Compiles and runs the example code from `docs/develop/applications.md`. The last test checks that the
 //! page and this file have the same code.
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
@@ -42,7 +42,7 @@ async fn it_counts() {
 
 #[test]
 fn the_page_has_the_same_code() {
-    let blocks = include_str!("../../../docs/applications.md").split("```rust\n").skip(1);
+    let blocks = include_str!("../../../docs/develop/applications.md").split("```rust\n").skip(1);
     let blocks: Vec<&str> = blocks.map(|rest| rest.split_once("```").unwrap().0).collect();
     for block in &blocks[..3] {
         assert!(include_str!("page.rs").contains(block), "{block}");

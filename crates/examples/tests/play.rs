@@ -1,4 +1,4 @@
-//! Runs the example applications on testnets of real replicas, as `docs/applications.md` describes.
+//! Runs the example applications on testnets of real replicas, as `docs/develop/applications.md` describes.
 
 #[path = "../../../tests/cluster/pages.rs"]
 mod pages;
@@ -48,7 +48,7 @@ impl Drop for Net {
 
 #[test]
 fn the_commands_in_applications_md_work() {
-    let mut blocks = pages::blocks(include_str!("../../../docs/applications.md"));
+    let mut blocks = pages::blocks(include_str!("../../../docs/develop/applications.md"));
     blocks.retain(|block| block.contains("testnet up"));
     assert_eq!(blocks.len(), 1);
     let place = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Executes requests that change clients, operators and settings (section A of `docs/protocol.md`).
+//! Executes requests that change clients, operators and settings (section A of `docs/internals/protocol.md`).
 //!
 //! The state before a block determines who may send transactions in that block. So granting or
 //! revoking the right to send takes effect in the next block. An operator's request, by contrast,

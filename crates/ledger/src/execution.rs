@@ -178,7 +178,7 @@ impl<'a> BlockExecution<'a> {
     }
 
     /// Executes a governance transaction, such as a membership change or a rules upgrade (section G
-    /// of `docs/protocol.md`).
+    /// of `docs/internals/protocol.md`).
     fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> TransactionResult {
         let call = GovernanceCall {
             config: self.config,

@@ -10,7 +10,7 @@
 //!   cache in memory.
 //! - [`transfer`] splits a state into parts that another replica can reassemble.
 //!
-//! Labels such as (C1) in the comments refer to clauses of `docs/protocol.md`.
+//! Labels such as (C1) in the comments refer to clauses of `docs/internals/protocol.md`.
 
 mod access;
 pub mod admission;

@@ -191,7 +191,7 @@ impl<S: Signer> Replica<S> {
         self.last_empty = Some(now.monotonic);
     }
 
-    /// Writes the accepted proposal and its batch to the log. Section D of `docs/protocol.md`
+    /// Writes the accepted proposal and its batch to the log. Section D of `docs/internals/protocol.md`
     /// requires these records for a PRE-PREPARE and for a PREPARE.
     pub(crate) fn record_proposal(
         &mut self,

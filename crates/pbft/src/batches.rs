@@ -1,5 +1,5 @@
 //! How a replica handles batches: it keeps them in memory, writes them to its log, and fetches
-//! missing batches by their digest. See clause V9 and section D of `docs/protocol.md`.
+//! missing batches by their digest. See clause V9 and section D of `docs/internals/protocol.md`.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -17,7 +17,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Writes a batch to the log, unless the log has it already. The batch must be durable before
-    /// this replica sends COMMIT for it (`docs/protocol.md`, section D).
+    /// this replica sends COMMIT for it (`docs/internals/protocol.md`, section D).
     pub(crate) fn record_batch(&mut self, seq: Seq, digest: Digest, out: &mut Outbox) {
         let Some(slot) = self.slots.get_mut(&seq) else { return };
         if let Some(batch) = slot.batches.get(&digest)

@@ -8,7 +8,7 @@
 //! that [`Replica::next_deadline`] returns.
 //!
 //! `n` members tolerate `f` faulty ones. A quorum has `q` members, which is `2f + 1` if
-//! `n = 3f + 1`. Labels such as N3, V7 and "table D" refer to `docs/protocol.md`. Links to private
+//! `n = 3f + 1`. Labels such as N3, V7 and "table D" refer to `docs/internals/protocol.md`. Links to private
 //! items work in `cargo doc --document-private-items`.
 //!
 //! # The normal case

@@ -27,7 +27,7 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// The protocol state of one replica (section S of `docs/protocol.md`). This state depends only on
+/// The protocol state of one replica (section S of `docs/internals/protocol.md`). This state depends only on
 /// the arguments passed to [`Replica::start`] and [`Replica::handle`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica<S> {

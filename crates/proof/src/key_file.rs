@@ -1,5 +1,5 @@
 //! The access rights of a public key as of a given block, and the JSON file that proves those
-//! rights (`docs/protocol.md`, section A).
+//! rights (`docs/internals/protocol.md`, section A).
 
 use crate::portable::{
     BlockProof, BlockProofFile, PathEndFile, from_text, hex_bytes, malformed, path_from_file, path_to_file,

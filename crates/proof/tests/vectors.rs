@@ -1,5 +1,5 @@
-//! Checks `docs/vectors/*.json`, the test vectors that let other implementations verify the byte
-//! layouts in docs/formats.md. If the code's output differs from these files, a format changed by
+//! Checks `docs/reference/vectors/*.json`, the test vectors that let other implementations verify the byte
+//! layouts in docs/reference/formats.md. If the code's output differs from these files, a format changed by
 //! mistake. After a deliberate change, run the tests with QUORATE_REWRITE=1 to regenerate the
 //! files.
 

@@ -1,5 +1,5 @@
 //! Simulates clients and operators that join, leave and cheat during a run (section A of
-//! docs/protocol.md). Operators add, freeze and remove clients and other operators. Thieves steal a
+//! docs/internals/protocol.md). Operators add, freeze and remove clients and other operators. Thieves steal a
 //! client's key and replace it with a new key. Holders of removed keys keep sending transactions.
 
 use crate::clients::{Clients, operations};

@@ -69,9 +69,9 @@ pub struct Draw {
     /// The rate at which members rotate their keys. At most one rotation is pending at a time.
     pub changes: u64,
     /// The rate at which clients and operators write data or change access rights (section A of
-    /// docs/protocol.md).
+    /// docs/internals/protocol.md).
     pub access_changes: u64,
-    /// Attacks on membership changes: behaviours 35, 36 and 37 (docs/assurance.md).
+    /// Attacks on membership changes: behaviours 35, 36 and 37 (docs/internals/assurance.md).
     pub membership_attacks: Vec<u16>,
     pub workload: Workload,
     /// The maximum length of the fault phase, in steps of 20 ms.
@@ -79,7 +79,7 @@ pub struct Draw {
     /// The fault phase ends early once the ledger has this many blocks, but never before a minimum
     /// number of steps.
     pub blocks: u64,
-    /// The Byzantine replicas, each with the numbers of its attacks. docs/assurance.md lists these
+    /// The Byzantine replicas, each with the numbers of its attacks. docs/internals/assurance.md lists these
     /// attacks as numbered behaviours.
     pub liars: Vec<(ReplicaId, Vec<u16>)>,
     /// Members with faulty disks or memory.
@@ -95,7 +95,7 @@ pub struct Draw {
     pub gather_requests: usize,
     /// For each member, how many old blocks it keeps, counting back from the height of its last
     /// saved state. `None` keeps all blocks. A lagging replica that needs pruned blocks must use
-    /// state transfer (section T of docs/protocol.md).
+    /// state transfer (section T of docs/internals/protocol.md).
     pub retain_blocks: Vec<Option<u64>>,
     /// Whether clients keep sending new transactions in the healing phase, which follows the fault
     /// phase. Even under this load, the cluster must answer the transactions that were submitted

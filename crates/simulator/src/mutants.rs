@@ -34,7 +34,7 @@ pub struct Detection {
     pub seeds: Option<u64>,
 }
 
-/// The detections as a short Markdown table, for docs/assurance.md. Mutants that violate the same
+/// The detections as a short Markdown table, for docs/internals/assurance.md. Mutants that violate the same
 /// properties share a row. The row gives only the label of each property, such as `S9`, and not its
 /// full name.
 pub fn table(detections: &[Detection]) -> String {

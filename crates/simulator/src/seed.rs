@@ -190,7 +190,7 @@ impl<'d> Run<'d> {
         }
     }
 
-    /// Sometimes attacks the membership with one of these behaviours (`docs/assurance.md`):
+    /// Sometimes attacks the membership with one of these behaviours (`docs/internals/assurance.md`):
     /// - 35: a member that has lost nothing asks to vote with a new store.
     /// - 36: the operator proposes a member with a key that is already in use.
     /// - 37: the operator replaces the key of a Byzantine replica, which goes on signing with the

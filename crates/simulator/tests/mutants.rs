@@ -148,7 +148,7 @@ fn a_quorum_answers_before_a_replica_signs() -> bool {
     run_seed(0).is_ok()
 }
 
-/// Section D of `docs/protocol.md`: a replica sends a COMMIT only after the prepared certificate is
+/// Section D of `docs/internals/protocol.md`: a replica sends a COMMIT only after the prepared certificate is
 /// durable. The mutant does not wait for the disk, so it sends both its COMMIT and its ATTEST too
 /// early. The checkers must catch the COMMIT, not just the later ATTEST. So this test asserts that
 /// the first violation concerns the COMMIT.

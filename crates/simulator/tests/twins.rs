@@ -65,7 +65,7 @@ fn more_than_f_twins_fork_the_ledger_and_are_convicted() {
     let mut forks = 0;
     for seed in 0..5 {
         // If the ledger forks, the signed statements must prove that at least f + 1 members are
-        // faulty (property S19 in `docs/assurance.md`).
+        // faulty (property S19 in `docs/internals/assurance.md`).
         let report = must_pass(&halves(), seed);
         forks += usize::from(report.disagreements > 0);
         assert!(report.disagreements == 0 || report.convicted >= 2, "{report:?}");

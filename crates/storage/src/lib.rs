@@ -3,10 +3,10 @@
 //! The log is the only file that a replica syncs before it sends messages. Blocks and state are
 //! synced once per checkpoint (D1), so a crash can lose the blocks after the last checkpoint. The
 //! replica restores those blocks from the log or from peers, and executes them again. Names in
-//! parentheses, such as D1, refer to clauses of `docs/protocol.md`.
+//! parentheses, such as D1, refer to clauses of `docs/internals/protocol.md`.
 //!
 //! A data directory has the following files. Most of them consist of frames, which
-//! `docs/formats.md` describes.
+//! `docs/reference/formats.md` describes.
 //!
 //! - `wal`: the log, in segments.
 //! - `blocks`: blocks, results and certificates. If old files were removed, `blocks/base` has the

@@ -1,5 +1,5 @@
 //! The write-ahead log. It stores the votes and proofs that a replica must not contradict after a
-//! restart (section D of `docs/protocol.md`).
+//! restart (section D of `docs/internals/protocol.md`).
 //!
 //! The log consists of files called segments. Segments are created at their full size, since a sync
 //! is cheaper if the file does not grow. Each segment begins with a header frame. A segment that

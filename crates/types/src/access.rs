@@ -1,4 +1,4 @@
-//! Access control (`docs/protocol.md`, section A). Defines the transaction payloads that change
+//! Access control (`docs/internals/protocol.md`, section A). Defines the transaction payloads that change
 //! clients and operators, and the leaves of the state tree that record those changes. The ledger's
 //! built-in application executes the payloads.
 //!

@@ -1,5 +1,5 @@
 //! The table of all user-facing errors. Each row has an error code, an exit code, a description, a
-//! cause and a fix. A test writes `docs/errors.md` from this table.
+//! cause and a fix. A test writes `docs/reference/errors.md` from this table.
 
 use std::fmt;
 use std::str::FromStr;
@@ -66,15 +66,15 @@ error_codes! {
     TooLarge = "Q0404", exit 5, "the transaction is too large", "it exceeds the ledger's maximum transaction size", "split it, or keep the content elsewhere and its hash in the ledger";
     Expired = "Q0405", exit 5, "the transaction has expired", "the ledger's time has passed its valid_until", "make a new transaction with a later valid_until";
     ValidTooLong = "Q0406", exit 5, "the transaction is valid for too long", "valid_until is further ahead of the ledger's time than max-validity allows", "choose an earlier valid_until";
-    MalformedTransaction = "Q0407", exit 5, "the transaction is malformed", "its bytes are not exactly one transaction", "see docs/formats.md";
+    MalformedTransaction = "Q0407", exit 5, "the transaction is malformed", "its bytes are not exactly one transaction", "see docs/reference/formats.md";
     NumberUsed = "Q0408", exit 5, "the transaction's number is already used", "another transaction with this sender, session and number was executed", "use the next number; to see the other transaction: quorate tx status";
     NumberOutsideWindow = "Q0409", exit 5, "the transaction's number is too high for its session", "numbers must lie within `session-window` of the session's lowest unused number", "use the next unused number, or a new session";
-    TooManySessions = "Q0410", exit 5, "the sender has too many sessions", "the ledger limits how many sessions each sender has at a time", "reuse sessions across runs of a program (docs/configuration.md, Limits); wait a day for unused sessions to expire; or upgrade to rules that allow more sessions: quorate rules raise";
+    TooManySessions = "Q0410", exit 5, "the sender has too many sessions", "the ledger limits how many sessions each sender has at a time", "reuse sessions across runs of a program (docs/reference/configuration.md, Limits); wait a day for unused sessions to expire; or upgrade to rules that allow more sessions: quorate rules raise";
     NotApplied = "Q0411", exit 5, "the transaction was not applied", "a block includes the transaction, but did not execute it", "see the reason; you can send the same transaction again until its valid_until";
     CasMismatch = "Q0412", exit 4, "compare-and-set did not match", "the ledger holds another value", "read the new value and decide again";
     KeyExists = "Q0413", exit 4, "the key already exists", "put-if-absent needs a key that has no value", "read the value, or use put";
-    MalformedOperations = "Q0414", exit 5, "the operations are malformed", "the payload is not a list of at most 1,024 operations that the ledger's rules know", "see docs/formats.md; an operation may need newer rules: quorate rules show";
-    LimitExceeded = "Q0415", exit 5, "an operation exceeds a limit", "a key, name or output is too long, or a duration is too short or too long", "see the limits in docs/formats.md";
+    MalformedOperations = "Q0414", exit 5, "the operations are malformed", "the payload is not a list of at most 1,024 operations that the ledger's rules know", "see docs/reference/formats.md; an operation may need newer rules: quorate rules show";
+    LimitExceeded = "Q0415", exit 5, "an operation exceeds a limit", "a key, name or output is too long, or a duration is too short or too long", "see the limits in docs/reference/formats.md";
     Superseded = "Q0416", exit 5, "another transaction took its number", "a different transaction with the same sender, session and number was executed", "see the receipt of the other transaction";
     ApplicationFailed = "Q0417", exit 5, "the application refused the transaction", "one of the application's own rules forbids it; the output has the reason", "see the application's documentation";
     LeaseHeld = "Q0418", exit 4, "another client has the lease", "its lease has not ended", "wait until the lease ends or is released; to see its holder: quorate lease show";

@@ -64,7 +64,7 @@ impl Header {
         }
     }
 
-    /// The bytes whose hash is the header hash (docs/formats.md).
+    /// The bytes whose hash is the header hash (docs/reference/formats.md).
     pub fn hashed_bytes(&self) -> Vec<u8> {
         Writer::tagged(Self::TAG)
             .fixed(&self.ledger.0)

@@ -4,7 +4,7 @@
 //! This crate reads no clock and computes no hashes. Only [`text_file`] reads files. This crate
 //! defines which bytes are signed and hashed; `quorate-crypto` hashes, signs and verifies them.
 //!
-//! Labels such as (C1) in the comments refer to clauses of `docs/protocol.md`.
+//! Labels such as (C1) in the comments refer to clauses of `docs/internals/protocol.md`.
 //!
 //! # Glossary
 //!

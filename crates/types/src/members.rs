@@ -141,7 +141,7 @@ impl Members {
     }
 
     /// The primary of a view, which is the member with index `(epoch + view) mod n`. See section N
-    /// of `docs/protocol.md`.
+    /// of `docs/internals/protocol.md`.
     pub fn primary(&self, view: View) -> ReplicaId {
         let n = u64::from(self.count());
         let index = (self.epoch.get() % n + view.get() % n) % n;

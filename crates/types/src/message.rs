@@ -57,7 +57,7 @@ pub struct CommitCertificate {
 }
 
 /// Proves a checkpoint. A VIEW-CHANGE carries such a proof for its sender's stable checkpoint.
-/// `docs/protocol.md` calls that proof C (V2).
+/// `docs/internals/protocol.md` calls that proof C (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub enum CheckpointProof {
     /// The checkpoint is block 0, which needs no proof.
@@ -287,11 +287,11 @@ fn write_signatures(writer: &mut Writer, signatures: &[(ReplicaId, Signature)]) 
 
 impl CheckpointProof {
     /// The domain separation tag for hashing this proof. A VIEW-CHANGE contains the hash (V2),
-    /// which `docs/formats.md` calls H(C).
+    /// which `docs/reference/formats.md` calls H(C).
     pub const TAG: &'static str = "quorate/base-proof/v1";
 
     /// The encoding of this proof. A VIEW-CHANGE contains the hash of these bytes, which
-    /// `docs/formats.md` calls H(C).
+    /// `docs/reference/formats.md` calls H(C).
     pub fn hashed_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
         match self {
@@ -325,13 +325,13 @@ impl CheckpointProof {
 
 impl ViewChange {
     /// The domain separation tag for hashing the prepared certificates of a VIEW-CHANGE (V2).
-    /// `docs/formats.md` calls this hash H(P).
+    /// `docs/reference/formats.md` calls this hash H(P).
     pub const PREPARED_TAG: &'static str = "quorate/prepared-set/v1";
     /// The domain separation tag for the digest that identifies a VIEW-CHANGE in a NEW-VIEW.
     pub const DIGEST_TAG: &'static str = "quorate/view-change-digest/v1";
 
     /// The encoding of `prepared`. A VIEW-CHANGE contains the hash of these bytes, which
-    /// `docs/formats.md` calls H(P).
+    /// `docs/reference/formats.md` calls H(P).
     pub fn prepared_bytes(prepared: &[PreparedCertificate]) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::PREPARED_TAG);
         writer.count(prepared.len());

@@ -151,7 +151,7 @@ pub struct StoredValue {
 
 impl Operations {
     /// Encodes the payload as count ‖ operations. Each operation is a kind byte followed by its
-    /// fields (docs/formats.md).
+    /// fields (docs/reference/formats.md).
     ///
     /// # Panics
     /// If a key or topic is longer than 65,535 bytes.

@@ -1,5 +1,5 @@
 //! Records of the write-ahead log. After a restart, a replica needs these records before it may
-//! vote again (protocol section D). The table in section D of `docs/protocol.md` lists the records
+//! vote again (protocol section D). The table in section D of `docs/internals/protocol.md` lists the records
 //! that each message requires. Below, a note such as (table D: COMMIT) means that the replica must
 //! log the record in order to send a COMMIT.
 

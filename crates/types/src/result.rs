@@ -133,7 +133,7 @@ impl From<VoidReason> for ErrorCode {
 
 impl TransactionResult {
     /// Encodes this result as a leaf of the result tree: the transaction's id, one byte for the
-    /// variant, and then the variant's fields (docs/formats.md).
+    /// variant, and then the variant's fields (docs/reference/formats.md).
     pub fn leaf_bytes(&self, id: &TransactionId) -> Vec<u8> {
         let mut writer = Writer::untagged();
         writer.fixed(&id.0);

@@ -7,7 +7,7 @@
 //!
 //! A published rule set never changes, not even to correct a mistake, since replicas re-execute old
 //! blocks. So every new operation, changed limit or correction needs a new version. Add that
-//! version to `TABLE`, and describe it in `docs/upgrading.md`.
+//! version to `TABLE`, and describe it in `docs/operate/upgrading.md`.
 //!
 //! The checks that replicas make before ordering a transaction must not depend on the rules
 //! version. Replicas reach a new version at different moments. If the checks depended on the

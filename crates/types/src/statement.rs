@@ -1,7 +1,7 @@
 //! Statements: the signed votes of members, in a fixed layout (M1).
 //!
 //! To add a kind of statement, give it a variant, a tag and a layout in this file. Then add a test
-//! scenario, add a row to table D of `docs/protocol.md`, and update the following files under
+//! scenario, add a row to table D of `docs/internals/protocol.md`, and update the following files under
 //! `crates`:
 //! - `crypto/src/attested.rs`: verification
 //! - `codec/src/caps.rs`: maximum length
@@ -67,11 +67,11 @@ pub enum Statement {
         view: View,
         /// The member's stable checkpoint.
         stable_checkpoint: Seq,
-        /// The hash of the proof that the checkpoint is stable. `docs/formats.md` calls this hash
+        /// The hash of the proof that the checkpoint is stable. `docs/reference/formats.md` calls this hash
         /// H(C).
         checkpoint_proof: Digest,
         /// The hash of the member's prepared certificates for slots above `stable_checkpoint`.
-        /// `docs/formats.md` calls this hash H(P).
+        /// `docs/reference/formats.md` calls this hash H(P).
         prepared: Digest,
     },
     /// The new primary begins its view (V7).
@@ -84,7 +84,7 @@ pub enum Statement {
         /// The highest stable checkpoint among the VIEW-CHANGEs in `chosen`.
         min: Seq,
         /// The digests of the batches that the new primary proposes first, one for each slot from
-        /// `min + 1` on. `docs/protocol.md` calls this list O.
+        /// `min + 1` on. `docs/internals/protocol.md` calls this list O.
         proposals: Vec<Digest>,
     },
 }
@@ -172,7 +172,7 @@ impl Statement {
         }
     }
 
-    /// The signed bytes: domain tag ‖ 0 ‖ ledger id ‖ epoch ‖ fields (M1, docs/formats.md).
+    /// The signed bytes: domain tag ‖ 0 ‖ ledger id ‖ epoch ‖ fields (M1, docs/reference/formats.md).
     pub fn signed_bytes(&self, ledger: &LedgerId, epoch: Epoch) -> Vec<u8> {
         let mut writer = Writer::tagged(self.kind().tag());
         if !mutant(Mutant::UnsignedLedger) {

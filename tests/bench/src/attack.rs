@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The attacker. The numbers identify the Byzantine behaviours listed in docs/assurance.md.
+/// The attacker. The numbers identify the Byzantine behaviours listed in docs/internals/assurance.md.
 #[derive(Clone, Copy, Debug)]
 enum Attacker {
     None,

@@ -36,7 +36,7 @@ const SITES: [Site; 2] = [
 ];
 
 /// The CPU cost of each simulated step. The values are fitted so that simulated clusters use as
-/// much CPU as real ones on the Xeon cores named in `docs/performance.md`. The real clusters had
+/// much CPU as real ones on the Xeon cores named in `docs/internals/performance.md`. The real clusters had
 /// four or seven replicas, and 60 to 200 transactions per block.
 ///
 /// `message_ns` includes the full cost of verifying one vote. Votes arrive one by one, so replicas

@@ -97,7 +97,7 @@ fn client(transport: &Ed25519Signer) -> Result<quinn::ClientConfig, ByzError> {
 }
 
 /// Builds the *preface*: the greeting that each peer sends first on a new connection
-/// (docs/formats.md).
+/// (docs/reference/formats.md).
 fn preface(trust: &TrustRoot, name: &str) -> Vec<u8> {
     let body = Writer::tagged("quorate/preface/v1")
         .u32(limits::PEER_FORMAT)

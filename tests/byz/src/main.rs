@@ -1,6 +1,6 @@
 //! Runs Byzantine members and clients as real processes, for tests. These processes run the
 //! simulator's adversaries with a real key, and add attacks that need real sockets. Behaviours are
-//! numbered as in docs/assurance.md. This program is never part of a release.
+//! numbered as in docs/internals/assurance.md. This program is never part of a release.
 
 mod b35_recover_storm;
 mod b36_bad_members;
@@ -66,7 +66,7 @@ enum Command {
 
 #[derive(Args)]
 struct Ways {
-    /// Byzantine behaviours to run, by their numbers in docs/assurance.md
+    /// Byzantine behaviours to run, by their numbers in docs/internals/assurance.md
     #[arg(long, required = true, value_delimiter = ',')]
     behaviour: Vec<u16>,
     /// Seed of all random choices

@@ -24,7 +24,7 @@ const MAX_UNSOLICITED: usize = 1_024;
 /// A behaviour that the simulator's adversary cannot implement. It either sends bytes that are not
 /// a valid [`Message`] or signs with a retired key.
 pub(crate) trait FrameLie: Send {
-    /// Returns the number that identifies this Byzantine behaviour in docs/assurance.md.
+    /// Returns the number that identifies this Byzantine behaviour in docs/internals/assurance.md.
     fn way(&self) -> u16;
 
     /// Returns extra frames to send before `honest`, the correct encoding of `message`.

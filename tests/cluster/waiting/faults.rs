@@ -1,4 +1,4 @@
-//! Causes each fault listed in docs/troubleshooting.md, and checks that all operator tools report
+//! Causes each fault listed in docs/operate/troubleshooting.md, and checks that all operator tools report
 //! it consistently. The tools are `quorate why`, `quorate status`, `quorate health`, `/readyz` and
 //! the alerts.
 
@@ -23,7 +23,7 @@ const ROW_LIMIT: Duration = Duration::from_secs(30);
 /// The alerts that indicate that the ledger has stopped committing.
 const OUTAGES: [&str; 5] = ["NoMetrics", "NoQuorum", "NoCommits", "NoCertificates", "TwoResults"];
 
-/// What docs/troubleshooting.md says about one fault.
+/// What docs/operate/troubleshooting.md says about one fault.
 struct Row {
     /// The value of `phase` in the finding that `quorate why` must report for this fault.
     phase: Option<String>,
@@ -32,9 +32,9 @@ struct Row {
     alerts: Vec<String>,
 }
 
-/// The rows of the table in docs/troubleshooting.md, by fault.
+/// The rows of the table in docs/operate/troubleshooting.md, by fault.
 fn table() -> BTreeMap<&'static str, Row> {
-    let page = include_str!("../../../docs/troubleshooting.md");
+    let page = include_str!("../../../docs/operate/troubleshooting.md");
     let (_, rest) = page.split_once("| fault |").unwrap();
     let rows = rest.lines().skip(2).take_while(|line| line.starts_with('|'));
     rows.map(|row| {
@@ -94,7 +94,7 @@ wait"#;
 struct Operator<'m> {
     machine: &'m Machine,
     table: BTreeMap<&'static str, Row>,
-    /// The discrepancies between the tools' output and docs/troubleshooting.md.
+    /// The discrepancies between the tools' output and docs/operate/troubleshooting.md.
     wrong: Vec<String>,
 }
 
@@ -150,7 +150,7 @@ impl<'m> Operator<'m> {
         }
     }
 
-    /// Waits until every tool reports `faults` as docs/troubleshooting.md describes. No tool may
+    /// Waits until every tool reports `faults` as docs/operate/troubleshooting.md describes. No tool may
     /// contradict that page. Each entry of `faults` names a fault and the affected member. For a
     /// fault of the whole ledger, the name of the member is empty.
     fn expect(&mut self, faults: &[(&'static str, &str)]) {

@@ -21,7 +21,7 @@ const SEGMENT_BYTES: usize = 2_048;
 /// A position in the log: segment and offset.
 type Position = (u64, usize);
 
-/// A frame of a log file, as docs/formats.md describes it. `claim` is the frame's sync mark: the
+/// A frame of a log file, as docs/reference/formats.md describes it. `claim` is the frame's sync mark: the
 /// position up to which the log had been synced when the frame was written.
 struct Frame {
     at: Position,

@@ -86,7 +86,7 @@ pub(crate) enum Violation {
     /// After a restart, the replica found that its log lacks votes that it had sent (D6).
     LostVotes,
     /// The replica sent a statement before the required log records were durable (table D of
-    /// `docs/protocol.md`). After a crash, it could contradict that statement.
+    /// `docs/internals/protocol.md`). After a crash, it could contradict that statement.
     NotDurable,
 }
 

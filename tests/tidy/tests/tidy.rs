@@ -231,7 +231,7 @@ fn systemd_accepts_the_unit() {
     }
 }
 
-/// The letter of each section in `docs/known-failures.md`, and the number of its last row. The rows
+/// The letter of each section in `docs/internals/known-failures.md`, and the number of its last row. The rows
 /// of a section are numbered from 1 without gaps, except that there is no B10.
 const KNOWN_FAILURES: [(char, u32); 6] = [('A', 11), ('B', 13), ('C', 17), ('D', 11), ('E', 13), ('F', 9)];
 
@@ -247,7 +247,7 @@ fn simulator_texts() -> String {
 }
 
 /// Whether `name` refers to an existing file, test, Byzantine behaviour, mutant or property.
-/// `docs/known-failures.md` puts such names between backticks.
+/// `docs/internals/known-failures.md` puts such names between backticks.
 fn exists(name: &str, simulator: &str) -> bool {
     let file = |path: &str| {
         ["", "crates"].map(|top| root().join(top).join(path)).into_iter().find(|path| path.exists())
@@ -275,7 +275,7 @@ fn exists(name: &str, simulator: &str) -> bool {
 
 #[test]
 fn known_failures_are_each_mapped_to_tests_that_exist() {
-    let text = std::fs::read_to_string(root().join("docs/known-failures.md")).unwrap();
+    let text = std::fs::read_to_string(root().join("docs/internals/known-failures.md")).unwrap();
     let simulator = simulator_texts();
     let (head, _) = text.split_once("\n## ").unwrap();
     let rows: Vec<Vec<&str>> = text

@@ -1,6 +1,6 @@
 """Python client for Quorate ledgers: signs transactions, submits them, and checks every answer.
 
-This package was written from docs/formats.md, not from the Rust code. It therefore also tests
+This package was written from docs/reference/formats.md, not from the Rust code. It therefore also tests
 whether that document is correct and complete.
 """
 

@@ -33,7 +33,7 @@ class TooOldError(ClientError):
 
 
 # The error codes with which a transaction can fail. Each code maps to two texts: its meaning, as in
-# docs/errors.md, and advice for programmers.
+# docs/reference/errors.md, and advice for programmers.
 _CODES = {
     "Q0401": ("the signature is not valid", "sign the transaction with the sender's key"),
     "Q0402": ("the sender is not registered", "use the key of a registered client"),
@@ -41,7 +41,7 @@ _CODES = {
     "Q0404": ("the transaction is too large", "split it"),
     "Q0405": ("the transaction has expired", "submit the operations in a new transaction"),
     "Q0406": ("the transaction is valid for too long", "connect with a shorter `valid_for`"),
-    "Q0407": ("the transaction is malformed", "see docs/formats.md"),
+    "Q0407": ("the transaction is malformed", "see docs/reference/formats.md"),
     "Q0408": ("the transaction's number is already used", "ask for the outcome of the transaction by its id"),
     "Q0409": (
         "the transaction's number is too high for its session",
@@ -54,7 +54,7 @@ _CODES = {
     "Q0412": ("compare-and-set did not match", "read the new value and decide again"),
     "Q0413": ("the key already exists", "read the value, or use `put`"),
     "Q0414": ("the operations are malformed", "an operation may need newer rules: quorate rules show"),
-    "Q0415": ("an operation exceeds a limit", "see the limits in docs/formats.md"),
+    "Q0415": ("an operation exceeds a limit", "see the limits in docs/reference/formats.md"),
     "Q0416": ("another transaction took its number", "see the receipt of the other transaction"),
     "Q0417": ("the application refused the transaction", "see the application's documentation"),
     "Q0418": ("another client has the lease", "wait until the lease ends or is released"),

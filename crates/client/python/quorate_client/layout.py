@@ -1,4 +1,4 @@
-"""The binary layouts of docs/formats.md: big-endian integers, and length-prefixed byte strings."""
+"""The binary layouts of docs/reference/formats.md: big-endian integers, and length-prefixed byte strings."""
 
 from __future__ import annotations
 

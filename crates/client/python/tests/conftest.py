@@ -72,7 +72,7 @@ def private_net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
 
 def example_genesis() -> Genesis:
     """Returns the genesis that the test vectors use."""
-    file = json.loads((ROOT / "docs/vectors/genesis.json").read_text(encoding="utf-8"))
+    file = json.loads((ROOT / "docs/reference/vectors/genesis.json").read_text(encoding="utf-8"))
     return Genesis.parse(file["file"])
 
 

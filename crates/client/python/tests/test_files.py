@@ -29,7 +29,7 @@ SAVED: dict[str, Callable[[str], bytes]] = {
 
 
 def vectors(name: str) -> Any:
-    return json.loads((ROOT / "docs/vectors" / name).read_text(encoding="utf-8"))
+    return json.loads((ROOT / "docs/reference/vectors" / name).read_text(encoding="utf-8"))
 
 
 def receipt() -> str:

@@ -18,7 +18,7 @@ _TWO_HOURS_MS = 7_200_000
 
 
 def client() -> AsyncClient:
-    file = json.loads((ROOT / "docs/vectors/genesis.json").read_text(encoding="utf-8"))
+    file = json.loads((ROOT / "docs/reference/vectors/genesis.json").read_text(encoding="utf-8"))
     return AsyncClient([], Trust.of(Genesis.parse(file["file"])), Key.generate(), Session())
 
 

@@ -39,7 +39,7 @@ def proven(kind: type[Any], result: Result, **transaction: Any) -> Any:
 
     `result` replaces the receipt's result. The keyword arguments replace fields of its transaction.
     """
-    file = json.loads((ROOT / "docs/vectors/receipts.json").read_text(encoding="utf-8"))
+    file = json.loads((ROOT / "docs/reference/vectors/receipts.json").read_text(encoding="utf-8"))
     receipt = Receipt.from_json(next(vector["text"] for vector in file["receipts"] if vector["valid"]))
     verified = replace(receipt.verify(Trust.of(Genesis.parse(file["genesis"]))), result=result)
     signed = replace(receipt.transaction, transaction=replace(receipt.transaction.transaction, **transaction))
@@ -128,7 +128,7 @@ def test_an_ignored_outcome_gives_a_warning() -> None:
 
 
 def test_codes_have_the_words_of_the_documentation() -> None:
-    page = (ROOT / "docs/errors.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/errors.md").read_text(encoding="utf-8")
     titles = dict(re.findall(r"\*\*(Q\d{4}): (.*?)\*\*", page))
     for code, (what, advice) in _CODES.items():
         assert titles[code] == what

@@ -1,4 +1,4 @@
-"""Checks the test vectors in docs/vectors, which the Rust code writes."""
+"""Checks the test vectors in docs/reference/vectors, which the Rust code writes."""
 
 from __future__ import annotations
 

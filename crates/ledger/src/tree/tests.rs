@@ -9,7 +9,7 @@ use quorate_crypto::sha256;
 use quorate_crypto::sparse::Terminal;
 use std::collections::BTreeMap;
 
-/// Computes the tree's root hash directly from its definition in `docs/formats.md`. `leaves` holds
+/// Computes the tree's root hash directly from its definition in `docs/reference/formats.md`. `leaves` holds
 /// the pairs (key hash, value hash), sorted.
 fn naive_root(depth: usize, leaves: &[(Digest, Digest)]) -> Digest {
     match leaves {

@@ -1,5 +1,5 @@
 //! Reports who may send transactions, who may read the ledger, and who may change these permissions
-//! (section A of `docs/protocol.md`).
+//! (section A of `docs/internals/protocol.md`).
 
 use crate::api::access_log;
 use crate::api::reads::max_entries;

@@ -25,7 +25,7 @@ mod tests {
     /// Returns two trust roots for the ledger in the test vectors: one for its first epoch and one
     /// for its third.
     fn third_epoch() -> (TrustRoot, TrustRoot) {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/vectors/receipts.json");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/vectors/receipts.json");
         let vectors: serde_json::Value =
             serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         let genesis = quorate_proof::genesis_file::parse(vectors["genesis"].as_str().unwrap()).unwrap();

@@ -1,13 +1,13 @@
-//! Detects format changes by comparing the test vectors in `docs/vectors` with the code's current
+//! Detects format changes by comparing the test vectors in `docs/reference/vectors` with the code's current
 //! output.
 
 use serde_json::Value;
 use std::path::Path;
 
-/// Asserts that the file `docs/vectors/<name>` contains exactly `vectors`. If the environment
+/// Asserts that the file `docs/reference/vectors/<name>` contains exactly `vectors`. If the environment
 /// variable `QUORATE_REWRITE` is set, first writes `vectors` to the file.
 pub(crate) fn compare(name: &str, vectors: &Value) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/vectors").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/vectors").join(name);
     let text = serde_json::to_string_pretty(vectors).unwrap() + "\n";
     if std::env::var_os("QUORATE_REWRITE").is_some() {
         std::fs::write(&path, &text).unwrap();

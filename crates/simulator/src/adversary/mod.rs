@@ -3,7 +3,7 @@
 //! which replace, delay or re-sign the engine's messages, or send additional messages.
 //!
 //! Each behaviour has a number and its own file, which begins with a description. Behaviour 30 has
-//! two files. Some behaviours are implemented outside this module; docs/assurance.md lists them. If
+//! two files. Some behaviours are implemented outside this module; docs/internals/assurance.md lists them. If
 //! a replica has several behaviours, they form a chain: each behaviour changes the messages that
 //! the previous behaviour returned.
 

@@ -1,4 +1,4 @@
-//! Checks table D of docs/protocol.md, which lists the log records that each statement needs. A
+//! Checks table D of docs/internals/protocol.md, which lists the log records that each statement needs. A
 //! replica may send a statement only after those records are durable. After a restart, the replica
 //! must not contradict anything that it has sent (D1).
 

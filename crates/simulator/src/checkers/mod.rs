@@ -1,5 +1,5 @@
 //! Checks the safety and liveness properties during a run. The "Properties" section of
-//! `docs/assurance.md` maps each property to its protocol clause.
+//! `docs/internals/assurance.md` maps each property to its protocol clause.
 
 mod agreement;
 mod amnesia;
@@ -61,7 +61,7 @@ fn own_statement(from: ReplicaId, message: &Message) -> Option<&SignedStatement>
 /// A violated property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The name of the property, as in `docs/assurance.md`.
+    /// The name of the property, as in `docs/internals/assurance.md`.
     pub property: &'static str,
     pub what: String,
 }

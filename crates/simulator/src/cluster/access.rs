@@ -1,5 +1,5 @@
 //! Signs the transactions that change clients, operators and the ledger's rules (section A of
-//! docs/protocol.md).
+//! docs/internals/protocol.md).
 
 use super::{Cluster, EPOCH_MS, setup};
 use crate::replica::store;

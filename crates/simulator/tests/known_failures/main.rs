@@ -1,4 +1,4 @@
-//! Replays failures of other systems. `docs/known-failures.md` maps each of them to its test.
+//! Replays failures of other systems. `docs/internals/known-failures.md` maps each of them to its test.
 
 #[path = "../allocator/mod.rs"]
 mod allocator;

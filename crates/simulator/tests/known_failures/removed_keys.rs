@@ -1,5 +1,5 @@
 //! Tests what a client's key can still do after it has been removed or replaced (section A of
-//! docs/protocol.md).
+//! docs/internals/protocol.md).
 
 use crate::world::{World, id, small};
 use quorate_crypto::Signer;

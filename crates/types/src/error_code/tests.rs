@@ -18,7 +18,7 @@ fn every_code_is_distinct_in_its_range_and_has_texts() {
     }
 }
 
-/// The error code prefix and the heading of each section in `docs/errors.md`.
+/// The error code prefix and the heading of each section in `docs/reference/errors.md`.
 const SECTIONS: [(&str, &str); 8] = [
     ("Q01", "Usage and configuration"),
     ("Q02", "Operating system"),
@@ -30,7 +30,7 @@ const SECTIONS: [(&str, &str); 8] = [
     ("Q08", "Data directories"),
 ];
 
-/// The text of `docs/errors.md`.
+/// The text of `docs/reference/errors.md`.
 fn documentation() -> String {
     let mut text = "# Errors\n\nIn brackets: the exit code of the command line. In italics: what to do. `quorate explain CODE` prints \
                     the same.\n\nGenerated from `crates/types/src/error_code.rs` by `QUORATE_REWRITE=1 cargo test -p \
@@ -47,7 +47,7 @@ fn documentation() -> String {
 
 #[test]
 fn docs_errors_md_fits_the_table() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/errors.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/errors.md");
     if std::env::var_os("QUORATE_REWRITE").is_some() {
         std::fs::write(path, documentation()).unwrap();
     }

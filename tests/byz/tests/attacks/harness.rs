@@ -57,7 +57,7 @@ pub(crate) struct Net {
 
 impl Net {
     /// Starts a testnet with one Byzantine member, whose index is `liar`. `ways` lists that
-    /// member's Byzantine behaviours, numbered as in docs/assurance.md. The replicas listen on
+    /// member's Byzantine behaviours, numbered as in docs/internals/assurance.md. The replicas listen on
     /// 127.78.`number`.1.
     pub(crate) fn new(number: u8, plan: Plan, liar: usize, ways: &[u16]) -> Self {
         let mut net = Self::prepare(number, plan);

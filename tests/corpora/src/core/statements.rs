@@ -45,7 +45,7 @@ impl SentStatements {
     /// Forgets the member's ATTESTs for blocks above `tip`, so that a different ATTEST after a
     /// restart does not count as a contradiction.
     ///
-    /// The member does not log its ATTESTs (see section D of `docs/protocol.md`). In a real ledger
+    /// The member does not log its ATTESTs (see section D of `docs/internals/protocol.md`). In a real ledger
     /// that is safe: a slot commits only one batch, so a restarted member attests the same block
     /// again. In this fuzz target, however, three members lie, and they can commit two batches in
     /// one slot. The member may then attest a block with the first batch, and lose that block in a

@@ -70,7 +70,7 @@ impl Snapshot<'_> {
                 others.len()
             ),
             action: "put the latest data directories back, never older copies; if too many are lost, the \
-                     ledger has stopped for good: see docs/backup.md"
+                     ledger has stopped for good: see docs/operate/backup.md"
                 .to_owned(),
         })
     }
@@ -124,7 +124,7 @@ impl Snapshot<'_> {
         let of_alarm = |(member, alarm): (usize, String)| {
             if alarm.starts_with(quorate_node::HISTORY_GAP) {
                 let action = "the replica fetches these blocks by itself; if the gap stays, start or upgrade a \
-                              member that has them: see 'Gaps in old blocks' in docs/troubleshooting.md";
+                              member that has them: see 'Gaps in old blocks' in docs/operate/troubleshooting.md";
                 return finding(
                     member,
                     "history",
@@ -135,7 +135,7 @@ impl Snapshot<'_> {
             let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
                 "move the data directory to a faster disk, or stop other programs that write to this disk"
             } else {
-                "free space, or keep fewer blocks: see 'How much is kept' in docs/operating.md"
+                "free space, or keep fewer blocks: see 'How much is kept' in docs/operate/checklist.md"
             };
             finding(member, "disk", format!("{}: {alarm}", self.names[member]), action.to_owned())
         };
@@ -147,7 +147,8 @@ impl Snapshot<'_> {
     pub(super) fn of_certificates(&self) -> Vec<Finding> {
         let of_status = |status: &v1::Status| {
             let warning = quorate_node::certificate_warning(status.certificate_expires_ms?, status.wall_ms)?;
-            let action = "renew the files api.tls-cert and api.tls-key: see TLS in docs/secure.md";
+            let action =
+                "renew the files api.tls-cert and api.tls-key: see TLS in docs/operate/tls-and-keys.md";
             let member = index(status.member);
             Some(finding(
                 member,

@@ -73,7 +73,7 @@ impl Snapshot<'_> {
                 hex::encode(txid)
             ),
             action: "correct the application, and activate the fix with the application's next rules \
-                     version: see docs/applications.md"
+                     version: see docs/develop/applications.md"
                 .to_owned(),
         })
     }

@@ -158,7 +158,7 @@ fn of_statement(signed: &SignedStatement) -> String {
     format!("{name} of member {signer}{view}{seq}")
 }
 
-/// The name that `docs/protocol.md` uses for `kind`.
+/// The name that `docs/internals/protocol.md` uses for `kind`.
 pub const fn name_of(kind: StatementKind) -> &'static str {
     match kind {
         StatementKind::PrePrepare => "PRE-PREPARE",

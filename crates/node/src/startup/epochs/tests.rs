@@ -5,7 +5,7 @@ use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair};
 
 /// The genesis of the test vectors, and the handovers that ended its first epochs.
 fn genesis_and_handovers() -> (TrustRoot, Vec<Handover>) {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/vectors/receipts.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/vectors/receipts.json");
     let vectors: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
     let genesis = quorate_proof::genesis_file::parse(vectors["genesis"].as_str().unwrap()).unwrap();
     let receipts = vectors["receipts"].as_array().unwrap();

@@ -1,4 +1,4 @@
-//! Generates the test vectors in `docs/vectors/receipts.json` and `expiries.json`, with which other
+//! Generates the test vectors in `docs/reference/vectors/receipts.json` and `expiries.json`, with which other
 //! implementations can test their verifiers. The first file holds receipts, and the second holds
 //! proofs that a transaction has expired. Both contain valid and invalid examples.
 
@@ -117,7 +117,7 @@ fn changes(holds: &dyn Fn(&str) -> bool, (kind, place): (&str, usize), text: &st
 /// Tests the verifier `holds` on the files in `texts`, which must list the valid files first. The
 /// verifier must accept the valid files and refuse the invalid ones. It must also refuse a valid
 /// file once a line is changed or removed. Finally, this function compares the files with the test
-/// vectors stored in `docs/vectors`.
+/// vectors stored in `docs/reference/vectors`.
 fn keep(
     (file, kind, kinds): (&str, &str, &str),
     texts: &[(&str, String, bool)],

@@ -13,7 +13,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Prints which properties each mutant violates and how many seeds it takes to detect the mutant. A
-/// shorter version of this table appears in docs/assurance.md.
+/// shorter version of this table appears in docs/internals/assurance.md.
 pub(crate) fn measure(options: &Options) -> ExitCode {
     // Panics do not count as detections, so hide their messages.
     std::panic::set_hook(Box::new(|_| {}));

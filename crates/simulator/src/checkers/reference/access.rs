@@ -1,5 +1,5 @@
 //! Models access control: who may send transactions, and who may change the access rights (section
-//! A of docs/protocol.md). The model stores this data differently from the real ledger: it keeps
+//! A of docs/internals/protocol.md). The model stores this data differently from the real ledger: it keeps
 //! one entry per client, with all the client's keys, whereas the ledger keeps one record per key.
 
 use quorate_crypto::{Claim, Rule, Verifier};

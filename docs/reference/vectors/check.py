@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the test vectors in this directory with a second implementation, written from docs/formats.md alone.
+"""Checks the test vectors in this directory with a second implementation, written from docs/reference/formats.md alone.
 
 It does not check signatures, because Python's standard library has no Ed25519.
 """
@@ -194,4 +194,4 @@ def state():
 
 for part in (statements, transactions, results, blocks, view_changes, state):
     part()
-print("the vectors are what docs/formats.md says")
+print("the vectors are what docs/reference/formats.md says")
