@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes ledgers of an older version, each as an archive of a stopped testnet of four replicas. Every
-# later version must open and continue them: tests/cluster/stored_ledgers.rs and
+# later version must open and continue them: tests/cluster/promises/stored_ledgers.rs and
 # crates/examples/tests/panics.rs test this. Never change an archive. A version that changes the
 # format on disk gets a new directory. The private keys in the archives are used only in these tests.
 #

@@ -1,6 +1,6 @@
 //! Runs the example applications on testnets of real replicas, as `docs/develop/applications.md` describes.
 
-#[path = "../../../tests/cluster/pages.rs"]
+#[path = "../../../tests/cluster/support/pages.rs"]
 mod pages;
 
 use quorate_client::{Client, Ed25519Signer, Outcome, Session};

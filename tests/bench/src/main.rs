@@ -14,7 +14,7 @@ mod peers;
 mod plot;
 mod processes;
 mod scale;
-#[path = "../../cluster/scrape.rs"]
+#[path = "../../cluster/support/scrape.rs"]
 mod scrape;
 mod size;
 mod soak;

@@ -1,8 +1,8 @@
 //! Restores a replica from an old disk image, and checks that it signs nothing afterwards. Each
 //! replica records its inputs in a file, so the test can see who sent which statements.
 
-use crate::harness::{Net, Place, all_equal, copy, until};
-use crate::recording::recordings;
+use crate::operate::recording::recordings;
+use crate::support::harness::{Net, Place, all_equal, copy, until};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Stdio;

@@ -1,8 +1,8 @@
 //! Checks the metrics of a busy testnet.
 
-use crate::harness::{Net, Place, all_equal, until};
-use crate::load::Load;
-use crate::scrape;
+use crate::support::harness::{Net, Place, all_equal, until};
+use crate::support::load::Load;
+use crate::support::scrape;
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Tests replicas that compute different results for one block: no quorum certifies the block, and
 //! clients get no outcome.
 
-use crate::harness::{Net, Place, all_equal, until};
-use crate::scrape;
+use crate::support::harness::{Net, Place, all_equal, until};
+use crate::support::scrape;
 use serde_json::Value;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};

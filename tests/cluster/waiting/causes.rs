@@ -1,6 +1,6 @@
 //! Checks that `quorate why` names the faults of a testnet.
 
-use crate::harness::{Net, Place, all_equal, copy, until};
+use crate::support::harness::{Net, Place, all_equal, copy, until};
 use serde_json::Value;
 use std::process::{Child, Stdio};
 

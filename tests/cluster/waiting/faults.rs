@@ -2,11 +2,11 @@
 //! it consistently. The tools are `quorate why`, `quorate status`, `quorate health`, `/readyz` and
 //! the alerts.
 
-use crate::clocks::compile_shim;
-use crate::harness::Place;
-use crate::machines::{Machine, Network};
-use crate::operating::{ALL_VOTE, Blocks, NAMES, set_up};
-use crate::promql::{Scrape, evaluate};
+use crate::faults::clocks::compile_shim;
+use crate::operate::operating::{ALL_VOTE, Blocks, NAMES, set_up};
+use crate::support::harness::Place;
+use crate::support::machines::{Machine, Network};
+use crate::support::promql::{Scrape, evaluate};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

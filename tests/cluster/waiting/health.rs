@@ -1,6 +1,6 @@
 //! Tests `quorate health`. Scripts rely on its exit code.
 
-use crate::harness::{Place, all_equal, until};
+use crate::support::harness::{Place, all_equal, until};
 use std::net::TcpListener;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests that `quorate lock` and `quorate elect` avoid the known faults of similar commands in
 //! other systems. Section F of docs/internals/known-failures.md lists these faults.
 
-use crate::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
+use crate::support::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Runs four nodes in one process, each with its own threads, sockets and data directory. The tests
 //! commit transactions, and stop and restart the nodes.
 
-use crate::turns::{Kind, Turn};
+use crate::support::turns::{Kind, Turn};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{receipt_from, transaction_to, v1};
 use quorate_crypto::{Ed25519Signer, Signer};

@@ -1,6 +1,6 @@
 //! Tests faulty links between replicas, and `testnet chaos`.
 
-use crate::harness::{Net, Place, all_equal, until};
+use crate::support::harness::{Net, Place, all_equal, until};
 use serde_json::Value;
 
 fn links(net: &Net<'_>) -> Vec<Value> {

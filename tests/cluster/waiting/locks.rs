@@ -1,7 +1,7 @@
 //! Tests `quorate lock` and `quorate elect`. Only one process at a time runs its command, even if
 //! the lock holder is killed or paused.
 
-use crate::harness::{Net, Place, end, is_alive, signal, until};
+use crate::support::harness::{Net, Place, end, is_alive, signal, until};
 use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
 use std::time::{Duration, Instant};

@@ -1,6 +1,6 @@
 //! Tests the settings that limit the memory of a node.
 
-use crate::harness::{Place, until};
+use crate::support::harness::{Place, until};
 
 #[test]
 fn a_node_with_a_small_cache_avoids_huge_pages() {

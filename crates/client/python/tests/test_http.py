@@ -20,7 +20,7 @@ def test_every_response_matches_the_description(net: Net, tmp_path: Path) -> Non
     # Some generated requests ask for the outcome of a transaction that does not exist. Set
     # `wait_ms` to 0, so that the node does not wait for such an outcome.
     (tmp_path / "schemathesis.toml").write_text("[parameters]\nwait_ms = 0\n", encoding="utf-8")
-    # Skip /v1/events, because that stream never ends; tests/cluster/http.rs tests it. Also, do not
+    # Skip /v1/events, because that stream never ends; tests/cluster/ledger/http.rs tests it. Also, do not
     # fail when a node refuses a request that conforms to the schema. The node may be right, because
     # the schema cannot say which bytes form a valid transaction.
     options = [

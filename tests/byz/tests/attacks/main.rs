@@ -4,10 +4,10 @@
 
 mod harness;
 mod load;
-#[path = "../../../cluster/scrape.rs"]
+#[path = "../../../cluster/support/scrape.rs"]
 #[allow(dead_code, reason = "other tests use the rest")]
 mod scrape;
-#[path = "../../../cluster/verify_ledgers.rs"]
+#[path = "../../../cluster/support/verify_ledgers.rs"]
 mod verify_ledgers;
 
 use harness::{Net, Plan};

@@ -1,0 +1,10 @@
+//! Tests replicas that crash, fall behind, or have bad disks or clocks.
+
+pub(crate) mod clocks;
+mod disks;
+pub(crate) mod endurance;
+mod failures;
+mod old_blocks;
+mod power;
+pub(crate) mod transfer;
+mod upkeep;

@@ -1,0 +1,14 @@
+//! Tests writes, reads and watches, through the command line, gRPC and HTTP.
+
+mod grpc;
+pub(crate) mod http;
+pub(crate) mod imitations;
+mod lost_rights;
+mod many_clients;
+pub(crate) mod outcomes;
+mod readers;
+mod reads;
+mod recipes;
+mod scripts;
+mod watch;
+mod who;

@@ -1,0 +1,13 @@
+//! Tests the work of operators: setting up, changing and watching a ledger.
+
+mod at_rest;
+mod audit;
+mod backup;
+pub(crate) mod by_hand;
+mod consortium;
+pub(crate) mod members;
+pub(crate) mod operating;
+pub(crate) mod recording;
+mod rules;
+mod saved_files;
+mod tls;

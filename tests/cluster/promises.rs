@@ -1,0 +1,7 @@
+//! Tests that the programs, data and installations of released versions keep working.
+
+mod migration;
+mod old_installation;
+pub(crate) mod released_clients;
+pub(crate) mod stored_ledgers;
+pub(crate) mod upgrades;

@@ -1,0 +1,118 @@
+//! Opens the ledgers in tests/ledgers, which were written by older versions, and commits new
+//! transactions to them.
+
+use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
+use std::path::Path;
+use std::process::Command;
+
+/// Unpacks a testnet from an archive in `tests/ledgers`. Its replicas will listen on the addresses
+/// that they had when the archive was made.
+pub(crate) fn unpacked<'p>(place: &'p Place, format: &str, name: &str) -> Net<'p> {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/ledgers").join(format).join(name);
+    let archive = archive.with_extension("tar.gz");
+    let unpacked = Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(place.dir.path()).status();
+    assert!(unpacked.unwrap().success(), "{} is unpacked", archive.display());
+    std::fs::rename(place.path(name), place.path("net")).unwrap();
+    Net { place }
+}
+
+fn executed(net: &Net<'_>) -> u64 {
+    let (_, status) = net.status();
+    status["nodes"][0]["executed"].as_u64().unwrap()
+}
+
+fn runs_with_rules(net: &Net<'_>, version: u64) {
+    let (_, status) = net.status();
+    let nodes = status["nodes"].as_array().unwrap();
+    assert!(nodes.iter().all(|node| node["rules"][0]["active"] == version), "{status}");
+}
+
+/// Backs up a ledger and raises its rules version. Then tests restoring a replica, both from the
+/// earlier backup and from a backup made under the new rules.
+fn commits_new_transactions(net: &Net<'_>) {
+    net.succeed(&["backup", "create", "before", "--dir", "node0"]);
+    net.succeed(&["backup", "verify", "before"]);
+    net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2,3"]);
+    until("all vote", || net.status().0);
+    runs_with_rules(net, 1);
+    net.succeed(&["kv", "put", "after", "1"]);
+    net.succeed(&["rules", "raise"]);
+    runs_with_rules(net, 2);
+    // The test now needs a backup of a state that uses the new rules. `backup create` copies the
+    // state of the last checkpoint, so first commit enough blocks to reach a new checkpoint. Every
+    // 8th block is a checkpoint.
+    let raised = executed(net);
+    for number in 0..9 {
+        net.succeed(&["kv", "put", "later", &number.to_string()]);
+    }
+    until("a checkpoint after the change of the rules is stable", || {
+        same_in_all(net, "stable").is_some_and(|stable| stable > raised)
+    });
+    net.succeed(&["backup", "create", "raised", "--dir", "node0"]);
+    for (backup, format) in [("before", "format = 1"), ("raised", "format = 2")] {
+        net.succeed(&["testnet", "kill", "2"]);
+        std::fs::remove_dir_all(net.dir().join("node2/data")).unwrap();
+        net.succeed(&["backup", "restore", backup, "--dir", "node2"]);
+        let meta = std::fs::read_to_string(net.dir().join("node2/data/META.toml")).unwrap();
+        assert!(meta.contains(format), "{backup}: {meta}");
+        net.succeed(&["testnet", "start", "2"]);
+        until("node2 follows", || net.run(&["node", "recover", "--dir", "node2"]).status.success());
+        until("node2 votes again", || all_equal(net));
+    }
+    assert_eq!(net.json(&["kv", "get", "after"])["value"], "1");
+    net.succeed(&["testnet", "down"]);
+    net.succeed(&["verify", "compare", "node0", "node1"]);
+}
+
+/// The stored ledger was written to make the replay cover many cases. It has keys, topics, leases
+/// and a change of members. It also has transactions that failed. These include an unknown
+/// operation, a key that is too long, and a premature attempt to raise the rules version.
+#[test]
+fn a_whole_ledger_of_format_1_replays_to_the_same_headers_and_goes_on() {
+    let place = Place::beside_others(91);
+    let net = unpacked(&place, "format-1", "whole");
+    for node in ["node0", "node1", "node2", "node3"] {
+        let verified = net.json(&["verify", node, "--replay"]);
+        assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &WHOLE_BLOCKS.into()));
+        assert_eq!(verified["head"], WHOLE_HEAD);
+    }
+    commits_new_transactions(&net);
+    net.succeed(&["verify", "node0", "--replay"]);
+}
+
+const WHOLE_BLOCKS: u64 = 44;
+const WHOLE_HEAD: &str = "f2cbd1f057af68c8df977d24340438717732b3d6a77ba8a3c7afdd505f154901";
+
+#[test]
+fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
+    let place = Place::beside_others(92);
+    let net = unpacked(&place, "format-1", "pruned");
+    assert!(net.json(&["verify", "node0"])["pruned"].as_u64().unwrap() > 0);
+    commits_new_transactions(&net);
+}
+
+#[test]
+fn a_ledger_of_format_3_opens_whole_and_goes_on() {
+    opens_whole_and_goes_on(&Place::beside_others(108), "format-3");
+}
+
+#[test]
+fn a_ledger_of_format_4_opens_whole_and_goes_on() {
+    opens_whole_and_goes_on(&Place::beside_others(241), "format-4");
+}
+
+/// The stored ledger for this test contains a topic and several index files. It also has sealed
+/// block files, to which the replica no longer appends.
+fn opens_whole_and_goes_on(place: &Place, format: &str) {
+    let net = unpacked(place, format, "paged");
+    assert!(
+        net.json(&["verify", "node0", "--replay"])["state"].as_str().unwrap().starts_with("after block ")
+    );
+    net.succeed(&["testnet", "up", "--detach"]);
+    assert_eq!(net.json(&["kv", "get", "key/7"])["value"], "7");
+    let read = net.run(&["topic", "read", "journal"]);
+    assert!(String::from_utf8_lossy(&read.stdout).contains("first-entry"), "{read:?}");
+    net.succeed(&["testnet", "down"]);
+    let log = std::fs::read_to_string(net.dir().join("node0/node.log")).unwrap();
+    assert!(!log.contains("damaged"), "{log}");
+}

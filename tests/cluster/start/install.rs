@@ -1,0 +1,35 @@
+//! Runs the commands of `docs/start/install.md` in empty folders, with a clone of the last commit.
+
+use crate::support::pages;
+use std::path::Path;
+use std::process::Command;
+
+#[test]
+#[ignore = "builds everything anew, which takes minutes, and needs the registries of Rust and Python"]
+fn the_commands_in_install_md_work() {
+    let place = tempfile::tempdir().unwrap();
+    let clone = place.path().join("quorate.git");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap();
+    let cloned = Command::new("git").args(["clone", "--quiet", "--bare"]).arg(&root).arg(&clone).status();
+    assert!(cloned.unwrap().success());
+    let installed = place.path().join("installed");
+    let path = format!("{}/bin:{}", installed.display(), std::env::var("PATH").unwrap());
+    for (part, block) in pages::blocks(include_str!("../../../docs/start/install.md")).into_iter().enumerate()
+    {
+        let folder = place.path().join(part.to_string());
+        std::fs::create_dir(&folder).unwrap();
+        // Add `--debug`, which builds the program in a quarter of the time. Add `--port 0` to
+        // select a free port, which avoids conflicts with other programs.
+        let block = block.replace("--locked", "--locked --debug").replace("dev --", "dev --port 0 --");
+        let status = Command::new("sh")
+            .args(["-eux", "-c", &block])
+            .current_dir(&folder)
+            .env("URL", format!("file://{}", clone.display()))
+            .env("PATH", &path)
+            .env("CARGO_INSTALL_ROOT", &installed)
+            // Keep the build directory, so that the next run rebuilds only what has changed.
+            .env("CARGO_TARGET_DIR", root.join("target/install"))
+            .status();
+        assert!(status.unwrap().success(), "{block}");
+    }
+}

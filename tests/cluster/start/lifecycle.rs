@@ -1,0 +1,60 @@
+//! Tests that `quorate dev` starts a ledger, and leaves no processes or files behind.
+
+use crate::support::harness::{Place, appears, children, is_alive, signal, until};
+use std::process::{Child, Stdio};
+
+fn dev(place: &Place, address: &str) -> Child {
+    let ready = place.path("ready");
+    let mut child = place
+        .command(&["dev", "--port", "0", "--address", address, "--ready-file", ready.to_str().unwrap()])
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    appears(&ready, &mut child);
+    child
+}
+
+#[test]
+fn dev_is_four_processes_that_end_with_it_and_leave_no_file() {
+    for (name, address) in [("INT", "127.77.1.2"), ("TERM", "127.77.1.3")] {
+        let place = Place::beside_others(1);
+        let mut child = dev(&place, address);
+        let replicas = children(child.id());
+        assert_eq!(replicas.len(), 4, "four child processes");
+        let committed = place.succeed(&["-o", "json", "kv", "put", "hello", "world"]);
+        assert!(committed.contains("\"outcome\": \"committed\""), "{committed}");
+        signal(&child, &format!("-{name}"));
+        child.wait().unwrap();
+        assert!(replicas.iter().all(|pid| !is_alive(*pid)), "a replica outlives dev after {name}");
+        let left = std::fs::read_dir(place.path("home/.cache/quorate")).unwrap().count();
+        assert_eq!(left, 0, "{name} leaves files");
+    }
+}
+
+#[test]
+fn replicas_end_with_a_killed_supervisor_and_the_next_dev_cleans_up() {
+    let place = Place::beside_others(2);
+    let mut child = dev(&place, "127.77.2.2");
+    let replicas = children(child.id());
+    child.kill().unwrap();
+    child.wait().unwrap();
+    until("replicas end", || replicas.iter().all(|pid| !is_alive(*pid)));
+    let cache = place.path("home/.cache/quorate");
+    assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1, "a killed process leaves its files");
+    until("the next `dev` removes the old files", || {
+        let output = place.run(&["dev", "--port", "0", "--address", "127.77.2.3", "--", "true"]);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        std::fs::read_dir(&cache).unwrap().count() == 0
+    });
+}
+
+#[test]
+fn dev_runs_a_command_and_returns_its_exit_code() {
+    let place = Place::beside_others(3);
+    let quorate = env!("CARGO_BIN_EXE_quorate");
+    let arguments = ["dev", "--port", "0", "--address", "127.77.3.2", "--"];
+    let put = place.run(&[&arguments[..], &[quorate, "kv", "put", "a", "b"]].concat());
+    assert!(put.status.success(), "{}", String::from_utf8_lossy(&put.stderr));
+    let missing = place.run(&[&arguments[..], &[quorate, "kv", "get", "missing"]].concat());
+    assert_eq!(missing.status.code(), Some(3));
+}

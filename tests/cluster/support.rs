@@ -1,0 +1,12 @@
+//! Tools for the tests: testnets, simulated machines and disks, load, and checks of ledgers.
+
+pub(crate) mod disk_shim;
+pub(crate) mod harness;
+pub(crate) mod ledgers;
+pub(crate) mod load;
+pub(crate) mod machines;
+pub(crate) mod pages;
+pub(crate) mod promql;
+pub(crate) mod scrape;
+pub(crate) mod turns;
+pub(crate) mod verify_ledgers;

@@ -1,0 +1,303 @@
+//! Runs `quorate` commands and testnets of real processes.
+
+use crate::support::turns::{Kind, Turn};
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+/// The longest time that a test waits for any condition.
+pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// A temporary directory in which a test runs its commands. It also contains the home directory
+/// that the commands use.
+pub(crate) struct Place {
+    _turn: Turn,
+    pub(crate) dir: tempfile::TempDir,
+    address: String,
+    /// Extra environment variables for every process that the test starts.
+    pub(crate) environment: Vec<(&'static str, PathBuf)>,
+}
+
+impl Place {
+    /// Waits until no other test runs, and keeps others from starting. The replicas listen on
+    /// 127.77.`number`.1.
+    pub(crate) fn new(number: u8) -> Self {
+        Self::with(Kind::Alone, number)
+    }
+
+    /// Like [`Place::new`], but for a test whose result does not depend on timing. Such tests may
+    /// run at the same time, so each must pass a different `number`, which selects the IP address
+    /// of its replicas.
+    pub(crate) fn beside_others(number: u8) -> Self {
+        Self::with(Kind::Busy, number)
+    }
+
+    /// Like [`Place::beside_others`], but for a test that spends most of its time waiting. Such a
+    /// test runs in parallel only with tests of the same kind.
+    pub(crate) fn waiting(number: u8) -> Self {
+        Self::with(Kind::Waiting, number)
+    }
+
+    fn with(kind: Kind, number: u8) -> Self {
+        let turn = Turn::take(kind);
+        let (dir, address) = (tempfile::tempdir().unwrap(), format!("127.77.{number}.1"));
+        Self { _turn: turn, dir, address, environment: Vec::new() }
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Builds a command that runs `quorate` with `arguments` in the test's directory.
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        command
+            .args(arguments)
+            .current_dir(self.dir.path())
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .env("HOME", self.path("home"))
+            .envs(self.environment.iter().map(|(name, value)| (name, value)))
+            .stdin(Stdio::null());
+        command
+    }
+
+    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().unwrap()
+    }
+
+    /// Runs a command that must succeed. Returns its stdout.
+    pub(crate) fn succeed(&self, arguments: &[&str]) -> String {
+        let output = self.run(arguments);
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Runs a command that must fail with the exit code `exit`. Returns the JSON document that it
+    /// prints on stderr.
+    pub(crate) fn fail(&self, arguments: &[&str], exit: i32) -> Value {
+        let output = self.run(&[&["-o", "json", "-q"], arguments].concat());
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
+        serde_json::from_str(&stderr).unwrap_or_else(|error| panic!("{arguments:?}: {error}: {stderr}"))
+    }
+
+    /// Creates and starts a testnet in the directory `net`.
+    pub(crate) fn testnet(&self, options: &[&str]) -> Net<'_> {
+        let net = self.new_testnet(options);
+        net.up();
+        net
+    }
+
+    /// Creates and starts a testnet that stays on rules version 1. The testnet models a ledger
+    /// whose operators have upgraded the binary, but have not yet switched the ledger to the newer
+    /// execution rules.
+    pub(crate) fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
+        let net = self.new_testnet(options);
+        // A plain `testnet up` would raise the rules version, so start all four replicas with
+        // `--only`. With that option the command does not wait for the replicas, so wait here.
+        self.succeed(&["testnet", "up", "net", "--detach", "--only", "0,1,2,3"]);
+        until("all replicas vote", || net.status().0);
+        net
+    }
+
+    /// Creates and starts a testnet with simulated links.
+    pub(crate) fn testnet_with_links(&self) -> Net<'_> {
+        let net = self.new_testnet(&[]);
+        net.up_with(&["--links"]);
+        net
+    }
+
+    /// Creates a testnet without starting it.
+    pub(crate) fn new_testnet(&self, options: &[&str]) -> Net<'_> {
+        self.succeed(
+            &[&["testnet", "new", "net", "--base-port", "0", "--address", &self.address], options].concat(),
+        );
+        Net { place: self }
+    }
+}
+
+/// A testnet in the directory `net` of `place`. Its processes stop when this value is dropped.
+pub(crate) struct Net<'p> {
+    pub(crate) place: &'p Place,
+}
+
+impl Net<'_> {
+    pub(crate) fn dir(&self) -> PathBuf {
+        self.place.path("net")
+    }
+
+    /// The address (`host:port`) of a replica's client API.
+    pub(crate) fn api(&self, node: usize) -> String {
+        let testnet = std::fs::read_to_string(self.dir().join("testnet.toml")).unwrap();
+        let testnet: toml::Table = testnet.parse().unwrap();
+        testnet["node"][node]["api"].as_str().unwrap().to_owned()
+    }
+
+    pub(crate) fn up(&self) {
+        self.up_with(&[]);
+    }
+
+    fn up_with(&self, options: &[&str]) {
+        self.place.succeed(&[&["testnet", "up", "net", "--detach"], options].concat());
+        // The testnet's supervisor sends a transaction, and logs "ready" once that transaction has
+        // committed. So "ready" means that the ledger works.
+        let log = self.dir().join("supervisor.log");
+        until("the testnet is ready", || {
+            std::fs::read_to_string(&log).is_ok_and(|text| text.contains("ready in"))
+        });
+    }
+
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.place.command(arguments);
+        command.current_dir(self.dir());
+        command
+    }
+
+    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().unwrap()
+    }
+
+    /// Runs a command that must succeed.
+    pub(crate) fn succeed(&self, arguments: &[&str]) {
+        let output = self.run(arguments);
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Runs a command that must fail with the exit code `exit`. Returns the JSON document that it
+    /// prints on stderr.
+    pub(crate) fn fail(&self, arguments: &[&str], exit: i32) -> Value {
+        let output = self.run(&[&["-o", "json", "-q"], arguments].concat());
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
+        serde_json::from_str(&stderr).unwrap_or_else(|error| panic!("{arguments:?}: {error}: {stderr}"))
+    }
+
+    /// Runs a command that must succeed. Returns its JSON document.
+    pub(crate) fn json(&self, arguments: &[&str]) -> Value {
+        let output = self.run(&[&["-o", "json", "--timeout", "60s"], arguments].concat());
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// Verifies the stored ledger of `node`. If the node has all blocks, also replays them. Returns
+    /// whether the node has all blocks. A node may lack blocks if it lagged during a membership
+    /// change and caught up by state transfer (T1).
+    pub(crate) fn verify(&self, node: &str) -> bool {
+        let has_all = !self.dir().join(node).join("data/blocks/base").exists();
+        let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
+        let verified = self.json(&[&["verify", node], replay].concat());
+        assert_eq!(verified["valid"], true, "{verified}");
+        has_all
+    }
+
+    /// Runs `status`, which succeeds only if every replica votes. Returns whether the command
+    /// succeeded, and its JSON document.
+    pub(crate) fn status(&self) -> (bool, Value) {
+        let output = self.run(&["-o", "json", "status"]);
+        (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_default())
+    }
+
+    /// Prints the last lines of each replica's log, which may explain why a test failed.
+    fn print_ends_of_logs(&self) {
+        const LINES: usize = 6;
+        for node in 0.. {
+            let path = self.dir().join(format!("node{node}/node.log"));
+            let Ok(log) = std::fs::read_to_string(path) else { return };
+            for line in log.lines().skip(log.lines().count().saturating_sub(LINES)) {
+                eprintln!("node{node}: {line}");
+            }
+        }
+    }
+
+    /// The current primary, according to the reachable replicas.
+    pub(crate) fn primary(&self) -> usize {
+        let (_, status) = self.status();
+        let nodes = status["nodes"].as_array().unwrap();
+        let newest =
+            nodes.iter().filter(|node| node["view"].is_u64()).max_by_key(|node| node["view"].as_u64());
+        usize::try_from(newest.unwrap()["primary"].as_u64().unwrap()).unwrap()
+    }
+}
+
+impl Drop for Net<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_ends_of_logs();
+        }
+        let _ = self.place.run(&["testnet", "down", "net"]);
+    }
+}
+
+/// Waits until `condition` holds, for at most [`TIME_LIMIT`]. `what` describes the condition.
+pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !condition() {
+        assert!(start.elapsed() < TIME_LIMIT, "{what}: not within {TIME_LIMIT:?}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Whether all replicas vote and have executed the same number of blocks.
+pub(crate) fn all_equal(net: &Net<'_>) -> bool {
+    same_in_all(net, "executed").is_some()
+}
+
+/// The value that all replicas report for the status field `name`. Returns `None` if the values
+/// differ or a replica is not voting.
+pub(crate) fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
+    let (all_vote, status) = net.status();
+    let nodes = status["nodes"].as_array()?;
+    let first = nodes.first()?[name].as_u64()?;
+    (all_vote && nodes.iter().all(|node| node[name] == first)).then_some(first)
+}
+
+/// Whether process `pid` exists and is not a zombie.
+pub(crate) fn is_alive(pid: u64) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with('Z'))
+}
+
+/// The process ids of the children of `parent`.
+pub(crate) fn children(parent: u32) -> Vec<u64> {
+    let path = format!("/proc/{parent}/task/{parent}/children");
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    text.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
+}
+
+/// Sends a signal to a process. `name` is an option of the command `kill`, such as `-TERM`.
+pub(crate) fn signal(process: &Child, name: &str) {
+    assert!(Command::new("kill").args([name, &process.id().to_string()]).status().unwrap().success());
+}
+
+/// Sends SIGTERM to a process, and waits until it ends.
+pub(crate) fn end(mut process: Child) {
+    signal(&process, "-TERM");
+    process.wait().unwrap();
+}
+
+/// Waits until `path` exists. Panics if `child` exits first.
+pub(crate) fn appears(path: &Path, child: &mut Child) {
+    let start = Instant::now();
+    while !path.exists() {
+        assert!(start.elapsed() < TIME_LIMIT, "{} does not appear", path.display());
+        assert!(child.try_wait().unwrap().is_none(), "the process ended before {} appeared", path.display());
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Copies the directory `from` to `to`, replacing `to` if it exists.
+pub(crate) fn copy(from: &Path, to: &Path) {
+    let _ = std::fs::remove_dir_all(to);
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap() {
+        let (entry, target) = (entry.unwrap().path(), to.to_owned());
+        let target = target.join(entry.file_name().unwrap());
+        if entry.is_dir() {
+            copy(&entry, &target);
+        } else {
+            std::fs::copy(&entry, &target).unwrap();
+        }
+    }
+}

@@ -1,0 +1,3 @@
+//! Tests what holds for every command: help, JSON schemas and exit codes.
+
+pub(crate) mod commands;
