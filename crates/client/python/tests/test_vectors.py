@@ -34,7 +34,7 @@ from quorate_client.transaction import (
 )
 from quorate_client.trust import Trust as _Trust
 
-VECTORS = Path(__file__).parents[4] / "docs" / "vectors"
+VECTORS = Path(__file__).parents[4] / "docs" / "reference" / "vectors"
 
 
 def vectors(name: str) -> Any:
