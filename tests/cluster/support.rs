@@ -5,6 +5,7 @@ pub(crate) mod harness;
 pub(crate) mod ledgers;
 pub(crate) mod load;
 pub(crate) mod machines;
+pub(crate) mod needs;
 pub(crate) mod pages;
 pub(crate) mod promql;
 pub(crate) mod scrape;

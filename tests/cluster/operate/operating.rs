@@ -1,7 +1,7 @@
 //! Runs the commands in the operator documentation exactly as written, on simulated machines.
 
 use crate::support::harness::{Place, copy};
-use crate::support::machines::{Machine, Network};
+use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::pages;
 use std::path::Path;
 use std::sync::Mutex;
@@ -243,6 +243,9 @@ fn four_organisations(blocks: &Blocks) {
 
 #[test]
 fn every_command_for_operators_works_as_printed() {
+    if lacks_machines() {
+        return;
+    }
     let blocks = Blocks::all();
     std::thread::scope(|scope| {
         scope.spawn(|| one_organisation(&blocks));

@@ -4,7 +4,7 @@
 
 use crate::operate::operating::{ALL_VOTE, NAMES};
 use crate::support::harness::{Place, TIME_LIMIT};
-use crate::support::machines::{Machine, Network};
+use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::pages;
 use std::os::unix::net::UnixDatagram;
 
@@ -22,6 +22,9 @@ fn start(machine: &Machine, name: &str, environment: &str) {
 
 #[test]
 fn files_and_scripts_of_an_old_installation_work_unchanged() {
+    if lacks_machines() {
+        return;
+    }
     let place = Place::beside_others(134);
     let network = Network::new(&place);
     let machines =

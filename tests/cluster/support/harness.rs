@@ -1,6 +1,8 @@
 //! Runs `quorate` commands and testnets of real processes.
 
 use crate::support::turns::{Kind, Turn};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -268,7 +270,8 @@ pub(crate) fn children(parent: u32) -> Vec<u64> {
 
 /// Sends a signal to a process. `name` is an option of the command `kill`, such as `-TERM`.
 pub(crate) fn signal(process: &Child, name: &str) {
-    assert!(Command::new("kill").args([name, &process.id().to_string()]).status().unwrap().success());
+    let signal: Signal = name.replacen('-', "SIG", 1).parse().unwrap();
+    kill(Pid::from_raw(process.id().try_into().unwrap()), signal).unwrap();
 }
 
 /// Sends SIGTERM to a process, and waits until it ends.

@@ -2,6 +2,7 @@
 //! machines are kernel namespaces, which a test can create without privileges.
 
 use crate::support::harness::{Place, TIME_LIMIT};
+use crate::support::needs;
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -44,7 +45,8 @@ mkdir -p "$root/backups"
 mount --bind "$home" "$root/root"
 mount -t tmpfs state "$root/var/lib"
 mount -t tmpfs programs "$root/usr/local/bin"
-ln -s "$program" "$root/usr/local/bin/quorate"
+touch "$root/usr/local/bin/quorate"
+mount --bind "$program" "$root/usr/local/bin/quorate"
 read -r pid rest < /proc/self/stat
 mount -t proc proc "$root/proc"
 echo "$pid"
@@ -58,12 +60,47 @@ const SESSION: (&str, &str) = (
     "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
 );
 
+/// A script that tries everything that a system may refuse to `NETWORK` and `MACHINE`. Some systems
+/// allow user namespaces, but no devices or mounts in them.
+const TRIAL: &str = "
+ip link add name switch type bridge
+ip link add name cable type veth peer name eth0
+unshare --mount --net --uts --pid --fork --mount-proc mount -t tmpfs trial /var/lib";
+
+/// Returns true if this system cannot run machines, and then calls `needs::skip`. The test must
+/// return.
+#[must_use]
+pub(crate) fn lacks_machines() -> bool {
+    if needs::lacks(&["unshare", "nsenter", "ip", "mount", "chroot", "hostname", "pidof", "curl"]) {
+        return true;
+    }
+    let trial = in_new_namespaces(TRIAL).output().unwrap();
+    if !trial.status.success() {
+        let why = String::from_utf8_lossy(&trial.stderr);
+        needs::skip(&format!(
+            "this system refuses the namespaces in which the test runs its machines ({}). Allow user \
+             namespaces with the sysctl user.max_user_namespaces, or in the container's options",
+            why.trim()
+        ));
+    }
+    !trial.status.success()
+}
+
+/// Prepares a command that runs `script` as root of a new user namespace, with a new network.
+fn in_new_namespaces(script: &str) -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--user", "--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child"]);
+    command.args(["sh", "-euc", script]).env("PATH", needs::search_path());
+    command
+}
+
 /// Prepares a command that runs in the user namespace of the process `pid`. To enter further
 /// namespaces of that process, pass their `nsenter` options in `namespaces`. The caller adds the
 /// program to run.
 fn enter(pid: &str, namespaces: &[&str]) -> Command {
     let mut command = Command::new("nsenter");
     command.args(["--target", pid, "--preserve-credentials", "--user"]).args(namespaces);
+    command.env("PATH", needs::search_path());
     command
 }
 
@@ -77,11 +114,7 @@ fn first_process(mut command: Command) -> (Child, String) {
     if pid.is_empty() {
         let mut why = String::new();
         child.stderr.take().unwrap().read_to_string(&mut why).unwrap();
-        panic!(
-            "this system refuses the namespaces in which this test runs its machines: {why}\
-             allow user namespaces (sysctl user.max_user_namespaces, or the options of the container), and \
-             install iproute2 and util-linux"
-        );
+        panic!("the namespaces cannot be created; did the test call `lacks_machines`? {why}");
     }
     (child, pid.trim().to_owned())
 }
@@ -97,10 +130,7 @@ pub(crate) struct Network<'p> {
 
 impl<'p> Network<'p> {
     pub(crate) fn new(place: &'p Place) -> Self {
-        let mut command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child"]);
-        command.args(["sh", "-euc", NETWORK]);
-        let (switch, pid) = first_process(command);
+        let (switch, pid) = first_process(in_new_namespaces(NETWORK));
         Self { place, switch, pid, started: Cell::new(0) }
     }
 

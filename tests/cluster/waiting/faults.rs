@@ -5,7 +5,7 @@
 use crate::faults::clocks::compile_shim;
 use crate::operate::operating::{ALL_VOTE, Blocks, NAMES, set_up};
 use crate::support::harness::Place;
-use crate::support::machines::{Machine, Network};
+use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::promql::{Scrape, evaluate};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -248,6 +248,9 @@ fn clock_ahead(shim: &Path, seconds: i64) -> String {
 
 #[test]
 fn all_tools_say_the_same_about_faults_of_machines_and_links() {
+    if lacks_machines() {
+        return;
+    }
     let place = Place::waiting(133);
     let network = Network::new(&place);
     let shim = compile_shim(&place);
@@ -322,6 +325,9 @@ fn all_tools_say_the_same_about_faults_of_machines_and_links() {
 
 #[test]
 fn all_tools_say_the_same_about_faults_of_identity_and_quorum() {
+    if lacks_machines() {
+        return;
+    }
     let place = Place::waiting(135);
     let network = Network::new(&place);
     let shim = compile_shim(&place);

@@ -1,6 +1,9 @@
 //! Checks the contents and dependencies of the published crates. Also checks that `.dockerignore`
 //! lets only source files into the container build.
 
+#[path = "../../cluster/support/needs.rs"]
+mod needs;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -84,6 +87,12 @@ fn the_container_build_gets_only_sources() {
     for package in &metadata.packages {
         let path = package.manifest_path.strip_prefix(root()).unwrap();
         assert!(read.iter().any(|name| path.starts_with(name)), "the build needs {path}");
+    }
+    if needs::lacks(&["git"]) {
+        return;
+    }
+    if !root().join(".git").exists() {
+        return needs::skip("these sources are not a git checkout");
     }
     for name in read {
         let tracked =

@@ -1,6 +1,9 @@
 //! Checks the rules of the repository that the compiler cannot check: dependencies between crates,
 //! banned calls, licences, and the table of known failures.
 
+#[path = "../../cluster/support/needs.rs"]
+mod needs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -210,10 +213,12 @@ fn the_lock_file_keeps_minimum_versions() {
 }
 
 /// Runs `systemd-analyze verify` on the unit file. The test replaces the path of `quorate` with
-/// `/bin/true`, because the program in a unit must exist. If `systemd-analyze` is not installed,
-/// the test prints a note and passes.
+/// `/bin/true`, because the program in a unit must exist.
 #[test]
 fn systemd_accepts_the_unit() {
+    if needs::lacks(&["systemd-analyze"]) {
+        return;
+    }
     let unit = std::fs::read_to_string(root().join("deploy/systemd/quorate@.service")).unwrap();
     assert!(unit.contains("ExecStart=/usr/local/bin/quorate node run --dir"));
     let directory = tempfile::tempdir().unwrap();
@@ -221,14 +226,10 @@ fn systemd_accepts_the_unit() {
     std::fs::write(&path, unit.replace("/usr/local/bin/quorate", "/bin/true")).unwrap();
     let verify =
         std::process::Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output();
-    match verify {
-        Ok(output) => {
-            let errors = String::from_utf8_lossy(&output.stderr);
-            let about_unit: Vec<&str> = errors.lines().filter(|line| line.contains("quorate")).collect();
-            assert!(output.status.success() && about_unit.is_empty(), "{errors}");
-        }
-        Err(error) => eprintln!("skipped, because systemd-analyze does not run: {error}"),
-    }
+    let output = verify.unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let about_unit: Vec<&str> = errors.lines().filter(|line| line.contains("quorate")).collect();
+    assert!(output.status.success() && about_unit.is_empty(), "{errors}");
 }
 
 /// The letter of each section in `docs/internals/known-failures.md`, and the number of its last row. The rows

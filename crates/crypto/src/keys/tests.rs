@@ -1,5 +1,8 @@
 use super::*;
 
+#[path = "../../../../tests/cluster/support/needs.rs"]
+mod needs;
+
 #[test]
 fn a_key_file_round_trips_and_is_never_overwritten() {
     let directory = tempfile::tempdir().expect("tempdir");
@@ -154,20 +157,19 @@ fn a_passphrase_may_begin_with_a_byte_order_mark() {
     assert_eq!(read.public_key(), key.public_key());
 }
 
-/// OpenSSL reads plain and encrypted key files. If `openssl` is not installed, the test prints a
-/// note and passes.
+/// OpenSSL reads plain and encrypted key files.
 #[test]
 fn openssl_reads_the_key_files() {
+    if needs::lacks(&["openssl"]) {
+        return;
+    }
     let directory = tempfile::tempdir().expect("tempdir");
     for (name, passphrase) in [("plain.pem", None), ("encrypted.pem", Some("secret"))] {
         let path = directory.path().join(name);
         Ed25519Signer::generate().write_file(&path, passphrase).expect("written");
         let mut openssl = std::process::Command::new("openssl");
         openssl.args(["pkey", "-noout", "-passin", "pass:secret", "-in"]).arg(&path);
-        match openssl.status() {
-            Ok(status) => assert!(status.success(), "openssl refuses {name}"),
-            Err(error) => eprintln!("openssl is not here ({error}): not checked"),
-        }
+        assert!(openssl.status().expect("runs").success(), "openssl refuses {name}");
     }
 }
 
