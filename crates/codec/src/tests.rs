@@ -166,7 +166,7 @@ fn m4_trailing_bytes_long_frames_and_long_lists_are_refused() {
 }
 
 /// A list may claim more entries than the message holds. The decoder must refuse such a list before
-/// allocating memory (E4 in `docs/internals/known-failures.md`).
+/// allocating memory (input-4 in `docs/internals/known-failures.md`).
 #[test]
 fn a_false_length_allocates_nothing() {
     let caps = Caps::new(&members(4), &Parameters::default());

@@ -1,5 +1,5 @@
 //! Tests that `quorate lock` and `quorate elect` avoid the known faults of similar commands in
-//! other systems. Section F of docs/internals/known-failures.md lists these faults.
+//! other systems. The rows `locks-*` of docs/internals/known-failures.md list these faults.
 
 use crate::support::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
 use std::path::Path;

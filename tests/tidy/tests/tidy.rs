@@ -232,9 +232,10 @@ fn systemd_accepts_the_unit() {
     assert!(output.status.success() && about_unit.is_empty(), "{errors}");
 }
 
-/// The letter of each section in `docs/internals/known-failures.md`, and the number of its last row. The rows
-/// of a section are numbered from 1 without gaps, except that there is no B10.
-const KNOWN_FAILURES: [(char, u32); 6] = [('A', 11), ('B', 13), ('C', 17), ('D', 11), ('E', 13), ('F', 9)];
+/// The word with which the ids of each section in `docs/internals/known-failures.md` begin, and the
+/// number of its rows. The rows of a section are numbered from 1 without gaps.
+const KNOWN_FAILURES: [(&str, u32); 6] =
+    [("design", 11), ("counting", 12), ("views", 17), ("disks", 11), ("input", 13), ("locks", 9)];
 
 /// The source text of the simulator and of the list of mutants. It contains the names of all
 /// properties and mutants.
@@ -286,8 +287,7 @@ fn known_failures_are_each_mapped_to_tests_that_exist() {
         .collect();
     let expected = KNOWN_FAILURES
         .iter()
-        .flat_map(|(letter, count)| (1..=*count).map(move |number| format!("{letter}{number}")))
-        .filter(|id| id != "B10");
+        .flat_map(|(word, count)| (1..=*count).map(move |number| format!("{word}-{number}")));
     let found = rows.iter().map(|row| row[0].trim_start_matches("| ").to_owned());
     assert!(found.eq(expected), "the page has each row once, and in order");
     for row in &rows {
@@ -296,8 +296,15 @@ fn known_failures_are_each_mapped_to_tests_that_exist() {
         for name in &names {
             assert!(exists(name, &simulator), "{id}: {name} does not exist");
         }
-        let excused =
-            ["Does not apply", "As A7", "the same", "seeds", "the two tests", "the scenarios", "Partly"];
+        let excused = [
+            "Does not apply",
+            "As design-7",
+            "the same",
+            "seeds",
+            "the two tests",
+            "the scenarios",
+            "Partly",
+        ];
         let reason = excused.iter().any(|reason| test.contains(reason));
         assert!(!names.is_empty() || reason, "{id} names neither a test nor a reason");
     }

@@ -12,8 +12,8 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prints which properties each mutant violates and how many seeds it takes to detect the mutant. A
-/// shorter version of this table appears in docs/internals/assurance.md.
+/// Prints which properties each mutant violates and how many seeds it takes to detect the mutant.
+/// `--into` writes a shorter version of this table into docs/internals/assurance.md.
 pub(crate) fn measure(options: &Options) -> ExitCode {
     // Panics do not count as detections, so hide their messages.
     std::panic::set_hook(Box::new(|_| {}));
