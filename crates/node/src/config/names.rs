@@ -72,6 +72,20 @@ mod tests {
     }
 
     #[test]
+    fn the_manual_lists_exactly_these_keys() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
+        let page = std::fs::read_to_string(path).expect("the page");
+        let (page, _) = page.split_once("\n## Genesis").expect("the genesis follows the node's keys");
+        let rows = page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
+        // `node.name` has no effect, and so no row.
+        let mut listed: Vec<&str> = rows.chain(["node.name"]).collect();
+        let mut known: Vec<String> = keys().collect();
+        listed.sort_unstable();
+        known.sort_unstable();
+        assert_eq!(listed, known);
+    }
+
+    #[test]
     fn a_mistyped_key_leads_to_the_right_one() {
         let of = |text: &str| meant(&toml::from_str(text).expect("TOML"));
         assert_eq!(of("[api]\ntls_cert = \"a\"").as_deref(), Some("api.tls-cert"));

@@ -1,6 +1,8 @@
 //! The metrics of `/metrics`, in the Prometheus text format. Names begin with `quorate_`. Times are
 //! in seconds, and sizes in bytes. No label names a client.
 
+#[cfg(test)]
+mod page;
 mod peers;
 pub(crate) mod text;
 

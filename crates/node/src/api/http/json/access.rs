@@ -178,6 +178,8 @@ struct Proposal {
 
 /// One proposed change. Fields that do not apply to its kind are null.
 #[derive(Serialize, ToSchema)]
+// A block's change of a key has the schema `Change`.
+#[schema(as = ProposedChange)]
 struct Change {
     /// One of: add-client, remove-client, freeze-client, unfreeze-client, add-operator,
     /// remove-operator, approvals, registry, member-address, view-timeouts, end-lease.
