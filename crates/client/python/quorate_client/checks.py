@@ -27,7 +27,7 @@ from .transaction import (
     Release,
 )
 
-# The limits that apply under versions 1 and 2 of the ledger's rules. See docs/reference/formats.md.
+# The limits that apply under every version of the ledger's rules. See docs/reference/limits.md.
 _MAX_OPERATIONS, _MAX_KEY_BYTES, _MAX_NAME_BYTES, _MAX_APP_BYTES = 1_024, 1_024, 255, 32
 _LEASE_MS, _EXPIRE_MS = (1_000, 86_400_000), (1, 315_360_000_000)
 _MAX_INTEGER = (1 << 64) - 1

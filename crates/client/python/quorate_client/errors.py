@@ -54,7 +54,7 @@ _CODES = {
     "Q0412": ("compare-and-set did not match", "read the new value and decide again"),
     "Q0413": ("the key already exists", "read the value, or use `put`"),
     "Q0414": ("the operations are malformed", "an operation may need newer rules: quorate rules show"),
-    "Q0415": ("an operation exceeds a limit", "see the limits in docs/reference/formats.md"),
+    "Q0415": ("an operation exceeds a limit", "see 'Transactions' in docs/reference/limits.md"),
     "Q0416": ("another transaction took its number", "see the receipt of the other transaction"),
     "Q0417": ("the application refused the transaction", "see the application's documentation"),
     "Q0418": ("another client has the lease", "wait until the lease ends or is released"),

@@ -32,9 +32,12 @@ const SECTIONS: [(&str, &str); 8] = [
 
 /// The text of `docs/reference/errors.md`.
 fn documentation() -> String {
-    let mut text = "# Errors\n\nIn brackets: the exit code of the command line. In italics: what to do. `quorate explain CODE` prints \
-                    the same.\n\nGenerated from `crates/types/src/error_code.rs` by `QUORATE_REWRITE=1 cargo test -p \
-                    quorate-types`.\n"
+    let mut text = "# Errors\n\n\
+                    This page lists every error code. The command line, the HTTP API and the SDKs use the same\n\
+                    codes. Each entry says what went wrong, with the command line's exit code in brackets, then\n\
+                    why, and in italics what to do. `quorate explain CODE` prints the same.\n\n\
+                    <!-- A test writes this page from crates/types/src/error_code.rs. To update it: \
+                    QUORATE_REWRITE=1 cargo test -p quorate-types --lib errors_md -->\n"
         .to_owned();
     for (prefix, heading) in SECTIONS {
         text += &format!("\n## {heading}\n");
