@@ -6,11 +6,12 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 10] = [
+const CRATES: [&str; 11] = [
     "crates/types",
     "crates/crypto",
     "crates/codec",
     "crates/pbft",
+    "crates/state",
     "crates/ledger",
     "crates/storage",
     "crates/engine",

@@ -1,6 +1,6 @@
 //! Hash functions for the state tree, and proofs of a key's presence or absence (X5). The tree is a
 //! sparse binary Merkle tree, in which the hash of a key determines the place of its leaf. A
-//! subtree with only one leaf is represented by the leaf itself. `quorate-ledger` builds the tree.
+//! subtree with only one leaf is represented by the leaf itself. `quorate-state` builds the tree.
 
 pub mod parts;
 

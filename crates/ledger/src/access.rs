@@ -8,11 +8,11 @@ mod draft;
 
 use crate::application::Execution;
 use crate::governance::GovernanceCall;
-use crate::leaves::Changes;
 use crate::namespace::BlockState;
 use crate::registry::{approvals, person};
 use draft::Draft;
 use quorate_crypto::{Claim, Rule};
+use quorate_state::tree::Changes;
 use quorate_types::rules::AccessRules;
 use quorate_types::{
     AccessChange, AccessRequest, FailReason, KeyRecord, PendingAccess, PublicKey, Refusal, Signature,

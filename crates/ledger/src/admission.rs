@@ -6,12 +6,12 @@ mod own_leaves;
 use crate::block::ExecutedBlock;
 use crate::config::LedgerConfig;
 use crate::kv::needs_later_rules;
-use crate::leaves::Changes;
 use crate::program::version_in;
 use crate::registry::{concerned_sender, is_registered, view_timeouts};
 use crate::sessions;
 use crate::state::State;
 use own_leaves::OwnLeaves;
+use quorate_state::tree::Changes;
 use quorate_types::{
     AccessRequest, ErrorCode, LedgerTime, PublicKey, RuleSet, StateKey, Transaction, ViewTimeouts,
     VoidReason, Wall, governance, operation, raise, rules,

@@ -1,7 +1,7 @@
 //! Executed blocks with their results.
 
-use crate::leaves::Changes;
 use quorate_crypto::{HashedBatch, MerklePath, MerkleTree};
+use quorate_state::tree::Changes;
 use quorate_types::{
     Block, Digest, Header, PendingWork, SignedTransaction, TransactionId, TransactionNonce, TransactionResult,
 };

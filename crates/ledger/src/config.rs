@@ -2,8 +2,8 @@
 
 use crate::machine::LedgerError;
 use crate::registry::genesis_leaves;
-use crate::tree::Tree;
 use quorate_crypto::{genesis_ledger_id, members_hash, merkle_root, null_batch_digest};
+use quorate_state::tree::Tree;
 use quorate_types::{Digest, Epoch, Genesis, Header, LedgerId, LedgerTime, Parameters, RegistryMode, Seq};
 
 /// The part of the genesis that execution needs.

@@ -6,14 +6,14 @@ use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::config::LedgerConfig;
 use crate::governance::{Epochs, GovernanceCall};
 use crate::kv::{self, BlindPuts, Sweeps};
-use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
 use crate::program::{ActiveRules, Chosen};
 use crate::registry::{is_registered, remove_ended_keys};
 use crate::sessions::{Sessions, check_validity};
 use crate::state::State;
-use crate::tree::Tails;
+use quorate_state::Tails;
+use quorate_state::tree::Changes;
 use quorate_types::{
     FailReason, LedgerTime, Seq, SignedTransaction, Transaction, TransactionId, TransactionNonce,
     TransactionResult, VoidReason, governance,

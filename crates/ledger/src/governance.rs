@@ -7,9 +7,10 @@
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;
-use crate::leaves::{Changes, Leaves, prefixed};
+use crate::leaves::{Leaves, prefixed};
 use crate::namespace::BlockState;
 use quorate_crypto::Verifier;
+use quorate_state::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     AccessRequest, Change, Epoch, FailReason, Genesis, Governance, Joiner, LedgerTime, Member, MemberSet,

@@ -1,14 +1,10 @@
 //! In-memory maps of state entries (*leaves*). They hold the entries that the ledger itself
-//! maintains, such as sessions, and the changes that a block makes to the state.
+//! maintains, such as sessions.
 
 use quorate_types::StateKey;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
-
-/// The state changes that a block makes. Maps each key to its new value, or to `None` for a
-/// removal.
-pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
 
 /// State entries, sorted by key.
 pub(crate) type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;

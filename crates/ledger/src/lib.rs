@@ -30,21 +30,19 @@ mod registry;
 mod sessions;
 mod snapshot;
 pub mod state;
-pub mod store;
 mod test_ledger;
 #[cfg(test)]
 mod testing;
-pub mod transfer;
-pub mod tree;
 
 pub use admission::{Admission, AdmissionControl};
 pub use application::{Application, Execution, TransactionContext};
 pub use block::{ApplicationPanic, ExecutedBlock, OversizedLeaf, SAFE_LEAF_BYTES, SealedBlock};
 pub use config::genesis_header;
-pub use leaves::Changes;
 pub use machine::{LedgerError, Machine, add_applications, applications, built_in_applications};
 pub use namespace::Namespace;
 pub use program::{Program, UnknownRules, Versions};
+pub use quorate_state::tree::Changes;
+pub use quorate_state::{store, transfer, tree};
 pub use snapshot::{KvPage, KvScan, Snapshot};
 pub use state::{SharedState, State};
 pub use store::{StateProof, StoredState};

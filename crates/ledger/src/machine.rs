@@ -6,15 +6,14 @@ use crate::block::{ExecutedBlock, OversizedLeaf, SealedBlock, transaction_leaf};
 use crate::config::LedgerConfig;
 use crate::execution::{BlockEffects, BlockExecution};
 use crate::governance::{self, Epochs};
-use crate::leaves::Changes;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
 use crate::program::{Chosen, Program, UnknownRules, Versions};
 use crate::registry::{genesis_leaves, next_key_end};
 use crate::state::{SharedState, State};
-use crate::store::StoredState;
-use crate::tree::Tree;
 use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest};
+use quorate_state::store::StoredState;
+use quorate_state::tree::{Changes, Tree};
 use quorate_types::genesis::GenesisError;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{

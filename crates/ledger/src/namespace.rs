@@ -6,12 +6,13 @@ mod layer;
 mod searches;
 
 use crate::kv::BlindPut;
-use crate::leaves::{Changes, Leaves};
+use crate::leaves::Leaves;
 use crate::program::ActiveRules;
 use crate::registry;
-use crate::tree::{Glimpse, Outline, Tail, Tails, Tree};
 use key::Key;
 use layer::{Found, Layer};
+use quorate_state::tree::{Changes, Tree};
+use quorate_state::{Glimpse, Outline, Tail, Tails};
 use quorate_types::{PublicKey, Refusal, RuleSet, StateKey, TransactionId};
 use searches::Searches;
 use std::cell::{OnceCell, RefCell};

@@ -4,8 +4,8 @@
 use crate::application::Application;
 use crate::leaves::{Leaves, Lookup};
 use crate::machine::LedgerError;
-use crate::tree::Leaf;
 use quorate_crypto::{Ed25519Verifier, Verifier};
+use quorate_state::tree::Leaf;
 use quorate_types::{Genesis, RuleSet, StateKey, raise, rules};
 use std::sync::Arc;
 

@@ -2,10 +2,11 @@
 //! rules.
 
 use crate::governance::{GovernanceCall, member_set};
-use crate::leaves::{Changes, prefixed};
+use crate::leaves::prefixed;
 use crate::namespace::BlockState;
 use crate::program::read_version;
 use quorate_crypto::{Claim, Rule};
+use quorate_state::tree::Changes;
 use quorate_types::{Declaration, MemberSet, Raise, StateKey, raise, rules};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,8 +3,9 @@
 
 use crate::config::LedgerConfig;
 use crate::governance;
-use crate::leaves::{Changes, Leaves, Lookup, prefixed};
+use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
+use quorate_state::tree::Changes;
 use quorate_types::{
     Genesis, KeyRecord, LedgerTime, NamedKey, OperatorRecord, PublicKey, RegistryMode, StateKey, ViewTimeouts,
 };

@@ -1,6 +1,6 @@
 //! Read-only access to application data as of one block.
 
-use crate::tree::{Leaf, Tree};
+use quorate_state::tree::{Leaf, Tree};
 use quorate_types::operation::StoredValue;
 use quorate_types::{LedgerTime, Seq, StateKey, TopicLeaf, limits};
 use std::io;
@@ -76,7 +76,7 @@ impl Snapshot {
     /// Like [`Snapshot::kv_page`], but within [`KvScan::KEYS`] and [`KvScan::BYTES`]. `limit` must
     /// not be zero. Expired keys count, so a page can be empty although more keys follow.
     /// Values count even if they are not wanted, because they must be read if their pages
-    /// have no outlines (see `tree/outline.rs`).
+    /// have no outlines (see `state/src/tree/outline.rs`).
     pub fn kv_scan(
         &self,
         prefix: &[u8],

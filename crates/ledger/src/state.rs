@@ -3,13 +3,13 @@
 use crate::admission::AdmissionControl;
 use crate::config::LedgerConfig;
 use crate::governance;
-use crate::leaves::{Changes, Leaves, change, prefixed};
+use crate::leaves::{Leaves, change, prefixed};
 use crate::program::Versions;
 use crate::registry::{self, is_registered, registry_mode};
 use crate::sessions;
 use crate::snapshot::Snapshot;
-use crate::tree::Tree;
 use quorate_crypto::header_hash;
+use quorate_state::tree::{Changes, Tree};
 use quorate_types::{
     Digest, Epoch, Header, LedgerTime, MemberSet, Pending, PendingAccess, PublicKey, RegistryMode, Seq,
     SessionId, SessionLeaf, StateKey, TransactionId, ViewTimeouts, limits,

@@ -5,7 +5,7 @@ use crate::block::OversizedLeaf;
 use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::program::ActiveRules;
-use crate::tree::Tree;
+use quorate_state::tree::Tree;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, rules};
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! Ledgers, transactions and batches for the tests of this crate.
 
 use crate::machine::{Machine, built_in_applications};
-use crate::tree::TreeSizes;
-use crate::tree::tests::MemoryLog;
 use crate::{Application, ExecutedBlock, Program, Snapshot};
 use quorate_crypto::{Claim, HashedBatch, Verifier, genesis_ledger_id, sha256};
+use quorate_state::testing::MemoryLog;
+use quorate_state::tree::TreeSizes;
 use quorate_types::{
     Approval, Batch, Declaration, Genesis, GenesisMember, LedgerTime, NamedKey, Number, Operation,
     OperationOutput, Operations, Parameters, PublicKey, Raise, RaiseTarget, SessionId, Signature,

@@ -66,7 +66,7 @@ fn packages_contain_what_they_need() {
 fn the_client_depends_on_no_server() {
     let tree = cargo(&["tree", "--locked", "-p", "quorate-client", "-e", "normal", "--prefix", "none"]);
     assert!(tree.contains("tonic v"), "{tree}");
-    for server in ["axum v", "quorate-node v", "quorate-ledger v", "quinn v"] {
+    for server in ["axum v", "quorate-node v", "quorate-ledger v", "quorate-state v", "quinn v"] {
         assert!(!tree.contains(server), "{server}");
     }
 }

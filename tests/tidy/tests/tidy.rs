@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Crates that must not use threads, sockets or clocks.
-const PURE: &[&str] = &["types", "crypto", "codec", "pbft", "ledger", "engine", "proof", "simulator"];
+const PURE: &[&str] =
+    &["types", "crypto", "codec", "pbft", "state", "ledger", "engine", "proof", "simulator"];
 
 /// Lists the workspace crates that each crate may depend on. ARCHITECTURE.md refers to this table.
 const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
@@ -16,7 +17,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("crypto", "types"),
     ("codec", "types"),
     ("pbft", "types crypto"),
-    ("ledger", "types crypto"),
+    ("state", "types crypto"),
+    ("ledger", "types crypto state"),
     ("storage", "types crypto codec pbft ledger"),
     ("engine", "types crypto pbft ledger proof"),
     ("proof", "types crypto"),

@@ -4,9 +4,9 @@
 
 use super::own_proposals;
 use crate::governance::{self, GovernanceCall};
-use crate::leaves::Changes;
 use crate::namespace::BlockState;
 use crate::registry::{approvals, person, read_record, registry_mode};
+use quorate_state::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::rules::AccessRules;
 use quorate_types::{

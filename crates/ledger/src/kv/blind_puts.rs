@@ -6,7 +6,7 @@
 //! machine corrects this output after the writes are applied, and before it hashes the results.
 
 use super::entry::live_length;
-use crate::tree::Outline;
+use quorate_state::Outline;
 use quorate_types::{LedgerTime, TransactionResult};
 use std::collections::BTreeMap;
 

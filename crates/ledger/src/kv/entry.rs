@@ -1,7 +1,7 @@
 //! The value of a key, which is read only if an operation compares or returns it.
 
 use crate::namespace::Namespace;
-use crate::tree::{Glimpse, Outline, Tail};
+use quorate_state::{Glimpse, Outline, Tail};
 use quorate_types::LedgerTime;
 use quorate_types::operation::StoredValue;
 

@@ -12,7 +12,8 @@
 use super::due_of;
 use super::entry::live_length;
 use crate::namespace::{BlockState, Namespace};
-use crate::tree::{Candidate, Condition, Outline, Tree};
+use quorate_state::tree::Tree;
+use quorate_state::{Candidate, Condition, Outline};
 use quorate_types::operation::APP;
 use quorate_types::state::KV_EXPIRY;
 use quorate_types::{Lease, LedgerTime, StateKey};

@@ -3,10 +3,10 @@ mod failures;
 use super::*;
 use crate::application::{Execution, TransactionContext};
 use crate::testing::{CREATED, Ledger, VALIDITY, append, batch, genesis, get, key, outputs, program_of, put};
-use crate::tree::TreeSizes;
-use crate::tree::tests::{MemoryLog, all_leaves};
 use crate::{Admission, built_in_applications, genesis_header};
 use quorate_crypto::{genesis_ledger_id, members_hash};
+use quorate_state::testing::{MemoryLog, all_leaves};
+use quorate_state::tree::TreeSizes;
 use quorate_types::{
     Digest, Epoch, FailReason, Number, Operation, RegistryMode, SessionId, SignedTransaction,
     TransactionNonce, TransactionResult, VoidReason, Wall,

@@ -1,8 +1,8 @@
 //! The uncommitted changes of a block or of a transaction, as a layer over the state below them.
 
 use super::key::Key;
-use crate::leaves::Changes;
-use crate::tree::{Tail, Tails};
+use quorate_state::tree::Changes;
+use quorate_state::{Tail, Tails};
 use quorate_types::StateKey;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

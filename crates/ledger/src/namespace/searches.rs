@@ -2,7 +2,7 @@
 //! few searches on every write, and steps through expiries and leases one key at a time.
 
 use super::key::Key;
-use crate::tree::Tree;
+use quorate_state::tree::Tree;
 use std::io;
 
 /// How many ranges are remembered.

@@ -1,6 +1,6 @@
 use super::*;
-use crate::tree::tests::{MemoryLog, all_leaves};
-use crate::tree::{TreeBuilder, TreeSizes};
+use quorate_state::testing::{MemoryLog, all_leaves};
+use quorate_state::tree::{TreeBuilder, TreeSizes};
 
 #[test]
 fn member_addresses_change_without_a_new_epoch() {

@@ -1,7 +1,7 @@
 //! What operations on large values read and write.
 
 use super::*;
-use crate::tree::tests::MemoryLog;
+use quorate_state::testing::MemoryLog;
 
 const KEYS: u8 = 20;
 /// Larger than the cache of a test ledger, so every use of a value is a read.
@@ -96,7 +96,7 @@ fn an_outline_tells_what_decoding_would() {
         let bytes = [stored.to_bytes(), vec![1; 9]].concat();
         for leaf in (0..=bytes.len()).map(|end| &bytes[..end]) {
             let decoded = StoredValue::from_bytes(leaf).ok().filter(|stored| stored.holds_at(time));
-            let outline = crate::tree::Outline::of(leaf);
+            let outline = quorate_state::Outline::of(leaf);
             let hollow = decoded.clone().map(|stored| StoredValue { value: Vec::new(), ..stored });
             assert_eq!(without_value(&outline, time), hollow);
             assert_eq!(entry::live_length(&outline, time), decoded.map(|stored| stored.value.len()));

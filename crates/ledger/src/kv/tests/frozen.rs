@@ -3,8 +3,8 @@
 
 use crate::kv::Kv;
 use crate::testing::{Ledger, genesis, program_of};
-use crate::tree::tests::MemoryLog;
 use quorate_crypto::sha256;
+use quorate_state::testing::MemoryLog;
 use quorate_types::{Operation, raise};
 
 /// Draws numbers from a chain of hashes.

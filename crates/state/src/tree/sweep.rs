@@ -21,7 +21,8 @@ const BATCH_BYTES: usize = if cfg!(test) { 32 } else { 8 << 20 };
 const MANY_REMOVALS: usize = if cfg!(test) { 1_000 } else { 100_000 };
 
 /// When a leaf is removed.
-pub(crate) enum Condition<'a> {
+pub enum Condition<'a> {
+    /// Whatever its value is.
     Always,
     /// If the outline of its value passes this test. A large value is not read.
     Outline(&'a dyn Fn(&Outline) -> bool),
@@ -49,7 +50,7 @@ impl Condition<'_> {
 }
 
 /// A key, and when to remove it.
-pub(crate) type Candidate<'a> = (Cow<'a, [u8]>, &'a Condition<'a>);
+pub type Candidate<'a> = (Cow<'a, [u8]>, &'a Condition<'a>);
 
 /// A candidate without its key.
 struct Removal<'a> {
@@ -63,7 +64,7 @@ impl Tree {
     /// Returns a copy of the tree without those candidates that meet their condition, or `None` if
     /// none does. `candidates` must list the same each time that it is called. A key may be absent,
     /// and may be listed more than once with the same condition.
-    pub(crate) fn swept<'a, I: Iterator<Item = io::Result<Candidate<'a>>>>(
+    pub fn swept<'a, I: Iterator<Item = io::Result<Candidate<'a>>>>(
         &self,
         candidates: impl Fn() -> I,
     ) -> io::Result<Option<Self>> {

@@ -1,7 +1,8 @@
 //! Tests of state trees that are stored as pages in an append-only page log.
 
 use super::*;
-use crate::Assembly;
+use crate::transfer::Assembly;
+use crate::{Condition, Tail};
 use quorate_types::{Header, LedgerId, Seq, StateSlice};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;

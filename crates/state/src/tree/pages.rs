@@ -175,6 +175,7 @@ impl Pages {
         self.backing.as_ref().map_or(Ok(()), |backing| backing.log.release(addresses))
     }
 
+    #[inline]
     pub(super) fn has_log(&self) -> bool {
         self.backing.is_some()
     }

@@ -1,9 +1,7 @@
-mod memory_log;
 mod paged;
 
-pub(crate) use memory_log::MemoryLog;
-
 use super::*;
+use crate::testing::{MemoryLog, all_leaves};
 use proptest::prelude::*;
 use quorate_crypto::sha256;
 use quorate_crypto::sparse::Terminal;
@@ -49,10 +47,6 @@ fn changes_to(model: &BTreeMap<Vec<u8>, Vec<u8>>) -> Changes {
 
 fn tree_of(block: &Changes) -> Tree {
     Tree::default().changed(block).unwrap()
-}
-
-pub(crate) fn all_leaves(tree: &Tree) -> Vec<Leaf> {
-    tree.leaves(&[], &[]).map(Result::unwrap).collect()
 }
 
 /// Generates a short key. There are only a few possible keys, so that different blocks often change

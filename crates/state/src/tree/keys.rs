@@ -152,6 +152,7 @@ impl Cursor {
 impl Iterator for Cursor {
     type Item = io::Result<Leaf>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         self.step().inspect_err(|_| self.path.clear()).transpose()
     }

@@ -24,16 +24,16 @@ mod check;
 mod keys;
 mod merkle;
 mod node;
-mod outline;
+pub(crate) mod outline;
 mod page;
 mod pages;
 mod prefetch;
 mod row;
-mod sweep;
+pub(crate) mod sweep;
 
-use crate::leaves::Changes;
 use merkle::{Change, Replaced};
 use node::{Link, Place, Subtree, Target};
+use outline::{Glimpse, Outline, Tails};
 use pages::Pages;
 use quorate_crypto::sparse::key_hash;
 use quorate_crypto::{SparsePath, sha256_of};
@@ -46,15 +46,14 @@ use std::sync::Arc;
 
 pub use builder::TreeBuilder;
 pub use check::PageCheck;
-pub(crate) use outline::{Glimpse, Outline, Tail};
 pub use pages::{PageLog, PageReader, TreeSizes};
-pub(crate) use sweep::{Candidate, Condition};
 
 /// A key with its value.
 pub type Leaf = (Vec<u8>, Vec<u8>);
 
-/// New ends for values, by key.
-pub(crate) type Tails = BTreeMap<Vec<u8>, Tail>;
+/// The state changes that a block makes. Maps each key to its new value, or to `None` for a
+/// removal.
+pub type Changes = BTreeMap<Vec<u8>, Option<Arc<[u8]>>>;
 
 /// How many changes the tree applies between two checks of its memory use.
 const CHANGES_PER_STEP: usize = 1_024;
@@ -86,7 +85,7 @@ impl std::fmt::Debug for Tree {
     }
 }
 
-fn damaged(why: impl Into<String>) -> io::Error {
+pub(crate) fn damaged(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
@@ -130,6 +129,7 @@ impl Tree {
     }
 
     /// Whether the tree writes to a log.
+    #[inline]
     pub fn has_log(&self) -> bool {
         self.pages.has_log()
     }
@@ -153,7 +153,7 @@ impl Tree {
 
     /// Like [`Tree::apply`]. Also gives new ends to values of the application that exist, and that
     /// the changes leave alone. Passes each overwritten or removed leaf to `replaced`.
-    pub(crate) fn replace(
+    pub fn replace(
         &mut self,
         changes: (&Changes, &Tails),
         mut replaced: impl FnMut(&[u8], Outline),
@@ -162,7 +162,8 @@ impl Tree {
     }
 
     /// Whether the state is so small that the operating system probably caches all its pages.
-    pub(crate) fn is_probably_cached(&self) -> bool {
+    #[inline]
+    pub fn is_probably_cached(&self) -> bool {
         self.bytes() / 4 <= self.pages.sizes.cache_bytes as u64
     }
 
@@ -265,7 +266,7 @@ impl Tree {
     }
 
     /// Whether the pages written since the last save take far more space than the tree needs.
-    pub(crate) fn has_much_garbage(&self) -> bool {
+    pub fn has_much_garbage(&self) -> bool {
         let most = self.live_bytes() * 3 / 2 + 2 * self.pages.sizes.min_garbage_bytes as u64;
         self.pages.end().saturating_sub(self.vacated.end) > most
     }
@@ -277,7 +278,7 @@ impl Tree {
     /// Returns a copy of the tree that does without the older pages written since the last save,
     /// and lets the log free their space. Snapshots can still be read afterwards, but only the copy
     /// may be changed or saved.
-    pub(crate) fn release_garbage(&self) -> io::Result<Self> {
+    pub fn release_garbage(&self) -> io::Result<Self> {
         let mut tree = self.clone();
         // The newest pages are the most likely to be live, so spare them.
         let older =
@@ -291,27 +292,32 @@ impl Tree {
 
     /// The root of the Merkle tree. The root of an empty state is
     /// [`quorate_crypto::sparse::EMPTY`].
+    #[inline]
     pub fn root(&self) -> Digest {
         self.merkle.hash
     }
 
     /// The number of keys.
+    #[inline]
     pub fn key_count(&self) -> u64 {
         self.merkle.leaves
     }
 
     /// The total size of all keys and values.
+    #[inline]
     pub fn bytes(&self) -> u64 {
         self.merkle.bytes
     }
 
     /// The value of a key.
+    #[inline]
     pub fn get(&self, key: &[u8]) -> io::Result<Option<Arc<[u8]>>> {
         Ok(self.merkle.find(&self.pages, key, true)?.and_then(|found| found.value))
     }
 
     /// Like [`Tree::get`], but the cost does not depend on the size of the value.
-    pub(crate) fn glimpse(&self, key: &[u8]) -> io::Result<Option<Glimpse>> {
+    #[inline]
+    pub fn glimpse(&self, key: &[u8]) -> io::Result<Option<Glimpse>> {
         self.merkle.find(&self.pages, key, false)
     }
 
@@ -385,4 +391,4 @@ impl Tree {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

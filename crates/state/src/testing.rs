@@ -1,42 +1,51 @@
 //! An in-memory page log into which tests can inject faults.
 
-use crate::tree::{PageLog, PageReader, Tree, TreeSizes, damaged};
+use crate::tree::{Leaf, PageLog, PageReader, Tree, TreeSizes, damaged};
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+/// The contents of a [`MemoryLog`], its counters and its faults.
 #[derive(Default)]
-pub(crate) struct Disk {
-    pub(crate) bytes: Vec<u8>,
+pub struct Disk {
+    /// All pages.
+    pub bytes: Vec<u8>,
     /// The number of reads so far.
-    pub(crate) reads: usize,
+    pub reads: usize,
     /// The size of all reads so far.
-    pub(crate) bytes_read: usize,
+    pub bytes_read: usize,
     /// The addresses that were released. Readers made afterwards cannot read them.
-    pub(crate) released: Vec<Range<u64>>,
+    pub released: Vec<Range<u64>>,
     /// The reads that must fail. Reads are numbered in the order in which they happen, from zero.
-    pub(crate) failing_reads: Range<usize>,
+    pub failing_reads: Range<usize>,
     /// Whether appends fail.
-    pub(crate) full: bool,
+    pub full: bool,
 }
 
+/// A page log in memory. Its clones share one [`Disk`].
 #[derive(Clone, Default)]
-pub(crate) struct MemoryLog(Arc<Mutex<Disk>>);
+pub struct MemoryLog(Arc<Mutex<Disk>>);
 
 impl MemoryLog {
-    pub(crate) fn disk(&self) -> MutexGuard<'_, Disk> {
+    /// Locks the disk, to read its counters or to set a fault.
+    pub fn disk(&self) -> MutexGuard<'_, Disk> {
         self.0.lock().unwrap()
     }
 
     /// An empty tree with a cache of its own.
-    pub(crate) fn tree(&self, sizes: TreeSizes) -> Tree {
+    pub fn tree(&self, sizes: TreeSizes) -> Tree {
         Tree::empty_in(Arc::new(self.clone()), sizes)
     }
 
     /// Opens `saved` with an empty cache.
-    pub(crate) fn reopen(&self, saved: &Tree, sizes: TreeSizes) -> Tree {
+    pub fn reopen(&self, saved: &Tree, sizes: TreeSizes) -> Tree {
         self.tree(sizes).open(&saved.roots().unwrap()).unwrap()
     }
+}
+
+/// All leaves of `tree`, sorted by key.
+pub fn all_leaves(tree: &Tree) -> Vec<Leaf> {
+    tree.leaves(&[], &[]).map(Result::unwrap).collect()
 }
 
 impl PageLog for MemoryLog {

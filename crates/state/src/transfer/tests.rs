@@ -1,6 +1,6 @@
 use super::*;
+use crate::testing::all_leaves;
 use crate::tree::Tree;
-use crate::tree::tests::all_leaves;
 use proptest::prelude::*;
 use quorate_crypto::header_hash;
 use quorate_types::LedgerId;
