@@ -3,13 +3,13 @@
 
 mod own_leaves;
 
+use crate::apps::kv::needs_later_rules;
 use crate::block::ExecutedBlock;
 use crate::config::LedgerConfig;
-use crate::kv::needs_later_rules;
-use crate::program::version_in;
-use crate::registry::{concerned_sender, is_registered, view_timeouts};
+use crate::governance::registry::{concerned_sender, is_registered, view_timeouts};
 use crate::sessions;
 use crate::state::State;
+use crate::versions::version_in;
 use own_leaves::OwnLeaves;
 use quorate_state::tree::Changes;
 use quorate_types::{
@@ -95,8 +95,16 @@ pub(crate) fn own_changes(changes: &Changes) -> Changes {
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
+impl State {
+    /// Copies the ledger's bookkeeping into an `AdmissionControl`, which predicts whether a
+    /// transaction would take effect.
+    pub fn admission_control(&self) -> AdmissionControl {
+        AdmissionControl::of(self)
+    }
+}
+
 impl AdmissionControl {
-    pub(crate) fn of(state: &State) -> Self {
+    fn of(state: &State) -> Self {
         Self {
             config: state.config.clone(),
             time: state.time(),

@@ -1,9 +1,7 @@
-//! The part of the genesis that execution needs, and the header of block 0.
+//! The part of the genesis that execution needs.
 
-use crate::machine::LedgerError;
-use crate::registry::genesis_leaves;
+use crate::error::LedgerError;
 use quorate_crypto::{genesis_ledger_id, members_hash, merkle_root, null_batch_digest};
-use quorate_state::tree::Tree;
 use quorate_types::{Digest, Epoch, Genesis, Header, LedgerId, LedgerTime, Parameters, RegistryMode, Seq};
 
 /// The part of the genesis that execution needs.
@@ -19,17 +17,6 @@ pub(crate) struct LedgerConfig {
     pub(crate) registry: RegistryMode,
     /// The name of the ledger's application.
     pub(crate) application: String,
-}
-
-/// The header of block 0 (M7). Block 0 takes its time and state from the genesis, and has no
-/// transactions.
-///
-/// # Errors
-/// If the genesis cannot be used.
-pub fn genesis_header(genesis: &Genesis) -> Result<Header, LedgerError> {
-    let config = LedgerConfig::new(genesis)?;
-    let tree = Tree::default().changed(&genesis_leaves(genesis))?;
-    Ok(config.genesis_header(genesis.created, tree.root()))
 }
 
 impl LedgerConfig {

@@ -2,16 +2,18 @@
 //! and then the application executes the payload.
 
 use crate::application::{Execution, TransactionContext};
+use crate::apps::kv::{self, BlindPuts, Sweeps};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::config::LedgerConfig;
-use crate::governance::{Epochs, GovernanceCall};
-use crate::kv::{self, BlindPuts, Sweeps};
+use crate::governance::GovernanceCall;
+use crate::governance::members::Epochs;
+use crate::governance::registry::{is_registered, remove_ended_keys};
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
-use crate::program::{ActiveRules, Chosen};
-use crate::registry::{is_registered, remove_ended_keys};
+use crate::program::Chosen;
 use crate::sessions::{Sessions, check_validity};
 use crate::state::State;
+use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
 use quorate_types::{
@@ -32,7 +34,7 @@ pub(crate) struct BlockEffects {
     pub(crate) tails: Tails,
     /// Removals that come before `changes`.
     pub(crate) sweeps: Sweeps,
-    /// The puts that did not read the old value (see `kv/blind_puts.rs`). A put's output says
+    /// The puts that did not read the old value (see `apps/kv/blind_puts.rs`). A put's output says
     /// whether its key existed, but these puts do not know that yet. Their outputs in `results`
     /// provisionally say that it did not. `Machine` corrects the outputs when it applies the block.
     pub(crate) blind_puts: BlindPuts,
@@ -86,10 +88,10 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
-            // A blind put is a put that skips reading the old value (see `kv/blind_puts.rs`). The
-            // pages that hold its key are then first read when the block's changes are applied to
-            // the state tree. That step locks out all readers of the state, and a disk read would
-            // keep them waiting. So allow blind puts only if the pages are probably cached.
+            // A blind put is a put that skips reading the old value (see `apps/kv/blind_puts.rs`).
+            // The pages that hold its key are then first read when the block's changes are applied
+            // to the state tree. That step locks out all readers of the state, and a disk read
+            // would keep them waiting. So allow blind puts only if the pages are probably cached.
             allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
                 && before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),

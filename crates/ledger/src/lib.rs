@@ -10,37 +10,51 @@
 //!   cache in memory.
 //! - [`transfer`] splits a state into parts that another replica can reassemble.
 //!
+//! [`tree`], [`transfer`] and [`store`] come from the crate `quorate-state`.
+//!
+//! # The way of one block
+//!
+//! 1. Before a transaction is ordered, [`admission`] predicts whether it could take effect.
+//! 2. [`machine`] gets the ordered batch, and `execution` runs its transactions one by one.
+//! 3. `sessions` uses up the transaction's number, so that the transaction runs at most once.
+//! 4. The payload goes to `governance` if it changes the ledger itself. Otherwise it goes to the
+//!    [`application`], which is built in (`apps`) or added by the program.
+//! 5. The application reads and writes its keys through a [`namespace`], which collects the changes.
+//! 6. [`machine`] applies the changes to the [`state`], and seals the [`block`].
+//!
 //! Labels such as (C1) in the comments refer to clauses of `docs/internals/protocol.md`.
 
-mod access;
 pub mod admission;
 pub mod application;
+mod apps;
 pub mod block;
 mod config;
+mod error;
 mod execution;
+mod genesis;
 mod governance;
-pub mod kv;
 mod leaves;
 pub mod machine;
 pub mod namespace;
 pub mod panics;
 mod program;
-mod raise;
-mod registry;
 mod sessions;
 mod snapshot;
 pub mod state;
 mod test_ledger;
 #[cfg(test)]
 mod testing;
+mod versions;
 
 pub use admission::{Admission, AdmissionControl};
 pub use application::{Application, Execution, TransactionContext};
+pub use apps::{add_applications, applications, built_in_applications, kv};
 pub use block::{ApplicationPanic, ExecutedBlock, OversizedLeaf, SAFE_LEAF_BYTES, SealedBlock};
-pub use config::genesis_header;
-pub use machine::{LedgerError, Machine, add_applications, applications, built_in_applications};
+pub use error::{LedgerError, UnknownRules};
+pub use genesis::genesis_header;
+pub use machine::Machine;
 pub use namespace::Namespace;
-pub use program::{Program, UnknownRules, Versions};
+pub use program::Program;
 pub use quorate_state::tree::Changes;
 pub use quorate_state::{store, transfer, tree};
 pub use snapshot::{KvPage, KvScan, Snapshot};
@@ -50,3 +64,4 @@ pub use test_ledger::TestLedger;
 pub use transfer::{
     Assembly, Fetched, PartLeaves, PartedState, ResumedTransfer, TransferError, TransferRecord,
 };
+pub use versions::Versions;

@@ -1,61 +1,31 @@
 //! The state machine of the ledger. It executes batches in order and produces one block per batch.
 
+pub use crate::apps::{add_applications, applications, built_in_applications};
+pub use crate::error::LedgerError;
+
 use crate::admission::own_changes;
-use crate::application::Application;
 use crate::block::{ExecutedBlock, OversizedLeaf, SealedBlock, transaction_leaf};
 use crate::config::LedgerConfig;
+use crate::error::UnknownRules;
 use crate::execution::{BlockEffects, BlockExecution};
-use crate::governance::{self, Epochs};
+use crate::genesis::genesis_leaves;
+use crate::governance::members::{self, Epochs};
+use crate::governance::registry::next_key_end;
 use crate::namespace::{BlockState, Namespace};
 use crate::panics;
-use crate::program::{Chosen, Program, UnknownRules, Versions};
-use crate::registry::{genesis_leaves, next_key_end};
+use crate::program::{Chosen, Program};
 use crate::state::{SharedState, State};
+use crate::versions::Versions;
 use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest};
 use quorate_state::store::StoredState;
 use quorate_state::tree::{Changes, Tree};
-use quorate_types::genesis::GenesisError;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    Epoch, Genesis, Header, LedgerTime, Members, PendingWork, QuorumError, Seq, StateKey, TransactionResult,
+    Epoch, Genesis, Header, LedgerTime, Members, PendingWork, Seq, StateKey, TransactionResult,
 };
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
-
-/// Why a ledger cannot be started.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LedgerError {
-    /// The genesis breaks a rule.
-    #[error("the genesis cannot be used: {0}")]
-    Genesis(#[from] GenesisError),
-    /// The members of the genesis cannot form a cluster.
-    #[error("the genesis cannot be used: {0}")]
-    Members(#[from] QuorumError),
-    /// The application name in the genesis matches none of the program's applications, or more than
-    /// one.
-    #[error("the genesis names application {0:?}, but this program has none or several with this name")]
-    Application(String),
-    /// The stored state does not match the header of its last block.
-    #[error("the stored state at height {height} does not match the header of block {height}")]
-    StateMismatch {
-        /// The height of the stored state.
-        height: Seq,
-    },
-    /// The program is too old: it does not know the rules that the ledger follows.
-    #[error("{0}")]
-    Rules(#[from] UnknownRules),
-    /// A page of the state cannot be read or written. The error kind is `InvalidData` if the page
-    /// is corrupt.
-    #[error("{1}")]
-    Pages(io::ErrorKind, String),
-}
-
-impl From<io::Error> for LedgerError {
-    fn from(error: io::Error) -> Self {
-        Self::Pages(error.kind(), error.to_string())
-    }
-}
+use std::sync::{Arc, RwLockReadGuard};
 
 /// Executes batches in order and keeps the resulting state.
 ///
@@ -79,32 +49,6 @@ impl std::fmt::Debug for Machine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Machine").field("height", &self.height()).finish_non_exhaustive()
     }
-}
-
-/// The applications that come with the ledger.
-pub fn built_in_applications() -> Vec<Arc<dyn Application>> {
-    vec![crate::kv::BUILT_IN.clone()]
-}
-
-/// The applications registered with `add_applications`.
-static ADDED_APPLICATIONS: RwLock<Vec<Arc<dyn Application>>> = RwLock::new(Vec::new());
-
-/// Registers `applications` so that a genesis can name them. Skips any application whose name is
-/// already registered.
-pub fn add_applications(applications: Vec<Arc<dyn Application>>) {
-    let mut added = ADDED_APPLICATIONS.write().unwrap_or_else(PoisonError::into_inner);
-    for application in applications {
-        let taken = |other: &Arc<dyn Application>| other.name() == application.name();
-        if !built_in_applications().iter().chain(added.iter()).any(taken) {
-            added.push(application);
-        }
-    }
-}
-
-/// All applications of this program: the built-in ones and the added ones.
-pub fn applications() -> Vec<Arc<dyn Application>> {
-    let added = ADDED_APPLICATIONS.read().unwrap_or_else(PoisonError::into_inner);
-    built_in_applications().into_iter().chain(added.iter().cloned()).collect()
 }
 
 impl Machine {
@@ -294,7 +238,8 @@ impl Machine {
         };
         // Hash the results before taking the write lock, so that readers are blocked for less time.
         // If the block has blind puts, hashing must wait. A blind put skips reading the old value,
-        // so its output is corrected below, when the writes are applied (see `kv/blind_puts.rs`).
+        // so its output is corrected below, when the writes are applied (see
+        // `apps/kv/blind_puts.rs`).
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let (own_changes, oversized_leaf) = (own_changes(&changes), OversizedLeaf::among(&changes));
         // The sweeps work on a copy, so readers need not wait for them.
@@ -395,7 +340,7 @@ fn stored_state(
     let state = State::new(config.clone(), header, stored.tree)?;
     // Every valid state contains the member set of epoch 0. A state without that set was written by
     // an incompatible program.
-    if governance::member_set(state.leaves(), Epoch::ZERO).is_none()
+    if members::member_set(state.leaves(), Epoch::ZERO).is_none()
         || header.ledger != config.ledger
         || header.height != height
         || hash != stored.header_hash

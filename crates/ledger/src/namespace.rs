@@ -5,10 +5,8 @@ mod key;
 mod layer;
 mod searches;
 
-use crate::kv::BlindPut;
 use crate::leaves::Leaves;
-use crate::program::ActiveRules;
-use crate::registry;
+use crate::versions::ActiveRules;
 use key::Key;
 use layer::{Found, Layer};
 use quorate_state::tree::{Changes, Tree};
@@ -19,6 +17,10 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
+
+/// The full key of a blind put, and the offset of the put's `existed` flag within the transaction's
+/// output.
+pub(crate) type BlindPut = (Vec<u8>, usize);
 
 /// The state before a block, with the changes that the block has made so far.
 #[derive(Debug)]
@@ -160,19 +162,13 @@ impl<'a> BlockState<'a> {
         }
     }
 
-    /// Counts the operator keys that each person holds: one person may have spare keys. The map
-    /// identifies a person by that person's first key.
-    pub(crate) fn persons(&self) -> &BTreeMap<PublicKey, i64> {
-        self.persons.get_or_init(|| {
-            let mut persons = BTreeMap::new();
-            for key in self.prefixed(&StateKey::OPERATORS).keys() {
-                if let Ok(operator) = key[StateKey::OPERATORS.len()..].try_into().map(PublicKey) {
-                    let record = self.get(&StateKey::OperatorRecord(operator).to_bytes());
-                    *persons.entry(registry::person(record.as_deref(), operator)).or_default() += 1;
-                }
-            }
-            persons
-        })
+    /// Returns the number of operator keys that each person holds. Calls `count` only at first, and
+    /// after the operators have changed.
+    pub(crate) fn persons(
+        &self,
+        count: impl FnOnce() -> BTreeMap<PublicKey, i64>,
+    ) -> &BTreeMap<PublicKey, i64> {
+        self.persons.get_or_init(count)
     }
 
     /// Calls `make` to compute the state changes for `proposal`, which has enough approvals from
@@ -206,7 +202,7 @@ impl<'a> BlockState<'a> {
         self.changes.get(&key.to_vec().into())?.clone()
     }
 
-    /// The keys whose sweeps transactions have deferred (see `kv/sweeps.rs`).
+    /// The keys whose sweeps transactions have deferred (see `apps/kv/sweeps.rs`).
     pub(crate) fn take_sweeps(&mut self) -> Vec<Vec<u8>> {
         std::mem::take(&mut self.changes.sweeps)
     }
@@ -225,10 +221,10 @@ pub struct Namespace<'a> {
     prefix: Vec<u8>,
     changes: Layer,
     rules: ActiveRules,
-    /// The blind puts of this transaction so far (see `kv/blind_puts.rs`). `None` if blind puts are
-    /// disabled.
+    /// The blind puts of this transaction so far (see `apps/kv/blind_puts.rs`). `None` if blind
+    /// puts are disabled.
     pub(crate) blind_puts: Option<Vec<BlindPut>>,
-    /// Whether sweeps wait for the end of the block (see `kv/sweeps.rs`).
+    /// Whether sweeps wait for the end of the block (see `apps/kv/sweeps.rs`).
     pub(crate) defers_sweeps: bool,
 }
 
@@ -305,8 +301,8 @@ impl<'a> Namespace<'a> {
     }
 
     /// Registers a blind put of `key`, that is, a put that does not read the old value (see
-    /// `kv/blind_puts.rs`). Returns `false`, and registers nothing, if blind puts are disabled or
-    /// this block has already changed `key`.
+    /// `apps/kv/blind_puts.rs`). Returns `false`, and registers nothing, if blind puts are disabled
+    /// or this block has already changed `key`.
     pub(crate) fn add_blind_put(&mut self, key: &[u8], flag_offset: usize) -> bool {
         let key = self.full_key(key);
         let is_unchanged = !self.changes.has_changed(&key) && !self.block.changes.has_changed(&key);

@@ -2,11 +2,11 @@
 //! of the rules by which it executes transactions.
 
 use crate::application::Application;
-use crate::leaves::{Leaves, Lookup};
-use crate::machine::LedgerError;
+use crate::error::{LedgerError, UnknownRules};
+use crate::leaves::Leaves;
+use crate::versions::{ActiveRules, Versions};
 use quorate_crypto::{Ed25519Verifier, Verifier};
-use quorate_state::tree::Leaf;
-use quorate_types::{Genesis, RuleSet, StateKey, raise, rules};
+use quorate_types::{Genesis, raise, rules};
 use std::sync::Arc;
 
 /// What a program needs to execute a ledger: applications, rules and a signature verifier.
@@ -33,64 +33,6 @@ pub(crate) struct Chosen {
     pub(crate) application: Arc<dyn Application>,
     newest_rules: u32,
     pub(crate) verifier: Arc<dyn Verifier + Send + Sync>,
-}
-
-/// The error returned when the ledger's execution rules are newer than any version that this
-/// program supports.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{} follows version {version} of its rules, and this program knows version {known} at most",
-    raise::subject(application)
-)]
-pub struct UnknownRules {
-    /// The application whose rules are too new, or [`raise::LEDGER`] if the ledger's own rules are.
-    pub application: String,
-    /// The version that the ledger follows.
-    pub version: u32,
-    /// The newest version that the program knows.
-    pub known: u32,
-}
-
-/// The versions of the rules that a ledger follows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Versions {
-    /// The version of the ledger's own rules, which apply whatever the application is.
-    pub ledger: u32,
-    /// The version of the application's rules. For the built-in application this is always 1,
-    /// because changes to that application raise `ledger` instead.
-    pub application: u32,
-}
-
-/// The rules by which a block is executed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ActiveRules {
-    pub(crate) ledger: &'static RuleSet,
-    /// The version of the application's rules.
-    pub(crate) application: u32,
-}
-
-/// The rules version that `leaves` records for `application`. The name [`raise::LEDGER`] stands for
-/// the ledger's own rules.
-pub(crate) fn version_in(leaves: &impl Lookup, application: &str) -> u32 {
-    leaves.leaf(&StateKey::RulesVersion(application)).map_or(rules::FIRST, read_version)
-}
-
-/// Decodes a leaf that stores a version. The leaf is always well-formed, because only the ledger's
-/// own code writes it.
-pub(crate) fn read_version(leaf: &[u8]) -> u32 {
-    leaf.try_into().map_or(rules::FIRST, u32::from_be_bytes)
-}
-
-impl Versions {
-    /// Reads the rules versions from `leaves`. The caller must pass those leaves of the state tree
-    /// whose keys begin with [`StateKey::RULES_VERSIONS`].
-    pub fn in_leaves(leaves: Vec<Leaf>, application: &str) -> Self {
-        Self::in_state(&leaves.into_iter().map(|(key, value)| (key, value.into())).collect(), application)
-    }
-
-    pub(crate) fn in_state(leaves: &Leaves, application: &str) -> Self {
-        Self { ledger: version_in(leaves, raise::LEDGER), application: version_in(leaves, application) }
-    }
 }
 
 impl Program {
@@ -134,10 +76,4 @@ impl Chosen {
             Some(ledger) => Ok(ActiveRules { ledger, application: held.application }),
         }
     }
-}
-
-/// The rules that a new ledger follows.
-#[cfg(test)]
-pub(crate) fn first_rules() -> ActiveRules {
-    ActiveRules { ledger: rules::first(), application: rules::FIRST }
 }

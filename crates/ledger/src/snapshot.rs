@@ -109,7 +109,7 @@ impl Snapshot {
             let missing = || io::Error::new(io::ErrorKind::InvalidData, "a listed key has no value");
             let (key, found) = (full[kind.len()..].to_vec(), self.tree.glimpse(&full)?.ok_or_else(missing)?);
             read += found.outline.length;
-            if let Some(mut stored) = crate::kv::without_value(&found.outline, self.time) {
+            if let Some(mut stored) = crate::apps::kv::without_value(&found.outline, self.time) {
                 if entries.len() == limit.min(limits::MAX_LIST_ENTRIES) || bytes >= limits::MAX_PAGE_BYTES {
                     return Ok(KvScan { entries, next: Some(last) });
                 }

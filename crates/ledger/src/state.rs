@@ -1,13 +1,12 @@
 //! The state after the last executed block. Replicas answer reads from this state.
 
-use crate::admission::AdmissionControl;
 use crate::config::LedgerConfig;
-use crate::governance;
+use crate::governance::members;
+use crate::governance::registry::{self, is_registered, registry_mode};
 use crate::leaves::{Leaves, change, prefixed};
-use crate::program::Versions;
-use crate::registry::{self, is_registered, registry_mode};
 use crate::sessions;
 use crate::snapshot::Snapshot;
+use crate::versions::Versions;
 use quorate_crypto::header_hash;
 use quorate_state::tree::{Changes, Tree};
 use quorate_types::{
@@ -103,12 +102,6 @@ impl State {
         Versions::in_state(self.leaves(), &self.config.application)
     }
 
-    /// Copies the ledger's bookkeeping into an `AdmissionControl`, which predicts whether a
-    /// transaction would take effect.
-    pub fn admission_control(&self) -> AdmissionControl {
-        AdmissionControl::of(self)
-    }
-
     /// The height of the last executed block.
     pub fn height(&self) -> Seq {
         self.height
@@ -142,13 +135,13 @@ impl State {
 
     /// The members of `epoch`, or `None` if that epoch has neither begun nor been scheduled (G1).
     pub fn member_set(&self, epoch: Epoch) -> Option<MemberSet> {
-        governance::member_set(self.leaves(), epoch)
+        members::member_set(self.leaves(), epoch)
     }
 
     /// The proposals to change the members of the ledger. None of them has enough approvals yet,
     /// and some may have expired (G0).
     pub fn proposals(&self) -> impl Iterator<Item = (TransactionId, Pending)> {
-        governance::proposals(self.leaves())
+        members::proposals(self.leaves())
     }
 
     /// Looks up one of `sender`'s sessions. Returns `None` if the session is not open.

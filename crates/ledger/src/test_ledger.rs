@@ -4,7 +4,7 @@ use crate::application::{Application, Execution, TransactionContext};
 use crate::block::OversizedLeaf;
 use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
-use crate::program::ActiveRules;
+use crate::versions::ActiveRules;
 use quorate_state::tree::Tree;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, rules};
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! Ledgers, transactions and batches for the tests of this crate.
 
-use crate::machine::{Machine, built_in_applications};
+use crate::apps::built_in_applications;
+use crate::machine::Machine;
 use crate::{Application, ExecutedBlock, Program, Snapshot};
 use quorate_crypto::{Claim, HashedBatch, Verifier, genesis_ledger_id, sha256};
 use quorate_state::testing::MemoryLog;

@@ -1,7 +1,7 @@
 mod failures;
 
 use super::*;
-use crate::application::{Execution, TransactionContext};
+use crate::application::{Application, Execution, TransactionContext};
 use crate::testing::{CREATED, Ledger, VALIDITY, append, batch, genesis, get, key, outputs, program_of, put};
 use crate::{Admission, built_in_applications, genesis_header};
 use quorate_crypto::{genesis_ledger_id, members_hash};

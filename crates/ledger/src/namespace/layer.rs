@@ -22,7 +22,7 @@ pub(crate) struct Layer {
     /// New ends for the values in `written` or below the layer. Keeping them apart saves a copy of
     /// the value for each change.
     tails: BTreeMap<Key, Tail>,
-    /// Leases to remove at the end of the block if they have ended (see `kv/sweeps.rs`).
+    /// Leases to remove at the end of the block if they have ended (see `apps/kv/sweeps.rs`).
     pub(super) sweeps: Vec<Vec<u8>>,
     /// Ranges that searches have stepped over, from the first key to the first key after the range.
     /// The layer has changed every key that the state below it has in such a range. That stays true

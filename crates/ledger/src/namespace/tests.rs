@@ -1,5 +1,5 @@
 use super::*;
-use crate::program::first_rules;
+use crate::versions::first_rules;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 

@@ -3,9 +3,9 @@
 //! one fails.
 
 use super::own_proposals;
-use crate::governance::{self, GovernanceCall};
+use crate::governance::registry::{approvals, person, persons, read_record, registry_mode};
+use crate::governance::{GovernanceCall, members};
 use crate::namespace::BlockState;
-use crate::registry::{approvals, person, read_record, registry_mode};
 use quorate_state::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::rules::AccessRules;
@@ -234,7 +234,7 @@ impl<'s, 'b> Draft<'s, 'b> {
     /// A4: enough operators must be left to approve further changes.
     fn check_operators(&self) -> Result<(), Refusal> {
         let needed = approvals(self.get(&StateKey::Approvals).as_deref(), self.call.config);
-        let before = self.state.persons();
+        let before = persons(self.state);
         // One person may hold several operator keys. Count how many keys each person gains or loses
         // through this request.
         let mut changed: BTreeMap<PublicKey, i64> = BTreeMap::new();
@@ -318,7 +318,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         }
         let sets = self.members.get_or_insert_with(|| {
             [self.call.epoch, self.call.epoch.next()].map(|epoch| {
-                self.state.get(&StateKey::MemberSet(epoch).to_bytes()).map(|leaf| governance::read(&leaf))
+                self.state.get(&StateKey::MemberSet(epoch).to_bytes()).map(|leaf| members::read(&leaf))
             })
         });
         let seats = sets.iter_mut().flatten().flat_map(|set| &mut set.seats);

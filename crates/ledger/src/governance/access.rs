@@ -8,8 +8,8 @@ mod draft;
 
 use crate::application::Execution;
 use crate::governance::GovernanceCall;
+use crate::governance::registry::{approvals, person};
 use crate::namespace::BlockState;
-use crate::registry::{approvals, person};
 use draft::Draft;
 use quorate_crypto::{Claim, Rule};
 use quorate_state::tree::Changes;

@@ -1,10 +1,11 @@
 //! Executes raises. A raise is a transaction that upgrades the ledger to the next version of its
 //! rules.
 
-use crate::governance::{GovernanceCall, member_set};
+use crate::governance::GovernanceCall;
+use crate::governance::members::member_set;
 use crate::leaves::prefixed;
 use crate::namespace::BlockState;
-use crate::program::read_version;
+use crate::versions::read_version;
 use quorate_crypto::{Claim, Rule};
 use quorate_state::tree::Changes;
 use quorate_types::{Declaration, MemberSet, Raise, StateKey, raise, rules};

@@ -5,7 +5,7 @@ mod blind_puts;
 mod entry;
 mod sweeps;
 
-pub(crate) use blind_puts::{BlindPut, BlindPuts};
+pub(crate) use blind_puts::BlindPuts;
 pub(crate) use entry::without_value;
 pub(crate) use sweeps::Sweeps;
 
@@ -27,10 +27,10 @@ use sweeps::{sweep_entry, sweep_lease};
 pub struct Kv;
 
 /// The instance of [`Kv`] that the ledger calls directly. Only this instance makes blind puts,
-/// which skip reading the old value (see `kv/blind_puts.rs`). The output of a blind put can be
+/// which skip reading the old value (see `apps/kv/blind_puts.rs`). The output of a blind put can be
 /// wrong until `Machine` corrects it. Other instances must not make blind puts, because an
 /// application that wraps `Kv` would see the output before the correction. For the same reason,
-/// only this instance defers its sweeps (see `kv/sweeps.rs`).
+/// only this instance defers its sweeps (see `apps/kv/sweeps.rs`).
 pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Kv));
 
 /// The output of an operation. A value is read only once it is certain to be returned, so the limits
@@ -294,8 +294,9 @@ fn write(
     remove_ended_leases(context, state);
     let entry = entry_key(key);
     // A blind put skips reading the old value and reports `existed: false`. `Machine` later
-    // corrects that flag in the encoded output (see `kv/blind_puts.rs`), so it needs the flag's
-    // position. This operation's output begins at `offset` with a kind byte, and the flag follows.
+    // corrects that flag in the encoded output (see `apps/kv/blind_puts.rs`), so it needs the
+    // flag's position. This operation's output begins at `offset` with a kind byte, and the flag
+    // follows.
     let existed = !state.add_blind_put(&entry, offset + 1) && find(context, state, key).is_some();
     let stored = StoredValue { value, height: context.height.get(), index: context.index, expires: None };
     state.put(&entry, stored.to_bytes());

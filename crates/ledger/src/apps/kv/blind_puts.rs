@@ -6,13 +6,10 @@
 //! machine corrects this output after the writes are applied, and before it hashes the results.
 
 use super::entry::live_length;
+use crate::namespace::BlindPut;
 use quorate_state::Outline;
 use quorate_types::{LedgerTime, TransactionResult};
 use std::collections::BTreeMap;
-
-/// The full key of a blind put, and the offset of the put's `existed` flag within the transaction's
-/// output.
-pub(crate) type BlindPut = (Vec<u8>, usize);
 
 /// The puts in one block that did not read the value that they replaced. Each key has at most one,
 /// because a put can be blind only if the block has not changed its key yet.

@@ -1,7 +1,7 @@
 //! A long, arbitrary history whose last header is pinned. The header covers every result and every
 //! state root before it, so no shortcut in execution can change one of them unnoticed.
 
-use crate::kv::Kv;
+use crate::apps::kv::Kv;
 use crate::testing::{Ledger, genesis, program_of};
 use quorate_crypto::sha256;
 use quorate_state::testing::MemoryLog;

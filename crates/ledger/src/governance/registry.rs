@@ -1,23 +1,11 @@
 //! The registry of keys that may send transactions: clients and operators. These keys are leaves of
-//! the state. The initial keys come from the genesis; `crate::access` adds and removes keys.
+//! the state. The initial keys come from the genesis; `access.rs` adds and removes keys.
 
 use crate::config::LedgerConfig;
-use crate::governance;
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
-use quorate_state::tree::Changes;
-use quorate_types::{
-    Genesis, KeyRecord, LedgerTime, NamedKey, OperatorRecord, PublicKey, RegistryMode, StateKey, ViewTimeouts,
-};
-use std::sync::Arc;
-
-/// The leaves of the state after block 0: clients, operators and members.
-pub(crate) fn genesis_leaves(genesis: &Genesis) -> Changes {
-    let leaf = |key: StateKey<'_>, named: &NamedKey| (key.to_bytes(), Some(Arc::from(named.name.as_bytes())));
-    let clients = genesis.clients.iter().map(|named| leaf(StateKey::Client(named.key), named));
-    let operators = genesis.operators.iter().map(|named| leaf(StateKey::Operator(named.key), named));
-    clients.chain(operators).chain([governance::genesis_leaf(genesis)]).collect()
-}
+use quorate_types::{KeyRecord, LedgerTime, OperatorRecord, PublicKey, RegistryMode, StateKey, ViewTimeouts};
+use std::collections::BTreeMap;
 
 /// Decodes the record of a client's key, and panics if it is malformed. A malformed record can only
 /// come from a bug: the ledger writes these records itself, and the members certify the state that
@@ -52,6 +40,21 @@ pub(crate) fn approvals(leaf: Option<&[u8]>, config: &LedgerConfig) -> u16 {
 pub(crate) fn person(record: Option<&[u8]>, operator: PublicKey) -> PublicKey {
     record.map_or(operator, |leaf| {
         OperatorRecord::from_bytes(leaf).expect("execution must have written a valid operator record").person
+    })
+}
+
+/// Counts the operator keys that each person holds: one person may have spare keys. The map
+/// identifies a person by that person's first key.
+pub(crate) fn persons<'a>(state: &'a BlockState<'_>) -> &'a BTreeMap<PublicKey, i64> {
+    state.persons(|| {
+        let mut persons = BTreeMap::new();
+        for key in state.prefixed(&StateKey::OPERATORS).keys() {
+            if let Ok(operator) = key[StateKey::OPERATORS.len()..].try_into().map(PublicKey) {
+                let record = state.get(&StateKey::OperatorRecord(operator).to_bytes());
+                *persons.entry(person(record.as_deref(), operator)).or_default() += 1;
+            }
+        }
+        persons
     })
 }
 
