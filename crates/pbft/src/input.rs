@@ -1,7 +1,7 @@
 //! The inputs of a replica. The signed statements in an input have already been verified: see
 //! `quorate_crypto::verify_all`.
 
-use crate::transfer::Installed;
+use crate::recovery::transfer::Installed;
 use quorate_crypto::{CheckedMessage, CheckedRecord, HashedTransaction, Verified};
 use quorate_types::{
     Digest, LedgerTime, PendingWork, PublicKey, ReplicaId, Seq, TransactionNonce, ViewTimeouts,

@@ -11,11 +11,15 @@
 //! `n = 3f + 1`. Labels such as N3, V7 and "table D" refer to `docs/internals/protocol.md`. Links to private
 //! items work in `cargo doc --document-private-items`.
 //!
+//! The top modules hold the replica's state, its inputs and outputs, and the rules for signing. The
+//! steps of the protocol are in four folders: [`normal`], [`view`], [`recovery`] and
+//! [`diagnostics`].
+//!
 //! # The normal case
 //!
 //! 1. Upon receiving a transaction: the host checks the transaction against the executed state and
 //!    admits it. [`on_requests`](Replica::on_requests) adds it to the
-//!    [`RequestPool`](request_pool::RequestPool) and forwards it to the primary.
+//!    [`RequestPool`](normal::request_pool::RequestPool) and forwards it to the primary.
 //! 2. When enough requests wait at the primary: [`propose`](Replica::propose) cuts a batch and
 //!    broadcasts it with a PRE-PREPARE.
 //! 3. Upon receiving a PRE-PREPARE: [`on_proposal`](Replica::on_proposal) checks the batch, records
@@ -44,7 +48,7 @@
 //!    with all prepared certificates above the stable checkpoint.
 //! 3. When the new primary has VIEW-CHANGEs from `q` members for its view:
 //!    [`try_new_view`](Replica::try_new_view) computes which batches it must propose again
-//!    ([`compute_reproposals`](reproposals::compute_reproposals)), and broadcasts NEW-VIEW.
+//!    ([`compute_reproposals`](view::reproposals::compute_reproposals)), and broadcasts NEW-VIEW.
 //! 4. Upon receiving a NEW-VIEW: [`on_new_view`](Replica::on_new_view) repeats that computation on
 //!    the same VIEW-CHANGEs and compares the result with the proposals in the NEW-VIEW.
 //!    [`enter_view`](Replica::enter_view) then sends PREPARE for each reproposed batch, and the
@@ -67,62 +71,37 @@
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics
 //!   rather than sign a statement that contradicts an earlier one.
 //! - **Who admits a transaction:** the host in `quorate-engine`, which checks the transaction
-//!   against the executed state. [`RequestPool::insert`](request_pool::RequestPool::insert) only
-//!   enforces quotas.
+//!   against the executed state. [`RequestPool::insert`](normal::request_pool::RequestPool::insert)
+//!   only enforces quotas.
 
 #![allow(rustdoc::private_intra_doc_links)]
 
-mod agreement;
-mod attestation;
-mod batches;
-mod batching;
-mod catching_up;
-mod checkpoint;
-mod commit;
 mod config;
-mod enter_view;
-mod epochs;
-mod equivocation;
-mod execution;
-mod fetch;
-mod handshake;
+mod diagnostics;
 mod input;
-mod invariants;
-mod left_behind;
 mod measured;
 #[cfg(feature = "mutants")]
 mod mistakes;
+mod normal;
 mod outbox;
 mod peers;
 mod progress;
 mod recovery;
-mod repair;
 mod replica;
-mod reproposals;
-mod request_pool;
-mod requests;
 mod safety_rules;
-mod slot;
-mod status;
-mod suspicion;
 mod timers;
-mod transfer;
-mod turnaround;
-mod two_results;
 mod verdict;
-mod view_change;
-mod view_state;
-mod why;
+mod view;
 
 pub use config::{Config, Tuning};
+pub use diagnostics::status::{Phase, ReplicaStatus};
+pub use diagnostics::two_results::TwoResults;
+pub use diagnostics::why::{SlotStep, SlotWait, ViewChangeWait, WaitTimer, Waits};
 pub use input::{ExecutedSlot, Input, Recovered};
 pub use outbox::{Effect, Log, Outbox, Released, Report, ViewChangeReason, release};
+pub use recovery::transfer::Installed;
 pub use replica::Replica;
-pub use status::{Phase, ReplicaStatus};
-pub use transfer::Installed;
-pub use two_results::TwoResults;
 pub use verdict::{Evidence, Ignored, Verdict};
-pub use why::{SlotStep, SlotWait, ViewChangeWait, WaitTimer, Waits};
 
 #[cfg(test)]
 mod testing;

@@ -4,7 +4,7 @@
 
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
-use crate::reproposals::Reproposals;
+use crate::view::reproposals::Reproposals;
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Message, Record, ViewChange};

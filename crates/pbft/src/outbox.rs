@@ -4,7 +4,7 @@
 //! that it may vote on. Once the reservation is durable, a PRE-PREPARE or PREPARE for these slots
 //! may be sent before its own record is durable.
 
-use crate::two_results::TwoResults;
+use crate::diagnostics::two_results::TwoResults;
 use crate::verdict::Evidence;
 use quorate_crypto::HashedBatch;
 use quorate_types::mutants::{Mutant, mutant};

@@ -1,24 +1,24 @@
 //! The state of a replica, and the methods that dispatch each input to its handler.
 
-use crate::attestation::Attestations;
-use crate::batching::BatchTimer;
-use crate::checkpoint::Checkpoints;
 use crate::config::Config;
-use crate::handshake::StartupHandshake;
+use crate::diagnostics::status::{Phase, ReplicaStatus};
 use crate::input::{Input, Recovered};
-use crate::left_behind::LeftBehind;
+use crate::normal::attestation::Attestations;
+use crate::normal::batching::BatchTimer;
+use crate::normal::checkpoint::Checkpoints;
+use crate::normal::request_pool::RequestPool;
+use crate::normal::slot::Slot;
 use crate::outbox::{Outbox, Report};
 use crate::peers::Peers;
 use crate::progress::Progress;
-use crate::request_pool::RequestPool;
+use crate::recovery::handshake::StartupHandshake;
 use crate::safety_rules::SafetyRules;
-use crate::slot::Slot;
-use crate::status::{Phase, ReplicaStatus};
-use crate::suspicion::Remainder;
 use crate::timers::{Timer, Timers};
-use crate::turnaround::Turnaround;
 use crate::verdict::{Evidence, Ignored, Verdict};
-use crate::view_state::ViewState;
+use crate::view::left_behind::LeftBehind;
+use crate::view::suspicion::Remainder;
+use crate::view::turnaround::Turnaround;
+use crate::view::view_state::ViewState;
 use quorate_crypto::{CheckedMessage, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{

@@ -6,7 +6,7 @@
 //! - `crypto/src/attested.rs`: verification
 //! - `codec/src/caps.rs`: maximum length
 //! - `pbft/src/safety_rules.rs`: what the statement must not contradict
-//! - `pbft/src/recovery.rs`: how the statement is restored after a restart
+//! - `pbft/src/recovery/restart.rs`: how the statement is restored after a restart
 //! - `simulator/src/checkers/auditor.rs`, `durability.rs`: checks
 
 use crate::bytes::{Digest, LedgerId, Signature};

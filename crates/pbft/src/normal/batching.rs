@@ -1,8 +1,8 @@
 //! How a primary collects requests into batches and proposes them (N1, K6).
 
+use crate::normal::slot::PrePrepare;
 use crate::outbox::Outbox;
 use crate::replica::Replica;
-use crate::slot::PrePrepare;
 use crate::timers::Timer;
 use quorate_crypto::{HashedBatch, Signer};
 use quorate_types::mutants::{Mutant, mutant};

@@ -2,12 +2,12 @@
 //! members vote on the slots that the NEW-VIEW re-proposes. As in the PBFT paper, the set of these
 //! proposals is called O (V7 – V9).
 
+use crate::normal::slot::PrePrepare;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
-use crate::reproposals::{self, Reproposals};
-use crate::slot::PrePrepare;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
+use crate::view::reproposals::{self, Reproposals};
 use quorate_crypto::{Signer, null_batch_digest, view_change_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;

@@ -1,9 +1,9 @@
 //! Retransmission of lost messages (R1). Each replica reports what it holds in a STATUS, and its
 //! peers resend what is missing.
 
+use crate::normal::slot::{Slot, Vote, bit, bitmap};
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
-use crate::slot::{Slot, Vote, bit, bitmap};
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;

@@ -1,8 +1,8 @@
 //! The normal case: PRE-PREPARE, PREPARE and COMMIT (N2 – N6).
 
+use crate::normal::slot::{PrePrepare, Tallied, Vote, tally};
 use crate::outbox::Outbox;
 use crate::replica::Replica;
-use crate::slot::{PrePrepare, Tallied, Vote, tally};
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{HashedBatch, Signer};
 use quorate_types::mutants::{Mutant, mutant};

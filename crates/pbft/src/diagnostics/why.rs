@@ -1,9 +1,9 @@
 //! Reports what a replica is waiting for, so that operators can find out why a ledger has stalled.
 
+use crate::diagnostics::two_results::TwoResults;
+use crate::normal::slot::Vote;
 use crate::replica::Replica;
-use crate::slot::Vote;
 use crate::timers::Timer;
-use crate::two_results::TwoResults;
 use quorate_crypto::Signer;
 use quorate_types::{Monotonic, ReplicaId, Seq, Suspicion, View};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Finds blocks for which replicas computed different results, by comparing their ATTESTs (K4, M8).
 
-use crate::attestation::Tally;
+use crate::normal::attestation::Tally;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use quorate_crypto::Signer;

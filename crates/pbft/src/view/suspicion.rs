@@ -8,7 +8,7 @@ use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
-use crate::view_state::{RequestTimer, TimedWork};
+use crate::view::view_state::{RequestTimer, TimedWork};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;

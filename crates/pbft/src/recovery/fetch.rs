@@ -1,7 +1,7 @@
 //! Answers the FETCHes of peers, within a budget of bytes for each peer (V8, V9, T1, R1).
 
 use crate::outbox::{Effect, Outbox};
-use crate::repair::STATEMENT_BYTES;
+use crate::recovery::repair::STATEMENT_BYTES;
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};

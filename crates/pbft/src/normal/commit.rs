@@ -76,7 +76,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn reproposes_another(
         &mut self,
         view: View,
-        reproposals: &crate::reproposals::Reproposals,
+        reproposals: &crate::view::reproposals::Reproposals,
         out: &mut Outbox,
     ) -> bool {
         let another = |(seq, digest): &(Seq, Digest)| {

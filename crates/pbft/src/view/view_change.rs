@@ -1,11 +1,11 @@
 //! Decides when a replica leaves its view (V1 – V6).
 
+use crate::normal::slot::bitmap;
 use crate::outbox::{Outbox, Report, ViewChangeReason};
 use crate::replica::Replica;
-use crate::reproposals;
-use crate::slot::bitmap;
 use crate::timers::Timer;
 use crate::verdict::{Evidence, Ignored, Verdict};
+use crate::view::reproposals;
 use quorate_crypto::{Signer, checkpoint_proof_digest, prepared_set_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;

@@ -1,7 +1,7 @@
 //! Sends and counts the ATTESTs for executed blocks. When a quorum of members has attested the same
 //! header, their ATTESTs form the block's certificate (M8, K4).
 
-use crate::checkpoint::agreeing;
+use crate::normal::checkpoint::agreeing;
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};

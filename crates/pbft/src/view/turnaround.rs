@@ -10,9 +10,9 @@
 //! correct members see slower commits and raise their limit. Prime (Amir et al., DSN'08) and
 //! Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
 
+use crate::normal::slot::Slot;
 use crate::outbox::Outbox;
 use crate::replica::Replica;
-use crate::slot::Slot;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;

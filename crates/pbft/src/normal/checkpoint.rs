@@ -2,10 +2,10 @@
 //! checkpoint is stable once q members have signed it. A stable checkpoint becomes the local
 //! checkpoint once this replica can restore the checkpoint's state from disk.
 
-use crate::attestation::Tally;
+use crate::normal::attestation::Tally;
+use crate::normal::slot::Slot;
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
-use crate::slot::Slot;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
