@@ -3,4 +3,6 @@
 mod environment;
 mod install;
 mod lifecycle;
+mod readme;
 mod release;
+mod tutorial;

@@ -1,5 +1,6 @@
 //! Tools for the tests: testnets, simulated machines and disks, load, and checks of ledgers.
 
+pub(crate) mod console;
 pub(crate) mod disk_shim;
 pub(crate) mod harness;
 pub(crate) mod ledgers;

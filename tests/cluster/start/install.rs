@@ -21,6 +21,10 @@ fn the_commands_in_install_md_work() {
         // Add `--debug`, which builds the program in a quarter of the time. Add `--port 0` to
         // select a free port, which avoids conflicts with other programs.
         let block = block.replace("--locked", "--locked --debug").replace("dev --", "dev --port 0 --");
+        let block = match cfg!(target_arch = "x86_64") {
+            true => block,
+            false => block.replace(r#"RUSTFLAGS='--cfg curve25519_dalek_backend="avx512"' "#, ""),
+        };
         let status = Command::new("sh")
             .args(["-eux", "-c", &block])
             .current_dir(&folder)
