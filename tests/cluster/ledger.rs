@@ -1,6 +1,7 @@
 //! Tests writes, reads and watches, through the command line, gRPC and HTTP.
 
 mod grpc;
+mod guides;
 pub(crate) mod http;
 pub(crate) mod imitations;
 mod lost_rights;

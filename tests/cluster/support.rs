@@ -10,5 +10,6 @@ pub(crate) mod needs;
 pub(crate) mod pages;
 pub(crate) mod promql;
 pub(crate) mod scrape;
+pub(crate) mod shown;
 pub(crate) mod turns;
 pub(crate) mod verify_ledgers;

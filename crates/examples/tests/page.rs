@@ -1,5 +1,5 @@
-//! Compiles and runs the example code from `docs/develop/applications.md`. The last test checks that the
-//! page and this file have the same code.
+//! Compiles and runs the example code from `docs/develop/applications.md` and
+//! `docs/develop/testing.md`. The last test checks that the pages and this file have the same code.
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
 use std::sync::Arc;
@@ -40,11 +40,44 @@ async fn it_counts() {
     }
 }
 
+struct CounterWithNewRules;
+
+impl Application for CounterWithNewRules {
+    fn name(&self) -> &str {
+        "counter"
+    }
+
+    fn newest_rules(&self) -> u32 {
+        2
+    }
+
+    fn execute(&self, context: &TransactionContext, _payload: &[u8], state: &mut Namespace<'_>) -> Execution {
+        let step = if state.rules_version() >= 2 { 10 } else { 1 };
+        let count = state.get(&context.sender.0).map_or(0, |value| value[0]).wrapping_add(step);
+        state.put(&context.sender.0, vec![count]);
+        Execution::committed([count])
+    }
+}
+
 #[test]
-fn the_page_has_the_same_code() {
-    let blocks = include_str!("../../../docs/develop/applications.md").split("```rust\n").skip(1);
-    let blocks: Vec<&str> = blocks.map(|rest| rest.split_once("```").unwrap().0).collect();
-    for block in &blocks[..3] {
-        assert!(include_str!("page.rs").contains(block), "{block}");
+fn new_rules_change_the_step_and_old_rules_keep_it() {
+    let mut ledger = quorate::TestLedger::new(CounterWithNewRules);
+    ledger.rules_version = 1;
+    assert_eq!(ledger.execute(b""), Execution::committed([1]));
+    ledger.rules_version = 2;
+    assert_eq!(ledger.execute(b""), Execution::committed([11]));
+}
+
+#[test]
+fn the_pages_have_the_same_code() {
+    let words = |code: &str| code.split_whitespace().collect::<String>();
+    let applications = include_str!("../../../docs/develop/applications.md");
+    for page in [applications, include_str!("../../../docs/develop/testing.md")] {
+        let blocks = page.split("```rust\n").skip(1);
+        let blocks: Vec<&str> = blocks.map(|rest| rest.split_once("```").unwrap().0).collect();
+        assert_eq!(blocks.len(), 2);
+        for block in blocks {
+            assert!(words(include_str!("page.rs")).contains(&words(block)), "{block}");
+        }
     }
 }

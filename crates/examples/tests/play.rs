@@ -2,6 +2,8 @@
 
 #[path = "../../../tests/cluster/support/pages.rs"]
 mod pages;
+#[path = "../../../tests/cluster/support/shown.rs"]
+mod shown;
 
 use quorate_client::{Client, Ed25519Signer, Outcome, Session};
 use quorate_crypto::{Signer, sha256};
@@ -48,11 +50,14 @@ impl Drop for Net {
 
 #[test]
 fn the_commands_in_applications_md_work() {
-    let mut blocks = pages::blocks(include_str!("../../../docs/develop/applications.md"));
+    let page = include_str!("../../../docs/develop/applications.md");
+    let mut blocks = pages::blocks(page);
     blocks.retain(|block| block.contains("testnet up"));
     assert_eq!(blocks.len(), 1);
     let place = tempfile::tempdir().unwrap();
     pages::run(blocks[0], env!("CARGO_BIN_EXE_quorate-examples"), place.path(), place.path());
+    let printed = std::fs::read_to_string(place.path().join("output")).unwrap();
+    assert_eq!(shown::first_missing(shown::output_of(page, blocks[0]), &printed), None, "{printed}");
 }
 
 /// Whether a transaction took effect, and the application's output.

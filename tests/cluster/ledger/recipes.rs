@@ -1,15 +1,15 @@
 //! Runs the commands of docs/develop/recipes.md.
 
+use super::guides::run_page;
 use crate::support::harness::Place;
-use crate::support::pages;
 
 #[test]
 fn the_commands_of_the_recipes_run() {
-    let blocks = pages::blocks(include_str!("../../../docs/develop/recipes.md"));
-    assert!(blocks.len() >= 6, "{}", blocks.len());
     let place = Place::beside_others(101);
     let net = place.testnet(&[]);
-    for block in blocks {
-        pages::run(block, env!("CARGO_BIN_EXE_quorate"), &net.dir(), &place.path("home"));
-    }
+    run_page(&net, include_str!("../../../docs/develop/recipes.md"), 10);
+    let read = |name| std::fs::read_to_string(net.dir().join(name)).unwrap();
+    assert_eq!(read("reports.txt").lines().count(), 1);
+    assert_eq!(read("stored.txt"), "from the second holder\n");
+    assert_eq!(read("new.yaml"), read("app.yaml"));
 }

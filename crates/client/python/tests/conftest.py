@@ -26,11 +26,11 @@ class Net:
     """A running testnet."""
 
     def __init__(self, directory: Path, program: Path) -> None:
-        self.directory, self._program = directory, program
+        self.directory, self.program = directory, program
 
     def run(self, *arguments: str) -> str:
         """Runs a `quorate` command in the directory of the testnet. The command must succeed."""
-        done = subprocess.run([self._program, *arguments], cwd=self.directory, capture_output=True, text=True)
+        done = subprocess.run([self.program, *arguments], cwd=self.directory, capture_output=True, text=True)
         assert done.returncode == 0, f"{arguments}: {done.stderr}"
         return done.stdout
 
