@@ -74,6 +74,6 @@ fn the_examples_of_locks_run() {
 
 #[test]
 fn the_examples_of_test_ledgers_and_faults_run() {
-    let place = Place::beside_others(211);
+    let place = Place::beside_others(229);
     run_page(&place.testnet_with_links(), include_str!("../../../docs/develop/testing.md"), 3);
 }
