@@ -66,7 +66,12 @@ impl Help {
         let (usage, rest) = rest.split_once("\n\n").expect(command);
         let purpose = Vec::from_iter(purpose.trim().split("\n\n").map(plain)).join("\n\n");
         let mut help = Self { purpose, usage: usage.replace("\n       ", "\n"), ..Self::default() };
-        let mut lines = rest.lines().peekable();
+        // Within the list of commands, a line such as `--- Operate ---` begins a group.
+        let unindent_heading = |line| {
+            let heading = str::trim(line).strip_prefix("--- ").and_then(|rest| rest.strip_suffix(" ---"));
+            heading.unwrap_or(line)
+        };
+        let mut lines = rest.lines().map(unindent_heading).peekable();
         while let Some(head) = lines.next() {
             let is_inside = |line: &&str| line.is_empty() || line.starts_with(' ');
             let body: Vec<&str> = std::iter::from_fn(|| lines.next_if(is_inside)).collect();

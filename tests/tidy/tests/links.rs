@@ -173,7 +173,7 @@ fn links(page: &str) -> Vec<String> {
     let text = paragraphs.join("\n\n");
     let defined = text.lines().filter(|line| line.starts_with('[') && !line.starts_with("[^"));
     between(&text, "](", ')')
-        .chain(defined.filter_map(|line| Some(line.split_once(']')?.1.strip_prefix(": ")?)))
+        .chain(defined.filter_map(|line| line.split_once(']')?.1.strip_prefix(": ")))
         .chain([" src=\"", " srcset=\"", " href=\""].into_iter().flat_map(|key| between(&text, key, '"')))
         .filter_map(|target| target.split_whitespace().next())
         .map(|target| target.trim_matches(['<', '>']).to_owned())
