@@ -1,4 +1,4 @@
-# Alert rules. For each alert, docs/operate/troubleshooting.md says what to do. The test
+# Alert rules. For each alert, docs/operate/monitoring.md says what to do. The test
 # tests/cluster/waiting/faults.rs causes faults and checks that the right alerts fire.
 groups:
   - name: quorate

@@ -3,52 +3,74 @@
 use crate::support::harness::{Place, copy};
 use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::pages;
+use quorate_types::rules::{FIRST, NEWEST};
 use std::path::Path;
 use std::sync::Mutex;
 
 pub(crate) const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
+const ACCESS: &str = include_str!("../../../docs/operate/access.md");
+const BACKUP: &str = include_str!("../../../docs/operate/backup.md");
+const CONSORTIUM: &str = include_str!("../../../docs/operate/consortium.md");
+const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
+const MONITORING: &str = include_str!("../../../docs/operate/monitoring.md");
 const SET_UP: &str = include_str!("../../../docs/operate/one-organisation.md");
-const SECURE: &str = include_str!("../../../docs/operate/tls-and-keys.md");
-const OTHER_PAGES: [&str; 6] = [
-    include_str!("../../../docs/operate/access.md"),
-    include_str!("../../../docs/operate/backup.md"),
-    include_str!("../../../docs/operate/members.md"),
-    include_str!("../../../docs/operate/upgrading.md"),
+const TLS: &str = include_str!("../../../docs/operate/tls-and-keys.md");
+const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
+const PAGES: [&str; 11] = [
+    ACCESS,
+    BACKUP,
+    CONSORTIUM,
+    MEMBERS,
+    MONITORING,
+    SET_UP,
+    TLS,
+    UPGRADING,
     include_str!("../../../docs/operate/checklist.md"),
+    include_str!("../../../docs/operate/deploy.md"),
     include_str!("../../../docs/operate/troubleshooting.md"),
 ];
 
-/// The shell blocks from the operator documentation that no test has run yet.
-pub(crate) struct Blocks(Mutex<Vec<&'static str>>);
+/// The shell blocks from the operator documentation that no test has run yet, each with its page.
+pub(crate) struct Blocks(Mutex<Vec<(&'static str, &'static str)>>);
 
 impl Blocks {
     pub(crate) fn all() -> Self {
-        let pages = [SET_UP, SECURE].into_iter().chain(OTHER_PAGES);
-        Self(Mutex::new(pages.flat_map(pages::blocks).collect()))
+        let of_page = |page| pages::blocks(page).into_iter().map(move |block| (page, block));
+        Self(Mutex::new(PAGES.into_iter().flat_map(of_page).collect()))
     }
 
-    /// Removes and returns the shell block whose text starts with `begin`.
-    fn take(&self, begin: &str) -> &'static str {
-        let mut left = self.0.lock().unwrap();
-        let at = left.iter().position(|block| block.starts_with(begin));
-        left.remove(at.unwrap_or_else(|| panic!("no block begins with {begin:?}")))
+    /// Returns the only shell block of `page` that starts with `begin`, and counts it as run.
+    fn take(&self, page: &'static str, begin: &str) -> &'static str {
+        let mut found = pages::blocks(page);
+        found.retain(|block| block.starts_with(begin));
+        let [block] = found[..] else { panic!("{} blocks begin with {begin:?}", found.len()) };
+        self.0.lock().unwrap().retain(|left| *left != (page, block));
+        block
     }
 }
 
-/// A node's configuration, merged from the TOML blocks of docs/operate/one-organisation.md and docs/operate/tls-and-keys.md. If
-/// `words` is true, the configuration also sets `key-passphrase-file`.
-fn configuration(words: bool) -> String {
-    let mut whole = toml::Table::new();
-    for part in [pages::blocks_in(SET_UP, "toml"), pages::blocks_in(SECURE, "toml")].concat() {
-        for (section, keys) in part.parse::<toml::Table>().unwrap() {
-            let into = whole.entry(section).or_insert_with(|| toml::Table::new().into());
-            into.as_table_mut().unwrap().extend(keys.as_table().unwrap().clone());
-        }
-    }
-    if words {
-        whole["node"].as_table_mut().unwrap().insert("key-passphrase-file".to_owned(), "words".into());
-    }
-    toml::to_string(&whole).unwrap()
+/// The `quorate.toml` of docs/operate/one-organisation.md.
+fn configuration() -> &'static str {
+    pages::blocks_in(SET_UP, "toml")[0]
+}
+
+fn address(number: usize) -> String {
+    format!("10.0.0.{}", number + 1)
+}
+
+fn four_machines(network: &Network) -> [Machine; 4] {
+    [0, 1, 2, 3].map(|number| network.machine(NAMES[number], &address(number)))
+}
+
+/// Rewrites commands that a page shows for Alice, for the member with this `number`.
+fn for_member(number: usize, commands: &str) -> String {
+    commands.replace("alice", NAMES[number]).replace("10.0.0.1", &address(number))
+}
+
+/// The id of the first proposal in a command's output.
+fn proposal(output: &str) -> &str {
+    let (_, rest) = output.split_once("proposed ").unwrap_or_else(|| panic!("no proposal in {output}"));
+    rest.split(':').next().unwrap()
 }
 
 /// Edits `genesis` so that membership changes take effect within seconds on an idle ledger.
@@ -73,49 +95,69 @@ pub(crate) const ALL_VOTE: &str = "quorate -q status";
 /// Sets up four members with TLS, each on its own machine, as a single organisation would. Before
 /// starting each node, calls `prepare` with the member's machine and name.
 pub(crate) fn set_up(network: &Network, blocks: &Blocks, prepare: impl Fn(&Machine, &str)) -> [Machine; 4] {
-    let machines =
-        [0, 1, 2, 3].map(|number| network.machine(NAMES[number], &format!("10.0.0.{}", number + 1)));
+    let machines = four_machines(network);
     let alice = &machines[0];
-    let keys = blocks.take("quorate key new --out client.pem");
-    alice.run(&keys.replace("genesis new", "genesis new --https"));
+    alice.run(blocks.take(SET_UP, "quorate key new"));
+    alice.run(blocks.take(SET_UP, "quorate genesis new"));
     with_short_epochs(&alice.home.join("genesis.toml"));
     alice.run("quorate genesis check genesis.toml");
-    alice.run(blocks.take("quorate tls new --host 10.0.0.1 --out alice"));
-    std::fs::write(alice.home.join("quorate.toml"), configuration(false)).unwrap();
-    let start = blocks.take("quorate node init --dir alice");
-    alice.run("cp ca.pem trust.pem");
+    alice.run(blocks.take(SET_UP, "quorate tls new"));
+    std::fs::write(alice.home.join("quorate.toml"), configuration()).unwrap();
+    alice.run(blocks.take(SET_UP, "for name in"));
+    start(&machines, blocks, prepare);
+    machines
+}
+
+/// Moves each member's directory from Alice's machine to its own, starts the nodes, and raises the
+/// rules.
+fn start(machines: &[Machine; 4], blocks: &Blocks, prepare: impl Fn(&Machine, &str)) {
+    let alice = &machines[0];
     for (machine, name) in machines.iter().zip(NAMES) {
-        alice.run(&format!("cp genesis.toml quorate.toml trust.pem {name}"));
         if name != "alice" {
             std::fs::rename(alice.home.join(name), machine.home.join(name)).unwrap();
         }
         prepare(machine, name);
-        machine.run(&format!("({}) &", start.replace("alice", name)));
+        machine.run(&format!("({}) &", blocks.take(SET_UP, "quorate node init").replace("alice", name)));
     }
-    alice.run("export QUORATE_TLS_TRUST=trust.pem");
-    alice.until(&format!("QUORATE_GENESIS=genesis.toml {ALL_VOTE}"));
-    let use_it = blocks.take("export QUORATE_GENESIS=genesis.toml QUORATE_KEY=client.pem");
-    alice.run(use_it);
-    assert!(use_it.contains(blocks.take("quorate rules raise --key operator.pem").trim()));
-    machines
+    alice.until(blocks.take(SET_UP, "export QUORATE_GENESIS"));
+    let commands: Vec<&str> = blocks.take(SET_UP, "quorate rules raise").lines().collect();
+    let (write, raises) = commands.split_last().unwrap();
+    assert_eq!(raises.len(), (FIRST..NEWEST).count(), "the page must reach the newest rules");
+    for raise in raises {
+        // A raise needs every member, and so fails while one of them changes views.
+        alice.until(&format!("{raise} || quorate rules show | grep 'follows version {NEWEST}'"));
+    }
+    alice.run(write);
 }
 
-/// One member loses its machine, and another loses its disk. Then a new member joins and leaves,
-/// and an existing member gets new keys.
+/// Clients and operators come and go. One member loses its machine, and another loses its disk.
+/// Then a new member joins and leaves, and an existing member gets new keys. In the end, two
+/// members lose their disks at once.
 fn one_organisation(blocks: &Blocks) {
     let place = Place::beside_others(131);
     let network = Network::new(&place);
     let [alice, bob, carol, dave] = set_up(&network, blocks, |_, _| ());
+    alice.run(blocks.take(UPGRADING, "quorate rules show"));
+    assert!(
+        blocks.take(SET_UP, "quorate rules raise").contains(blocks.take(UPGRADING, "quorate rules raise")),
+        "set_up has run this command"
+    );
+    alice.until(blocks.take(MONITORING, "quorate health"));
+    assert_eq!(alice.until(blocks.take(MONITORING, "curl --fail")).lines().last(), Some("ok"));
+    alice.run(blocks.take(TLS, "quorate tls add"));
 
     // A client gets the right to write and loses it, and a second operator joins.
-    alice.run(
-        "quorate rules raise --key operator.pem
-        quorate key new --out shop.pem
-        quorate key new --role operator --out ann.pem",
-    );
-    let rights =
-        blocks.take("quorate client add shop").replacen("qpk1...", "$(quorate key show shop.pem)", 1);
-    alice.run(&rights.replacen("qpk1...", "$(quorate key show ann.pem)", 1));
+    for begin in [
+        "quorate key new --out shop.pem",
+        "quorate key new --out next.pem",
+        "quorate client remove",
+        "quorate client show",
+        "quorate key new --role operator --out ann.pem",
+        "quorate key new --role operator --out spare.pem",
+    ] {
+        alice.run(blocks.take(ACCESS, begin));
+    }
+    assert!(alice.run("quorate receipt verify proof.json").contains("removed in block"));
 
     // Carol's machine is lost. Her new machine gets a copy of her node's directory, but without the
     // `data` subdirectory.
@@ -137,108 +179,175 @@ fn one_organisation(blocks: &Blocks) {
     alice.until(ALL_VOTE);
 
     // Alice's disk is lost.
-    alice.run(blocks.take("quorate backup create /backups/trade --dir alice"));
+    alice.run(blocks.take(BACKUP, "quorate backup create /backups/trade"));
     alice.run("quorate kv put hello backup");
     alice.stop_node();
-    alice.run(blocks.take("mv alice/data alice/data.lost"));
+    alice.run(blocks.take(BACKUP, "mv alice/data alice/data.lost"));
+    alice.until(blocks.take(BACKUP, "quorate node recover"));
     alice.until(&admitted("alice"));
     alice.until(ALL_VOTE);
     bob.stop_node();
     copy(&bob.home.join("bob"), &alice.home.join("bob"));
+    bob.run(blocks.take(UPGRADING, "quorate node downgrade"));
     bob.run("quorate node run --dir bob &");
-    alice.run(blocks.take("quorate verify alice --genesis genesis.toml"));
+    alice.run(blocks.take(BACKUP, "quorate verify alice"));
 
-    // Eve joins and leaves.
+    // Eve joins by the shortcut for one organisation, and leaves.
     alice.until(ALL_VOTE);
     alice.run("quorate tls add --host 10.0.0.5 --out eve");
     let eve = network.machine("eve", "10.0.0.5");
-    copied(&alice.home, &eve.home, &["genesis.toml", "quorate.toml", "operator.pem"]);
-    std::fs::create_dir(eve.home.join("eve")).unwrap();
-    copied(&alice.home, &eve.home, &["eve/tls.pem", "eve/tls-key.pem"]);
-    std::fs::copy(alice.home.join("trust.pem"), eve.home.join("eve/trust.pem")).unwrap();
-    let add = blocks.take("quorate key new --role replica --name eve --out eve");
-    eve.run(&add.replace("--key operator.pem", "--key operator.pem --api https://10.0.0.5:7238"));
+    eve.run(blocks.take(MEMBERS, "quorate key new").lines().next().unwrap());
+    let files =
+        ["genesis.toml", "quorate.toml", "trust.pem", "operator.pem", "eve/tls.pem", "eve/tls-key.pem"];
+    copied(&alice.home, &eve.home, &files);
+    eve.run(blocks.take(MEMBERS, "cp genesis.toml"));
     eve.until("quorate node status --dir eve | grep 'eve.*normal'");
-    alice.run(blocks.take("quorate member remove eve --key operator.pem"));
+    alice.run(blocks.take(MEMBERS, "quorate member remove"));
     eve.until("[ -z \"$(pidof quorate)\" ]");
     alice.until(ALL_VOTE);
 
     // Alice gets new keys.
     let old = std::fs::read(alice.home.join("alice/vote.pem")).unwrap();
-    alice.until(blocks.take("quorate member rotate --dir alice --key operator.pem"));
+    alice.until(blocks.take(MEMBERS, "quorate member rotate"));
     alice.until("[ ! -e alice/vote.next.pem ]");
     assert_ne!(std::fs::read(alice.home.join("alice/vote.pem")).unwrap(), old);
     alice.until(ALL_VOTE);
-    alice.run("quorate kv put hello again");
-    drop(dave);
+    alice.run(blocks.take(MEMBERS, "quorate member address"));
+    alice.run("quorate kv put hello again; quorate topic append orders last-order");
+    alice.until("quorate -e https://10.0.0.1:7238 topic read orders | grep last-order");
+
+    // Two disks are lost. The ledger stops, but its data can be exported.
+    for (machine, name) in [(&carol, "carol"), (&dave, "dave")] {
+        machine.stop_node();
+        std::fs::remove_dir_all(machine.home.join(name).join("data")).unwrap();
+    }
+    for (machine, name) in [(&carol, "carol"), (&dave, "dave")] {
+        machine.run(&format!("quorate node recover --dir {name}; quorate node run --dir {name} &"));
+    }
+    alice.until("quorate why | grep lost-votes");
+    alice.run(blocks.take(BACKUP, "quorate backup create /backups/final"));
+    alice.run("grep again keys.json; grep orders topics.json; grep last-order orders.json");
 }
 
-/// Four organisations set up a private ledger. Each organisation has its own TLS certificate
-/// authority and encrypts its keys. Two of the three operators then upgrade the ledger's rules, and
-/// approve new keys for a member.
-fn four_organisations(blocks: &Blocks) {
+/// Four organisations found a private ledger, and one of them encrypts its node's keys. Their
+/// operators raise the rules, approve new keys for a member, and admit a fifth organisation. No
+/// private key leaves its machine.
+fn consortium(blocks: &Blocks) {
     let place = Place::beside_others(132);
     let network = Network::new(&place);
-    let machines: Vec<Machine> =
-        (1..5).map(|number| network.machine(NAMES[number - 1], &format!("10.0.0.{number}"))).collect();
-    let [alice, bob, carol, dave] = &machines[..] else { panic!("four machines") };
-    let (replica, join) = (blocks.take("mkdir alice"), blocks.take("cat alice-ca.pem"));
-    let mut genesis =
-        "quorate genesis new --private --https --name trade --client $(quorate key show client.pem)"
-            .to_owned();
-    for (number, (machine, name)) in machines.iter().zip(NAMES).enumerate() {
-        let address = format!("10.0.0.{}", number + 1);
-        machine.run(&replica.replace("alice", name));
-        machine.run(&format!("quorate tls new --host {address} --out {name}"));
-        std::fs::write(machine.home.join(name).join("quorate.toml"), configuration(true)).unwrap();
-        std::fs::copy(machine.home.join("ca.pem"), alice.home.join(format!("{name}-ca.pem"))).unwrap();
-        std::fs::copy(machine.home.join(name).join("member.toml"), alice.home.join(format!("{name}.toml")))
-            .unwrap();
-        genesis += &format!(" --member {name}.toml@{address}:7238");
-    }
-    alice.run("quorate key new --out client.pem");
-    for (machine, file) in [(alice, "first.pem"), (bob, "second.pem"), (carol, "third.pem")] {
-        genesis += &format!(
-            " --operator {}",
-            machine.run(&format!("quorate key new --role operator --out {file}")).trim()
-        );
-    }
-    alice.run(join);
-    alice.run(&genesis);
-    with_short_epochs(&alice.home.join("genesis.toml"));
-    let hash = alice.run("quorate genesis hash genesis.toml");
-    for (machine, name) in machines.iter().zip(NAMES) {
-        if name != "alice" {
-            copied(&alice.home, &machine.home, &["genesis.toml", "trust.pem"]);
+    let machines = four_machines(&network);
+    let [alice, bob, carol, dave] = &machines;
+    let send = |from: &Machine, to: &Machine, names: &[&str]| {
+        for name in names.iter().filter(|_| from.home != to.home) {
+            assert!(
+                !std::fs::read_to_string(from.home.join(name)).unwrap().contains("PRIVATE KEY"),
+                "{name}"
+            );
+            copied(&from.home, &to.home, &[name]);
         }
-        assert_eq!(machine.run("quorate genesis hash genesis.toml"), hash);
-        machine.run(&format!("cp genesis.toml trust.pem {name}; quorate node init --dir {name}; quorate node run --dir {name} &"));
-        machine.run("export QUORATE_GENESIS=genesis.toml QUORATE_TLS_TRUST=trust.pem");
+    };
+    let keys = blocks.take(CONSORTIUM, "quorate key new");
+    let encrypted = format!("{}{}", blocks.take(TLS, "mkdir alice"), keys.split_once('\n').unwrap().1);
+    for (number, (machine, name)) in machines.iter().zip(NAMES).enumerate() {
+        let (keys, section) = match name {
+            "dave" => (&encrypted[..], "[node]\nkey-passphrase-file = \"words\""),
+            _ => (keys, "[node]"),
+        };
+        machine.run(&for_member(number, keys));
+        std::fs::write(machine.home.join("quorate.toml"), configuration().replace("[node]", section))
+            .unwrap();
+        for file in ["member.toml", "operator.pub", "client.pub", "ca.pem"] {
+            send(machine, alice, &[&format!("{name}-{file}")]);
+        }
     }
-    bob.until(ALL_VOTE);
+    alice.run(blocks.take(CONSORTIUM, "quorate genesis new"));
+    with_short_epochs(&alice.home.join("genesis.toml"));
+    let check = blocks.take(CONSORTIUM, "quorate genesis check");
+    let checked = alice.run(check);
+    assert!(checked.contains("3 of 4 operators must approve"), "{checked}");
+    for (number, machine) in machines.iter().enumerate() {
+        send(alice, machine, &["genesis.toml", "trust.pem"]);
+        assert_eq!(machine.run(check), checked);
+        machine.run(&for_member(number, blocks.take(CONSORTIUM, "cp genesis.toml")));
+    }
+    bob.until(blocks.take(CONSORTIUM, "quorate status"));
     dave.run("quorate node status --dir dave");
 
-    // Two operators, each on their own machine, upgrade the ledger to the next version of its
-    // rules.
-    let (approve, raise) = blocks.take("quorate rules approve --key first.pem").split_once('\n').unwrap();
-    alice.run(approve);
-    copied(&alice.home, &bob.home, &["first.txt"]);
-    bob.run(raise);
-    alice.run("export QUORATE_KEY=client.pem; quorate kv put hello world");
-    let read = alice.run(blocks.take("curl --cacert trust.pem"));
-    assert!(read.contains("world"), "{read}");
-    assert!(!dave.tries("quorate kv get hello --consistency proven").0, "the ledger is private");
+    // Three operators, each on their own machine, raise the rules.
+    let raise: Vec<&str> = blocks.take(UPGRADING, "quorate rules approve").lines().collect();
+    for _ in FIRST..NEWEST {
+        alice.run(raise[0]);
+        send(alice, bob, &["alice.txt"]);
+        bob.run(raise[1]);
+        send(bob, carol, &["alice.txt", "bob.txt"]);
+        carol.until(raise[2]);
+    }
+    alice.run("quorate kv put hello world");
+    alice.until(&format!("{} | grep world", blocks.take(ACCESS, "curl --cacert").trim()));
+    let without_key = "env -u QUORATE_KEY quorate kv get hello --consistency proven";
+    assert!(!dave.tries(without_key).0, "the ledger is private");
 
-    // Dave gets new keys, once a second operator has approved.
-    copied(&alice.home, &dave.home, &["first.pem"]);
-    dave.until("quorate member rotate --dir dave --key first.pem");
-    let (_, again) = dave.tries("quorate member rotate --dir dave --key first.pem");
+    // Dave gets new keys, once two more operators have approved.
+    let rotate = for_member(3, blocks.take(MEMBERS, "quorate member rotate"));
+    dave.until(&rotate);
+    let (_, again) = dave.tries(&rotate);
     assert!(again.contains("this change is proposed already"), "{again}");
-    let list = bob.run("quorate member list");
-    let id = list.split("proposed ").nth(1).unwrap().split(':').next().unwrap();
-    bob.run(&format!("quorate member approve {id} --key second.pem"));
+    let list = bob.run(blocks.take(MEMBERS, "quorate member list"));
+    let approve = blocks.take(MEMBERS, "quorate member approve ID --key");
+    for operator in [bob, carol] {
+        operator.run(&approve.replace("ID", proposal(&list)));
+    }
     dave.until("[ ! -e dave/vote.next.pem ]");
     bob.until(ALL_VOTE);
+
+    // Eve becomes an operator, and then proposes her own node.
+    let eve = &network.machine("eve", "10.0.0.5");
+    eve.run(blocks.take(MEMBERS, "quorate key new"));
+    send(alice, eve, &["genesis.toml", "trust.pem", "quorate.toml"]);
+    for (machine, name) in machines.iter().zip(NAMES).chain([(eve, "eve")]) {
+        send(eve, machine, &["eve-operator.pub", "eve-ca.pem"]);
+        machine.run(&blocks.take(MEMBERS, "cat eve-ca.pem").replace("alice", name));
+    }
+    alice.run(blocks.take(MEMBERS, "quorate operator add"));
+    let list = bob.run(blocks.take(ACCESS, "quorate operator list"));
+    for operator in [bob, carol] {
+        operator.run(&blocks.take(ACCESS, "quorate operator approve").replace("ID", proposal(&list)));
+    }
+    let proposed = eve.run(blocks.take(MEMBERS, "cp genesis.toml"));
+    alice.run(&approve.replace("ID", proposal(&proposed)));
+    eve.run(blocks.take(MEMBERS, "quorate member ready"));
+    send(eve, bob, &["ready.txt"]);
+    bob.run(&blocks.take(MEMBERS, "quorate member approve ID --ready").replace("ID", proposal(&proposed)));
+    let status = blocks.take(MEMBERS, "export QUORATE_ENDPOINTS").trim();
+    bob.until(&format!(
+        "{status} > status 2>&1; grep 'eve.*normal' status; grep '5 of 5 replicas vote' status"
+    ));
+}
+
+/// A ledger that began without TLS gets it, one node at a time.
+fn tls_later(blocks: &Blocks) {
+    let place = Place::beside_others(215);
+    let network = Network::new(&place);
+    let machines = four_machines(&network);
+    let alice = &machines[0];
+    alice.run(blocks.take(SET_UP, "quorate key new"));
+    alice.run(&blocks.take(SET_UP, "quorate genesis new").replace(" --https", ""));
+    alice.run(blocks.take(SET_UP, "quorate tls new"));
+    let plain: Vec<&str> = configuration().lines().filter(|line| !line.contains(".pem")).collect();
+    std::fs::write(alice.home.join("quorate.toml"), plain.join("\n")).unwrap();
+    alice.run(blocks.take(SET_UP, "for name in"));
+    start(&machines, blocks, |_, _| ());
+
+    for (number, (machine, name)) in machines.iter().zip(NAMES).enumerate() {
+        std::fs::write(machine.home.join(name).join("quorate.toml"), configuration()).unwrap();
+        machine.stop_node();
+        machine.run(&format!("quorate node run --dir {name} &"));
+        alice.until(&format!("quorate -e https://{}:7238 health", address(number)));
+        alice.run(&for_member(number, blocks.take(TLS, "sed -i")));
+        alice.until(ALL_VOTE);
+    }
+    alice.until("[ $(quorate status | grep -c 'normal.*https://') = 4 ]");
+    alice.run("quorate kv put hello tls");
 }
 
 #[test]
@@ -249,7 +358,24 @@ fn every_command_for_operators_works_as_printed() {
     let blocks = Blocks::all();
     std::thread::scope(|scope| {
         scope.spawn(|| one_organisation(&blocks));
-        scope.spawn(|| four_organisations(&blocks));
+        scope.spawn(|| {
+            consortium(&blocks);
+            tls_later(&blocks);
+        });
     });
-    assert_eq!(*blocks.0.lock().unwrap(), [""; 0], "a test must run these commands too");
+    let left: Vec<&str> = blocks.0.lock().unwrap().iter().map(|(_, block)| *block).collect();
+    assert_eq!(left, [""; 0], "a test must run these commands too");
+}
+
+#[test]
+fn the_page_on_monitoring_explains_every_alert() {
+    let rules = include_str!("../../../deploy/prometheus/alerts.yml");
+    let mut alerts: Vec<&str> =
+        rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
+    let (_, table) = MONITORING.split_once("| alert |").unwrap();
+    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
+    let mut explained: Vec<&str> = rows.map(|row| row.split('`').nth(1).unwrap()).collect();
+    alerts.sort_unstable();
+    explained.sort_unstable();
+    assert_eq!(explained, alerts);
 }

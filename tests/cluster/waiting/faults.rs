@@ -39,16 +39,18 @@ fn table() -> BTreeMap<&'static str, Row> {
     let rows = rest.lines().skip(2).take_while(|line| line.starts_with('|'));
     rows.map(|row| {
         let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
-        let [fault, phase, exits, alerts] = cells[..] else { panic!("{row}") };
+        let [fault, phase, why, status, health, alerts] = cells[..] else { panic!("{row}") };
         let names = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
         let row = Row {
             phase: names(phase).pop(),
-            exits: exits
-                .split(',')
+            exits: [why, status, health]
+                .into_iter()
                 .map(|exits| exits.split(" or ").map(|exit| exit.trim().parse().unwrap()).collect())
                 .collect(),
             alerts: names(alerts),
         };
+        // Each fault is a link to its remedy.
+        let (fault, _) = fault.strip_prefix('[').and_then(|link| link.split_once("](")).unwrap();
         (fault, row)
     })
     .collect()

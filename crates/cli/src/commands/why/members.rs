@@ -135,7 +135,7 @@ impl Snapshot<'_> {
             let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
                 "move the data directory to a faster disk, or stop other programs that write to this disk"
             } else {
-                "free space, or keep fewer blocks: see 'How much is kept' in docs/operate/checklist.md"
+                "free space, or keep fewer blocks: see 'How much is kept' in docs/operate/backup.md"
             };
             finding(member, "disk", format!("{}: {alarm}", self.names[member]), action.to_owned())
         };
