@@ -3,17 +3,17 @@
 //! it looks for a running `quorate dev`. If the command finds no ledger, the error lists all three
 //! ways to choose one.
 
-use crate::args::{Global, KeyUse, NodeFile};
-use crate::commands::verify::files::LedgerFiles;
 use crate::failure::{Failure, Result};
+use crate::ledger_files::LedgerFiles;
+use crate::options::{Global, KeyUse, NodeFile};
 use crate::output::Output;
-use crate::testnet::{Testnet, control};
 use crate::text_files;
 use quorate_client::{Builder, Client, ClientError, Ed25519Signer, SessionError, TrustRoot};
 use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
 use quorate_node::{FileConfig, NodeError};
 use quorate_proof::genesis_file;
+use quorate_testnet::{Testnet, control};
 use quorate_types::{ErrorCode, LedgerId, RegistryMode};
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,10 +1,11 @@
 //! [`DevLedger`]: a ledger for tests, with four replicas in the test's process.
 
-use crate::commands::testnet::ready::ready_with_newest_rules;
-use crate::testnet::{Plan, Testnet, create};
+use crate::failure::Failure;
+use crate::governance::raising::ready_with_newest_rules;
 use quorate_client::{Client, ClientError};
 use quorate_ledger::Application;
 use quorate_node::{FileConfig, NodeError, RunningNode};
+use quorate_testnet::{Plan, Testnet, create};
 use quorate_types::{ErrorCode, RegistryMode};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -124,7 +125,8 @@ impl DevLedger {
             operators: 1,
             checkpoint_every: 128,
         };
-        let testnet = create(directory.path(), &plan).map_err(|failure| files(failure.sentence()))?;
+        let testnet =
+            create(directory.path(), &plan).map_err(|error| files(Failure::from(error).sentence()))?;
         let configs: Vec<FileConfig> = (0..testnet.node.len())
             .map(|index| {
                 let path = Testnet::node_dir(directory.path(), index).join("quorate.toml");

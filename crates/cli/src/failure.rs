@@ -1,7 +1,9 @@
-//! Reports errors to the user on stderr, as text or as one JSON document. Each error has a code, a
+//! Describes errors to the user, as text or as one JSON document. Each error has a code, a
 //! description, a cause and a suggested fix.
 
-use crate::output::{escaped, harmless, shell_word, to_stderr};
+mod testnet;
+
+use crate::escape::{escaped, harmless, shell_word};
 use quorate_client::ClientError;
 use quorate_crypto::KeyError;
 use quorate_node::NodeError;
@@ -132,8 +134,8 @@ impl Failure {
         format!("{}: {}", self.what.as_deref().unwrap_or(text.what), self.why.as_deref().unwrap_or(text.why))
     }
 
-    /// Writes the failure to stderr.
-    pub(crate) fn report(&self, as_json: bool) {
+    /// The failure as the user sees it on stderr.
+    pub(crate) fn text(&self, as_json: bool) -> String {
         let text = self.code.text();
         let what = self.what.as_deref().unwrap_or(text.what);
         let why = self.why.as_deref().unwrap_or(text.why);
@@ -146,13 +148,10 @@ impl Failure {
             if let Some(txid) = &self.txid {
                 document["txid"] = json!(txid);
             }
-            to_stderr(escaped(&document.to_string()));
-            return;
+            return escaped(&document.to_string());
         }
-        to_stderr(format_args!("error[{}]: {}\n  why: {}", text.code, harmless(what), harmless(why)));
-        for fix in fix {
-            to_stderr(format_args!("  fix: {}", harmless(&fix)));
-        }
+        let fixes: String = fix.iter().map(|fix| format!("\n  fix: {}", harmless(fix))).collect();
+        format!("error[{}]: {}\n  why: {}{fixes}", text.code, harmless(what), harmless(why))
     }
 }
 
@@ -286,7 +285,7 @@ fn unreachable_fix(why: &str) -> &'static str {
 /// Says which process already listens on `port`. Returns a generic text if that process cannot be
 /// found in /proc.
 fn holder(protocol: &str, port: u16) -> String {
-    let found = crate::process::holder_of_port(protocol, port);
+    let found = quorate_testnet::process::holder_of_port(protocol, port);
     found.unwrap_or_else(|| "another process listens on it".to_owned())
 }
 

@@ -1,7 +1,7 @@
 //! Makes untrusted names safe to show in text output.
 
+use crate::escape::shown;
 use crate::failure::{Failure, Result};
-use crate::output::shown;
 use quorate_types::genesis::check_new_name;
 use quorate_types::text_file::is_control;
 use serde_json::json;

@@ -3,10 +3,10 @@
 
 mod list;
 
+use crate::escape::{cell, escaped, for_terminal, harmless};
 use crate::failure::Failure;
 use clap::ValueEnum;
 use quorate_types::ErrorCode;
-use quorate_types::text_file::{self, is_control};
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Write};
 
@@ -71,7 +71,7 @@ impl Output {
 
     /// Writes a single value to stdout. If the format is JSON, writes `document`. In other formats,
     /// writes `value` byte for byte. On a terminal, a newline follows the value, and unprintable
-    /// values are encoded with [`shown`].
+    /// values are encoded with [`crate::escape::shown`].
     pub(crate) fn value(self, document: &Value, value: &[u8]) {
         if self.is_json() || std::io::stdout().is_terminal() {
             self.data(document, || for_terminal(value));
@@ -108,6 +108,11 @@ impl Output {
         }
         let head = columns.map(|columns| columns.join("\t"));
         head.into_iter().chain(rows.map(|row| row.join("\t"))).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Writes `failure` to stderr, even if `--quiet` is given.
+    pub(crate) fn report(self, failure: &Failure) {
+        to_stderr(failure.text(self.is_json()));
     }
 
     /// Writes a note for people to stderr, unless `--quiet` is given.
@@ -166,7 +171,7 @@ fn end_without_output(error: &std::io::Error, document: &Value, as_json: bool) -
         std::process::exit(0);
     }
     let failure = lost_output(error, document);
-    failure.report(as_json);
+    to_stderr(failure.text(as_json));
     std::process::exit(i32::from(failure.exit()))
 }
 
@@ -207,83 +212,6 @@ pub(crate) fn bytes(bytes: &[u8]) -> Value {
     }
 }
 
-/// Formats `bytes` as one readable line. Plain text is unchanged. Invalid UTF-8 becomes hex with
-/// the prefix `0x`. Text with control characters, such as newlines, becomes a JSON string. To avoid
-/// ambiguity, text that merely looks like `0x` hex or like a JSON string also becomes a JSON
-/// string.
-pub(crate) fn shown(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) if text.chars().any(is_control) || looks_encoded(text) => escaped(&json!(text).to_string()),
-        Ok(text) => text.to_owned(),
-        Err(_) => format!("0x{}", hex::encode(bytes)),
-    }
-}
-
-/// Formats `bytes` for use within a sentence. Valid UTF-8 becomes a quoted JSON string. Anything
-/// else is formatted with [`shown`].
-pub(crate) fn quoted(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => escaped(&json!(text).to_string()),
-        Err(_) => shown(bytes),
-    }
-}
-
-/// Whether a reader could mistake `text` for an encoding produced by [`shown`].
-fn looks_encoded(text: &str) -> bool {
-    let is_hex = |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    text.strip_prefix("0x").is_some_and(is_hex)
-        || text.strip_prefix('"').is_some_and(|rest| rest.contains('\\') || rest.starts_with("0x"))
-}
-
-/// Quotes `bytes` as one shell word, for messages that suggest a command. A shell expands the word
-/// to exactly `bytes` and executes nothing inside it.
-pub(crate) fn shell_word(bytes: &[u8]) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-+:,@%".contains(byte);
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && bytes.iter().all(is_plain) => text.to_owned(),
-        Ok(text) if !text.chars().any(is_control) => format!("'{}'", text.replace('\'', r"'\''")),
-        _ => {
-            let octal: String = bytes.iter().map(|byte| format!("\\{byte:03o}")).collect();
-            format!("\"$(printf '{octal}')\"")
-        }
-    }
-}
-
-/// Formats `value` for a terminal. The result contains no characters that could control the
-/// terminal.
-fn for_terminal(value: &[u8]) -> String {
-    let plain = |character: char| matches!(character, '\n' | '\t') || !is_control(character);
-    match std::str::from_utf8(value) {
-        Ok(text) if text.chars().all(plain) => text.strip_suffix('\n').unwrap_or(text).to_owned(),
-        _ => shown(value),
-    }
-}
-
-/// Escapes terminal control characters in `json`. The result parses to the same value, because such
-/// characters occur only inside JSON strings, where escapes are valid.
-pub(crate) fn escaped(json: &str) -> String {
-    text_file::escaped_json(json)
-}
-
-/// Escapes terminal control characters, except newlines and tabs. `text` may contain untrusted
-/// input, which must not control the terminal.
-pub(crate) fn harmless(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for character in text.chars() {
-        if is_control(character) && !matches!(character, '\n' | '\t') {
-            shown.extend(character.escape_unicode());
-        } else {
-            shown.push(character);
-        }
-    }
-    shown
-}
-
-/// Formats `text` as a table cell. Escapes newlines and tabs, which would start a new cell.
-fn cell(text: &str) -> String {
-    harmless(text).replace('\n', "\\n").replace('\t', "\\t")
-}
-
 /// Shortens a hash to its first eight and last four digits.
 pub(crate) fn short(hash: &str) -> String {
     match (hash.get(..8), hash.get(hash.len().saturating_sub(4)..)) {
@@ -299,67 +227,8 @@ pub(crate) fn time(milliseconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{cell, escaped, for_terminal, harmless, lost_output, shell_word, shown};
+    use super::lost_output;
     use serde_json::{Value, json};
-
-    #[test]
-    fn different_bytes_never_look_the_same() {
-        for (bytes, expected) in [
-            (&b"paid"[..], "paid"),
-            (b"", ""),
-            ("Gr\u{fc}\u{df}e \u{1f30d}".as_bytes(), "Gr\u{fc}\u{df}e \u{1f30d}"),
-            (b"name: a\nport: 1\n", r#""name: a\nport: 1\n""#),
-            (b"\xff\x00", "0xff00"),
-            (b"0xff00", r#""0xff00""#),
-            (br#""0xff00""#, r#""\"0xff00\"""#),
-            (br#""a\nb""#, r#""\"a\\nb\"""#),
-            (br#""paid""#, r#""paid""#),
-            (br#"{"port": 80}"#, r#"{"port": 80}"#),
-            (b"0x", "0x"),
-            ("a\u{202e}b\u{9b}".as_bytes(), r#""a\u202eb\u009b""#),
-        ] {
-            assert_eq!(shown(bytes), expected, "{bytes:?}");
-        }
-    }
-
-    #[test]
-    fn a_shell_reads_a_word_as_its_bytes() {
-        for word in [
-            &b"order/17"[..],
-            b"",
-            b"a; touch pwned #",
-            b"it's $HOME `id`",
-            b"two\nlines",
-            b"\xff'\x01",
-            "Gr\u{fc}\u{df}e".as_bytes(),
-        ] {
-            let script = format!("printf %s {}", shell_word(word));
-            let read = std::process::Command::new("sh").args(["-c", &script]).output().expect("a shell");
-            assert_eq!(read.stdout, word, "{script}");
-        }
-        assert_eq!(shell_word(b"order/17"), "order/17");
-    }
-
-    #[test]
-    fn a_terminal_gets_lines_but_no_commands() {
-        assert_eq!(for_terminal(b"name: a\nport: 1\n"), "name: a\nport: 1");
-        assert_eq!(for_terminal(b"a\x1b[2Kb"), r#""a\u001b[2Kb""#);
-        assert_eq!(for_terminal(&[0xff]), "0xff");
-    }
-
-    #[test]
-    fn text_of_others_stays_in_its_place() {
-        assert_eq!(harmless("1:\n\ta\u{1b}[2K\u{9b}\u{202e}"), "1:\n\ta\\u{1b}[2K\\u{9b}\\u{202e}");
-        assert_eq!(cell("a\tb\nc\r"), "a\\tb\\nc\\u{d}");
-    }
-
-    #[test]
-    fn json_keeps_its_meaning_without_characters_that_a_terminal_acts_on() {
-        let document = json!({ "value": "a\u{9b}2K\u{202e}\u{7f}\r\n" });
-        let text = escaped(&format!("{document:#}"));
-        assert!(text.is_ascii(), "{text}");
-        assert_eq!(serde_json::from_str::<Value>(&text).expect("JSON"), document);
-    }
 
     #[test]
     fn a_lost_answer_says_what_became_of_the_transaction() {

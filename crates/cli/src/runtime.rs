@@ -27,6 +27,11 @@ pub(crate) fn run<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
     done
 }
 
+/// Runs a command that talks to gateways, on a runtime of its own.
+pub(crate) fn online<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    run(new(0)?, work)
+}
+
 #[cfg(test)]
 mod tests {
     use super::{new, run};

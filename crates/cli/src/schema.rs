@@ -1,4 +1,5 @@
-//! JSON Schemas of all documents that `-o json` writes, and of the file that `tx submit` reads.
+//! Builds the JSON Schemas of all documents that `-o json` writes, and of the file that `tx submit`
+//! reads. Each command lists its own documents; the fields that several commands share stand here.
 //! Later versions of the program may add fields to a `v1` document, but never remove or change a
 //! field.
 
@@ -6,9 +7,20 @@ use serde_json::{Map, Value, json};
 
 /// Names and types of fields. A field whose name ends in `?` may be missing. [`fragment`] defines
 /// the types.
-type Fields = &'static [(&'static str, &'static str)];
+pub(crate) type Fields = &'static [(&'static str, &'static str)];
 
-const WRITTEN: Fields = &[
+/// The name and fields of a document. It has two lists of fields, so that it can combine a shared
+/// list, such as `LIST`, with its own fields.
+pub(crate) type Document = (&'static str, Fields, Fields);
+
+/// The document that a command writes if it fails.
+const ERROR: Document = (
+    "error",
+    &[("code", "string"), ("what", "string"), ("why", "string"), ("fix", "strings"), ("exit", "integer")],
+    &[("txid?", "hash")],
+);
+
+pub(crate) const WRITTEN: Fields = &[
     ("txid", "hash"),
     ("outcome", "string"),
     ("height", "integer"),
@@ -20,68 +32,8 @@ const WRITTEN: Fields = &[
     ("reason?", "string"),
     ("operation?", "integer"),
 ];
-const EXPIRY: Fields = &[
-    ("txid", "hash"),
-    ("outcome", "string"),
-    ("valid_until", "time"),
-    ("height", "integer"),
-    ("block_time", "time"),
-    ("signers", "integers"),
-    ("ledger", "hash"),
-];
-/// The fields of a state proof. A proof for a key has `key` and `value`. A proof for a lock has
-/// `name` and `lease`.
-const STATE: Fields = &[
-    ("key?", "bytes"),
-    ("value?", "any"),
-    ("name?", "bytes"),
-    ("lease?", "proof"),
-    ("height", "integer"),
-    ("block_time", "time"),
-    ("signers", "integers"),
-    ("ledger", "hash"),
-];
-const BLOCK: Fields = &[
-    ("height", "integer"),
-    ("hash", "hash"),
-    ("parent", "hash"),
-    ("time", "time"),
-    ("transactions_root", "hash"),
-    ("results_root", "hash"),
-    ("state_root", "hash"),
-    ("batch_digest", "hash"),
-    ("epoch", "integer"),
-    ("signers", "strings"),
-    ("certified", "boolean"),
-    ("transactions", "objects"),
-];
-const GENESIS: Fields = &[
-    ("name", "string"),
-    ("ledger", "hash"),
-    ("created", "time"),
-    ("n", "integer"),
-    ("f", "integer"),
-    ("quorum", "integer"),
-    ("crash_only", "boolean"),
-    ("arithmetic", "string"),
-    ("members", "objects"),
-    ("clients", "integer"),
-    ("operators", "objects"),
-    ("approvals", "integer"),
-    ("registry", "string"),
-];
-const CHANGE: Fields = &[
-    ("proposal", "hash"),
-    ("height", "integer"),
-    ("change", "string"),
-    ("arithmetic", "string"),
-    ("joiner?", "any"),
-    ("approvals", "any"),
-    ("approvals_needed", "integer"),
-    ("effective_from", "any"),
-];
 /// The access rights of a key as of a given block.
-const RIGHTS: Fields = &[
+pub(crate) const RIGHTS: Fields = &[
     ("key", "string"),
     ("name", "any"),
     ("state", "string"),
@@ -97,362 +49,12 @@ const RIGHTS: Fields = &[
 ];
 /// The client that signed a transaction, and that client's name. The name is null if the ledger
 /// does not record one.
-const SENDER: Fields = &[("sender?", "string"), ("sender_name?", "any")];
-const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
+pub(crate) const SENDER: Fields = &[("sender?", "string"), ("sender_name?", "any")];
 /// The fields of a list. `more` says whether the list continues. To continue a list of keys or
 /// topics, the user passes `next` to `--after`. For topic entries and blocks, the option is
 /// `--from`.
-const LIST: Fields =
+pub(crate) const LIST: Fields =
     &[("height", "integer"), ("consistency", "string"), ("more", "boolean"), ("next", "any")];
-
-/// The name and fields of each document. Each document has two lists of fields, so that it can
-/// combine a shared list, such as `LIST`, with its own fields.
-const DOCUMENTS: &[(&str, Fields, Fields)] = &[
-    (
-        "access.change",
-        &[
-            ("proposal", "any"),
-            ("height", "integer"),
-            ("change", "string"),
-            ("approvals", "any"),
-            ("approvals_needed", "integer"),
-            ("effective_from", "any"),
-        ],
-        &[
-            ("clients?", "integer"),
-            ("skipped?", "integer"),
-            ("proposals?", "strings"),
-            ("remaining_keys?", "strings"),
-        ],
-    ),
-    ("client.list", &[("height", "integer"), ("registry", "string"), ("clients", "objects")], &[]),
-    ("client.rotate", &[("key", "string"), ("height", "integer"), ("replaced", "string")], &[]),
-    ("client.show", RIGHTS, &[("signers", "integers")]),
-    ("rights.show", RIGHTS, &[("verified", "boolean"), ("ledger", "hash")]),
-    ("rights.verify", RIGHTS, &[("valid", "boolean"), ("signed_by", "strings"), ("ledger", "hash")]),
-    (
-        "operator.list",
-        &[
-            ("height", "integer"),
-            ("approvals_needed", "integer"),
-            ("registry", "string"),
-            ("view_timeout_ms", "integer"),
-            ("view_timeout_max_ms", "integer"),
-            ("operators", "objects"),
-            ("proposals", "objects"),
-        ],
-        &[],
-    ),
-    (
-        "app.get",
-        &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
-        &[("block_time", "time"), ("signers", "integer")],
-    ),
-    ("block.list", &[("blocks", "objects")], &[("more", "boolean"), ("next", "any")]),
-    (
-        "backup.create",
-        &[
-            ("backup", "string"),
-            ("ledger", "hash"),
-            ("height", "integer"),
-            ("had", "integer"),
-            ("new", "integer"),
-            ("missing", "integer"),
-            ("checkpoint", "integer"),
-            ("epoch", "integer"),
-            ("header", "hash"),
-            ("seconds", "number"),
-        ],
-        &[],
-    ),
-    ("backup.restore", &[("dir", "string"), ("store", "string"), ("height", "integer")], &[]),
-    ("block.show", BLOCK, &[]),
-    ("block.watch", BLOCK, &[]),
-    (
-        "error",
-        &[("code", "string"), ("what", "string"), ("why", "string"), ("fix", "strings"), ("exit", "integer")],
-        &[("txid?", "hash")],
-    ),
-    (
-        "explain",
-        &[("code", "string"), ("what", "string"), ("why", "string"), ("fix", "string"), ("exit", "integer")],
-        &[],
-    ),
-    ("expiry.show", EXPIRY, &[("verified", "boolean")]),
-    ("expiry.verify", EXPIRY, &[("valid", "boolean"), ("signed_by", "strings")]),
-    ("explain.list", &[("codes", "objects")], &[]),
-    ("genesis.check", GENESIS, &[("valid", "boolean"), ("warnings", "strings")]),
-    ("genesis.hash", &[("ledger", "hash")], &[]),
-    ("genesis.new", GENESIS, &[("file", "string"), ("warnings", "strings")]),
-    ("genesis.show", GENESIS, &[]),
-    (
-        "health",
-        &[("healthy", "boolean"), ("nodes", "objects")],
-        &[("commit?", "object"), ("agreement?", "object")],
-    ),
-    (
-        "history",
-        &[("writes", "objects"), ("complete_from", "integer"), ("next", "any")],
-        &[("key?", "bytes"), ("topic?", "bytes")],
-    ),
-    ("key.new", &[("role", "string"), ("public", "string"), ("files", "strings")], &[]),
-    ("key.show", &[("public", "string"), ("hex", "hash")], &[]),
-    ("kv.cas", WRITTEN, &[]),
-    ("kv.delete", WRITTEN, &[]),
-    (
-        "kv.get",
-        LOCAL,
-        &[
-            ("key", "bytes"),
-            ("value", "bytes"),
-            ("revision", "string"),
-            ("block_time", "time"),
-            ("proof", "proof"),
-        ],
-    ),
-    ("kv.list", LIST, &[("entries", "objects")]),
-    ("kv.put", WRITTEN, &[]),
-    (
-        "kv.watch",
-        &[
-            ("event", "string"),
-            ("key", "bytes"),
-            ("value", "any"),
-            ("revision", "any"),
-            ("height", "integer"),
-            ("txid", "any"),
-        ],
-        SENDER,
-    ),
-    (
-        "lease.show",
-        &[
-            ("name", "string"),
-            ("about", "bytes"),
-            ("fence", "string"),
-            ("sender", "string"),
-            ("expires", "time"),
-        ],
-        &[("sender_name", "any")],
-    ),
-    ("member.approve", CHANGE, &[]),
-    (
-        "member.list",
-        &[
-            ("epoch", "integer"),
-            ("height", "integer"),
-            ("faults", "integer"),
-            ("arithmetic", "string"),
-            ("approvals_needed", "integer"),
-            ("members", "objects"),
-            ("epoch_ends_after", "any"),
-            ("evidence?", "string"),
-            ("proposals", "objects"),
-        ],
-        &[],
-    ),
-    ("member.propose", CHANGE, &[]),
-    ("member.ready", &[("ready", "string"), ("height", "integer")], &[]),
-    ("member.withdraw", &[("proposal", "hash"), ("height", "integer")], &[]),
-    ("node.init", &[("dir", "string"), ("store", "string")], &[]),
-    (
-        "node.recover",
-        &[("step", "string"), ("store", "string")],
-        &[("dir?", "string"), ("height?", "integer"), ("effective_from?", "integer"), ("epoch?", "integer")],
-    ),
-    (
-        "receipt.show",
-        WRITTEN,
-        &[
-            ("verified", "boolean"),
-            ("ledger", "hash"),
-            ("links", "integer"),
-            ("certificate_height", "integer"),
-            ("operations", "any"),
-            ("sender", "string"),
-            ("sender_name", "any"),
-        ],
-    ),
-    (
-        "debug.replay",
-        &[
-            ("inputs", "integer"),
-            ("signatures", "integer"),
-            ("member", "integer"),
-            ("view", "integer"),
-            ("executed", "integer"),
-            ("cut_bytes", "integer"),
-        ],
-        &[],
-    ),
-    ("debug.show", &[("member", "integer"), ("started_ms", "integer"), ("inputs", "objects")], &[]),
-    (
-        "receipt.verify",
-        WRITTEN,
-        &[
-            ("valid", "boolean"),
-            ("signed_by", "strings"),
-            ("ledger", "hash"),
-            ("sender", "string"),
-            ("sender_name", "any"),
-        ],
-    ),
-    (
-        "verify",
-        &[
-            ("valid", "boolean"),
-            ("ledger", "hash"),
-            ("blocks", "integer"),
-            ("pruned", "integer"),
-            ("certified", "integer"),
-            ("head", "hash"),
-            ("transactions", "integer"),
-            ("certificates", "integer"),
-            ("signatures", "integer"),
-            ("fewest_signatures", "integer"),
-            ("signers", "strings"),
-            ("state", "string"),
-            ("removed_clients", "any"),
-            ("replayed", "boolean"),
-            ("torn_bytes", "integer"),
-            ("seconds", "number"),
-            ("cpu_seconds", "number"),
-        ],
-        &[],
-    ),
-    ("state.show", STATE, &[("verified", "boolean")]),
-    ("state.verify", STATE, &[("valid", "boolean"), ("signed_by", "strings")]),
-    ("rules.approve", &[("approval", "string"), ("version", "integer"), ("until_ms", "integer")], &[]),
-    ("rules.raise", &[("application", "string"), ("version", "integer"), ("height", "integer")], &[]),
-    ("rules.show", &[("ledger", "hash"), ("rules", "objects")], &[]),
-    ("verify.compare", &[("equal", "boolean"), ("blocks", "integer"), ("state", "string")], &[]),
-    ("schema.list", &[("names", "strings")], &[]),
-    (
-        "status",
-        &[
-            ("ledger", "hash"),
-            ("name", "string"),
-            ("arithmetic", "string"),
-            ("crash_only", "boolean"),
-            ("present", "integer"),
-            ("verdict", "string"),
-            ("nodes", "objects"),
-        ],
-        &[("registry?", "any"), ("spare_operator_keys?", "any")],
-    ),
-    (
-        "why",
-        &[
-            ("ledger", "hash"),
-            ("commits", "string"),
-            ("verdict", "string"),
-            ("present", "integer"),
-            ("arithmetic", "string"),
-            ("findings", "objects"),
-        ],
-        &[],
-    ),
-    (
-        "testnet.chaos",
-        &[
-            ("seed", "integer"),
-            ("events", "objects"),
-            ("acknowledged", "integer"),
-            ("unknown", "integer"),
-            ("longest_wait_ms", "integer"),
-            ("checks", "strings"),
-        ],
-        &[],
-    ),
-    (
-        "testnet.new",
-        &[
-            ("dir", "string"),
-            ("name", "string"),
-            ("ledger", "hash"),
-            ("arithmetic", "string"),
-            ("endpoints", "strings"),
-        ],
-        &[],
-    ),
-    ("testnet.status", &[("dir", "string"), ("nodes", "objects"), ("links", "objects")], &[]),
-    ("topic.append", WRITTEN, &[]),
-    ("topic.list", LIST, &[("topics", "objects")]),
-    (
-        "topic.watch",
-        &[
-            ("topic", "bytes"),
-            ("index", "integer"),
-            ("entry", "bytes"),
-            ("txid", "hash"),
-            ("height", "integer"),
-        ],
-        SENDER,
-    ),
-    ("topic.read", LIST, &[("topic", "bytes"), ("entries", "objects")]),
-    (
-        "tx.bench",
-        &[
-            ("n", "integer"),
-            ("f", "integer"),
-            ("quorum", "integer"),
-            ("clients", "integer"),
-            ("keys", "integer"),
-            ("size", "integer"),
-            ("loop", "string"),
-            ("seconds", "number"),
-            ("committed", "integer"),
-            ("others", "integer"),
-            ("reasons", "object"),
-            ("throughput", "number"),
-            ("blocks", "integer"),
-            ("latency_ms", "object"),
-            ("replica_cpu_seconds_per_1000_txs", "number"),
-        ],
-        &[("floor?", "object"), ("reads", "any")],
-    ),
-    ("tx.cancel", WRITTEN, &[]),
-    (
-        "tx.dry-run",
-        &[
-            ("txid", "hash"),
-            ("session", "string"),
-            ("number", "integer"),
-            ("valid_until", "time"),
-            ("hex", "string"),
-        ],
-        &[],
-    ),
-    (
-        "tx.show",
-        WRITTEN,
-        &[
-            ("sender", "string"),
-            ("session", "string"),
-            ("number", "integer"),
-            ("valid_until", "time"),
-            ("app", "string"),
-            ("operations", "any"),
-            ("sender_name", "any"),
-        ],
-    ),
-    ("tls.add", &[("files", "strings"), ("hosts", "strings"), ("expires", "time")], &[]),
-    ("tls.new", &[("files", "strings"), ("hosts", "strings"), ("expires", "time")], &[]),
-    ("tx.status", WRITTEN, SENDER),
-    ("tx.submit", WRITTEN, &[]),
-    (
-        "version",
-        &[
-            ("version", "string"),
-            ("format", "integer"),
-            ("os", "string"),
-            ("arch", "string"),
-            ("mutants", "boolean"),
-            ("commit", "string"),
-        ],
-        &[],
-    ),
-];
 
 fn fragment(kind: &str) -> Value {
     match kind {
@@ -529,18 +131,20 @@ fn transaction_schema() -> Value {
     })
 }
 
-/// The names of all schemas.
-pub(crate) fn names() -> Vec<String> {
-    let documents = DOCUMENTS.iter().map(|(name, ..)| (*name).to_owned());
-    documents.chain(["transaction".to_owned()]).collect()
+/// The names of all schemas, in alphabetical order. `documents` lists what the commands write.
+pub(crate) fn names(documents: &[Document]) -> Vec<&'static str> {
+    let mut names: Vec<&str> = documents.iter().chain([&ERROR]).map(|(name, ..)| *name).collect();
+    names.push("transaction");
+    names.sort_unstable();
+    names
 }
 
 /// Looks up the schema called `name`. The prefix `quorate.` and the suffix `.v1` are optional.
-pub(crate) fn find(name: &str) -> Option<Value> {
+pub(crate) fn find(documents: &[Document], name: &str) -> Option<Value> {
     let name = name.trim_start_matches("quorate.").trim_end_matches(".v1");
     if name == "transaction" {
         return Some(transaction_schema());
     }
-    let (name, shared, own) = DOCUMENTS.iter().find(|(known, ..)| *known == name)?;
+    let (name, shared, own) = documents.iter().chain([&ERROR]).find(|(known, ..)| *known == name)?;
     Some(document_schema(name, shared.iter().chain(own.iter())))
 }

@@ -1,6 +1,6 @@
 //! Parses the command line. Some options can also be set through environment variables.
 
-use super::Cli;
+use super::{Cli, help};
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -34,7 +34,9 @@ impl Cli {
         let mut command = without_empty_variables(Self::command());
         let matches = command.try_get_matches_from_mut(&arguments).or_else(|error| {
             let strict = without_hyphen_values(without_empty_variables(Self::command()));
-            strict.try_get_matches_from(&arguments).map_err(|_| name_variable(error))
+            strict.try_get_matches_from(&arguments).map_err(|_| {
+                help::with_groups(name_variable(error), without_empty_variables(Self::command()), &arguments)
+            })
         })?;
         let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
         let global = &mut cli.global;

@@ -1,36 +1,93 @@
-//! Each command has its own module. Modules such as `checks`, `outcome` and `quorum` hold code that
-//! several commands share.
+//! The commands, in the groups that `--help` shows.
+//!
+//! The module of a group lists its commands with their summaries, and runs them. The module of a
+//! command holds its arguments, the schemas of the JSON documents that it writes, and its code. What
+//! commands of several groups share stands outside this folder.
 
-pub(crate) mod access;
-pub(crate) mod app;
-pub(crate) mod backup;
-pub(crate) mod bench;
-pub(crate) mod block;
-pub(crate) mod checks;
-pub(crate) mod clocks;
-pub(crate) mod debug;
-pub(crate) mod dev;
-pub(crate) mod genesis;
-pub(crate) mod health;
-pub(crate) mod history;
-pub(crate) mod hold;
-pub(crate) mod key;
-pub(crate) mod kv;
-pub(crate) mod member;
-pub(crate) mod node;
-pub(crate) mod outcome;
-pub(crate) mod pages;
-pub(crate) mod quorum;
-pub(crate) mod receipt;
-pub(crate) mod recent;
-pub(crate) mod rules;
-pub(crate) mod status;
-pub(crate) mod testnet;
-pub(crate) mod tls;
-pub(crate) mod tools;
-pub(crate) mod topic;
-pub(crate) mod transaction_file;
-pub(crate) mod tx;
-pub(crate) mod verify;
-pub(crate) mod watch;
-pub(crate) mod why;
+mod ledger;
+mod operate;
+mod start;
+mod tools;
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::guarded::{self, Rest};
+use crate::options::KeyUse;
+use crate::schema::Document;
+use clap::Subcommand;
+
+// Neither this enum nor the enum of a group has a doc comment, because clap would show it as the
+// description of the program.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    #[command(flatten)]
+    Start(start::Command),
+    #[command(flatten)]
+    Ledger(ledger::Command),
+    #[command(flatten)]
+    Operate(operate::Command),
+    #[command(flatten)]
+    Tools(tools::Command),
+    /// Run a command that the kernel kills when the process `parent` ends
+    #[command(hide = true)]
+    Below {
+        parent: u32,
+        #[arg(last = true, required = true)]
+        command: Vec<String>,
+    },
+    /// Run a command. If the process `parent` exits, terminate the command and its descendants
+    #[command(hide = true)]
+    Guard {
+        parent: u32,
+        /// Let the command's descendants keep running after the command exits
+        #[arg(long)]
+        rest_stays: bool,
+        #[arg(last = true, required = true)]
+        command: Vec<String>,
+    },
+}
+
+/// Some commands that `--help` shows under one heading.
+pub(crate) struct Group {
+    pub(crate) heading: &'static str,
+    /// Whether the group has the command of this name.
+    pub(crate) has: fn(&str) -> bool,
+    documents: &'static [&'static [Document]],
+}
+
+pub(crate) const GROUPS: [Group; 4] = [
+    Group { heading: "Start here", has: start::Command::has_subcommand, documents: start::DOCUMENTS },
+    Group { heading: "Use the ledger", has: ledger::Command::has_subcommand, documents: ledger::DOCUMENTS },
+    Group { heading: "Operate", has: operate::Command::has_subcommand, documents: operate::DOCUMENTS },
+    Group { heading: "Tools", has: tools::Command::has_subcommand, documents: tools::DOCUMENTS },
+];
+
+impl Command {
+    pub(crate) fn key_use(&self) -> KeyUse {
+        match self {
+            Self::Ledger(command) => command.key_use(),
+            Self::Operate(command) => command.key_use(),
+            _ => KeyUse::Signs,
+        }
+    }
+}
+
+/// Runs `command`, and returns its exit code. Call this on the main thread. `program` builds the
+/// definition of the whole command line, for `man` and `completions`.
+pub(crate) fn run(context: &Context, command: Command, program: fn() -> clap::Command) -> Result<u8> {
+    match command {
+        Command::Start(command) => start::run(context, command),
+        Command::Ledger(command) => ledger::run(context, command),
+        Command::Operate(command) => operate::run(context, command),
+        Command::Tools(command) => tools::run(context, command, program(), &documents()).map(|()| 0),
+        Command::Below { parent, command } => guarded::below(parent, &command),
+        Command::Guard { parent, rest_stays, command } => {
+            guarded::guard(parent, if rest_stays { Rest::Stays } else { Rest::Ends }, &command)
+        }
+    }
+}
+
+/// The documents that any command writes.
+fn documents() -> Vec<Document> {
+    GROUPS.iter().flat_map(|group| group.documents.concat()).collect()
+}

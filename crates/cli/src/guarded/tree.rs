@@ -1,10 +1,10 @@
 //! Finds the descendants of a process by reading /proc.
 
-use crate::process::read_text;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
+use quorate_testnet::process::read_text;
 use std::convert::Infallible;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -145,7 +145,7 @@ mod tests {
         BufReader::new(shell.stdout.take().unwrap()).read_line(&mut inner).unwrap();
         let name = std::fs::read(format!("/proc/{}/comm", shell.id())).unwrap();
         let found = below(&processes(), Pid::this().as_raw());
-        let started = crate::process::start_time(shell.id());
+        let started = quorate_testnet::process::start_time(shell.id());
         shell.wait().unwrap();
         assert_eq!(name, b"job\xd1\n");
         assert!(found.contains(&i32::try_from(shell.id()).unwrap()));

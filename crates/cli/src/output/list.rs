@@ -2,7 +2,8 @@
 //! fails before the last page, the JSON document stays unfinished. A script therefore cannot
 //! mistake partial output for the whole list.
 
-use super::{Format, Output, escaped};
+use super::{Format, Output};
+use crate::escape::escaped;
 use serde_json::{Value, json};
 
 /// A list that is being printed, either as a table or as an array in a JSON document.

@@ -1,0 +1,124 @@
+//! "Use the ledger": the commands of a client, which write, read and check proofs.
+
+mod app;
+mod bench;
+mod block;
+mod history;
+mod hold;
+mod kv;
+mod receipt;
+mod topic;
+mod tx;
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::governance;
+use crate::options::KeyUse;
+use crate::runtime::online;
+use crate::schema::Document;
+use app::App;
+use block::Block;
+use clap::Subcommand;
+use history::History;
+use hold::{Elect, Hold, Lease};
+use kv::Kv;
+use quorate_types::AccessChange;
+use topic::Topic;
+use tx::Tx;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Submit, look up, cancel and benchmark transactions
+    #[command(subcommand, alias = "txs")]
+    Tx(Tx),
+    /// Read, write and watch keys and their values
+    #[command(subcommand)]
+    Kv(Kv),
+    /// Append to, read and watch replicated logs
+    #[command(subcommand, alias = "topics")]
+    Topic(Topic),
+    /// List the writes to a key or topic, newest first, with the author, time and kind of each
+    ///
+    /// Every listed write is in a block that a quorum of members signed. No write is skipped.
+    #[command(after_help = "Examples:\n  quorate history price\n  quorate history price --before 17.3 \
+                            --receipts proofs\n  quorate history --topic audit\n\nThe ledger indexes every \
+                            topic entry, but only the last write of each key. To find an earlier write of \
+                            a key, this command must fetch and check all blocks back to that write. If \
+                            that takes too long, limit the search with --down-to.")]
+    History(History),
+    /// Read the state of an application other than `kv`
+    #[command(subcommand)]
+    App(App),
+    /// Run a command while holding an exclusive lock
+    #[command(
+        after_help = "Example:\n  quorate lock backup -- ./backup.sh\n\nExit codes: the exit code of the \
+                      command; 124 if quorate stopped the command because the lease was lost; 125 if the \
+                      command was never started; 4 if another process holds the lock (--no-wait); 126 if \
+                      the command cannot be run; 127 if it does not exist.\n\nThe command gets the \
+                      environment variables QUORATE_LOCK_NAME, QUORATE_FENCE (a number that grows with \
+                      every holder) and QUORATE_LEASE_TTL_MS."
+    )]
+    Lock(Hold),
+    /// Run a command on one of several machines; if that machine fails, another takes over
+    #[command(after_help = "On each machine:\n  quorate elect scheduler --restart -- ./scheduler --port \
+                            9000\n\nFor exit codes and environment variables, see: quorate lock --help")]
+    Elect(Elect),
+    /// Show who holds a lock and until when, or revoke the lock
+    #[command(subcommand, alias = "leases")]
+    Lease(Lease),
+    /// Show and watch blocks and their certificates
+    #[command(subcommand, alias = "blocks")]
+    Block(Block),
+    /// Check receipts, which prove outcomes to anybody who has the genesis
+    #[command(subcommand, alias = "receipts")]
+    Receipt(receipt::Command),
+}
+
+/// The documents that these commands write.
+pub(super) const DOCUMENTS: &[&[Document]] = &[
+    tx::DOCUMENTS,
+    bench::DOCUMENTS,
+    kv::DOCUMENTS,
+    topic::DOCUMENTS,
+    history::DOCUMENTS,
+    app::DOCUMENTS,
+    hold::DOCUMENTS,
+    block::DOCUMENTS,
+    receipt::DOCUMENTS,
+];
+
+impl Command {
+    pub(super) fn key_use(&self) -> KeyUse {
+        match self {
+            Self::Kv(Kv::Get { consistency, .. }) if consistency != "ordered" => KeyUse::Reads,
+            Self::History(_)
+            | Self::Kv(Kv::List { .. } | Kv::Watch { .. })
+            | Self::Topic(Topic::List { .. } | Topic::Read { .. } | Topic::Watch { .. })
+            | Self::Tx(Tx::Show { .. } | Tx::Status { .. })
+            | Self::Block(Block::Show { .. } | Block::List { .. } | Block::Watch { .. })
+            | Self::Lease(Lease::Show { .. }) => KeyUse::Reads,
+            _ => KeyUse::Signs,
+        }
+    }
+}
+
+pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
+    let done = match command {
+        Command::Tx(command) => online(tx::run(context, command)),
+        Command::Kv(command) => online(kv::run(context, command)),
+        Command::Topic(command) => online(topic::run(context, command)),
+        Command::History(asked) => online(history::run(context, asked)),
+        Command::App(command) => online(app::run(context, command)),
+        Command::Lock(hold) => return online(hold::run(context, &hold, false)),
+        Command::Elect(elect) => return online(hold::run(context, &elect.hold, elect.restart)),
+        Command::Lease(Lease::End { name }) => {
+            online(governance::decide(context, AccessChange::EndLease(name.into_bytes())))
+        }
+        Command::Lease(Lease::Show { name, receipt }) => {
+            online(hold::show(context, &name, receipt.as_deref()))
+        }
+        Command::Block(command) => online(block::run(context, command)),
+        Command::Receipt(command) => receipt::run(context, &command),
+    };
+    done.map(|()| 0)
+}

@@ -1,0 +1,89 @@
+//! `quorate app`: reads the state of an application other than `kv`.
+
+use crate::commands::ledger::receipt::write_proof;
+use crate::context::Context;
+use crate::escape::shown;
+use crate::failure::{Failure, Result};
+use crate::output::{bytes, time};
+use crate::schema::Document;
+use clap::Subcommand;
+use quorate_client::ErrorCode;
+use quorate_types::{StateKey, operation};
+use serde_json::json;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum App {
+    /// Read a key of the application's state
+    ///
+    /// The answer includes everything that was committed before the read began. It comes with a
+    /// proof signed by a quorum of replicas. If stdout is a file or a pipe, the command writes
+    /// exactly the bytes of the value.
+    #[command(
+        after_help = "Examples:\n  quorate app get \"seat 7A\"\n  quorate app get --hex 62616c616e63652f01"
+    )]
+    Get {
+        /// Key
+        #[arg(value_name = "KEY")]
+        name: OsString,
+        /// KEY is written in hex, with two digits for each byte
+        #[arg(long)]
+        hex: bool,
+        /// Write the proof of the answer to this file; `receipt verify` checks it
+        #[arg(long, value_name = "FILE")]
+        receipt: Option<PathBuf>,
+    },
+}
+
+pub(crate) async fn run(context: &Context, command: App) -> Result {
+    let App::Get { name, hex, receipt } = command;
+    let key = name.into_vec();
+    let key = if hex {
+        hex::decode(&key).map_err(|error| {
+            Failure::input("with --hex, the key must consist of hex digits", error.to_string())
+                .fix("write two digits for each byte, or leave --hex out")
+        })?
+    } else {
+        key
+    };
+    let client = context.client(None).await?;
+    let application = client.trust().genesis().app.clone();
+    if application == operation::APP {
+        return Err(Failure::input(
+            "this ledger has no application other than kv",
+            "quorate app reads the state of other applications",
+        )
+        .fix("read its keys: quorate kv get KEY"));
+    }
+    let state_key = StateKey::Of(&application, &key);
+    let read = client.read_current(&[state_key]).await?;
+    if let Some(path) = &receipt {
+        write_proof(&client, &state_key, &read, path)?;
+    }
+    let (header, signers) = (&read.state.header, read.state.certificate.signatures.len());
+    let Some(value) = read.state.leaves.first().and_then(|leaf| leaf.value.as_deref()) else {
+        return Err(Failure::new(ErrorCode::NotFound)
+            .what(format!("the application {application} has no key {}", shown(&key)))
+            .why(format!("proven absent in block {} by {signers} members", header.height))
+            .fix("check the key: the source code of the application says which keys it sets"));
+    };
+    let document = json!({
+        "schema": "quorate.app.get.v1",
+        "application": application,
+        "key": bytes(&key),
+        "value": bytes(value),
+        "height": header.height.get(),
+        "block_time": time(header.time.0),
+        "signers": signers,
+    });
+    context.output.value(&document, value);
+    Ok(())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "app.get",
+    &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
+    &[("block_time", "time"), ("signers", "integer")],
+)];

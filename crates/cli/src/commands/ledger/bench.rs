@@ -1,0 +1,321 @@
+//! `quorate tx bench`: measures throughput and latency, from signing to the *verified* receipt.
+
+mod floor;
+mod measured;
+mod report;
+
+use crate::checks::has_keys;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::options::{duration, size};
+use crate::schema::Document;
+use clap::Args;
+use futures_util::future::join_all;
+use measured::Measured;
+use quorate_client::v1::read_local_request::Query;
+use quorate_client::{Client, ClientError, Freshness, Operation, Operations, Outcome, Session, v1};
+use quorate_crypto::Ed25519Signer;
+use quorate_types::{ErrorCode, RegistryMode, StateKey};
+use report::Replicas;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Bench {
+    /// Number of clients. Each client has one transaction in flight at a time, unless --rate is
+    /// given
+    #[arg(short, long, default_value_t = 32)]
+    pub(crate) clients: usize,
+    /// Transactions per second, sent on schedule even if earlier ones have no outcome yet (open
+    /// loop)
+    #[arg(short, long)]
+    pub(crate) rate: Option<u64>,
+    /// How long to measure
+    #[arg(short, long, value_parser = duration, default_value = "10s")]
+    pub(crate) duration: Duration,
+    /// Size of each value in bytes
+    #[arg(long, value_parser = size, default_value = "128")]
+    pub(crate) size: usize,
+    /// Append this many values to a topic in each transaction, instead of putting one key
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) appends: Option<usize>,
+    /// Send this payload in each transaction. Use this if the ledger's application is not `kv`
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["appends", "reads"], allow_hyphen_values = true)]
+    pub(crate) payload: Option<OsString>,
+    /// Measure reads at this consistency level, instead of writes. With `current`, the client
+    /// combines concurrent reads into shared requests to the replicas
+    #[arg(long, value_parser = ["current", "proven", "local"], conflicts_with = "appends", value_name = "CONSISTENCY")]
+    pub(crate) reads: Option<String>,
+    /// Number of signing keys. To use more than one, the ledger must have been created with --open
+    #[arg(long, default_value_t = 1)]
+    pub(crate) keys: usize,
+    /// How long to send transactions or reads before measuring starts
+    #[arg(long, value_parser = duration, default_value = "1s")]
+    pub(crate) warmup: Duration,
+    /// Also measure this machine's hardware limits: signature verifications per second on one core,
+    /// and disk syncs per second
+    #[arg(long)]
+    pub(crate) floor: bool,
+    /// Write the distribution of latencies to this file. Each line has the form
+    /// `percentile milliseconds`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) hdr: Option<PathBuf>,
+}
+
+/// The maximum number of transactions in flight with `--rate`. With more in flight, the benchmark
+/// process itself would become the bottleneck.
+const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
+/// How many clients share one session. The number must stay below 1,024, because a session allows
+/// only that many transactions in flight.
+const CLIENTS_PER_SESSION: usize = 64;
+/// With `--reads`, the number of keys that the clients read.
+const READ_KEYS: u64 = 64;
+
+/// One client of the benchmark. It writes only keys or topics whose names begin with its own
+/// prefix.
+struct Load {
+    client: Client,
+    prefix: String,
+    size: usize,
+    appends: Option<usize>,
+    payload: Option<Vec<u8>>,
+    reads: Option<String>,
+}
+
+fn read_key(number: u64) -> Vec<u8> {
+    format!("bench/read/{}", number % READ_KEYS).into_bytes()
+}
+
+impl Load {
+    async fn one(&self, number: u64) -> Result<(), Option<ErrorCode>> {
+        match &self.reads {
+            Some(consistency) => self.read(consistency, number).await.map_err(|error| Some(error.code())),
+            None => match self.write(number).await {
+                Ok(Outcome::Committed(_)) => Ok(()),
+                Ok(other) => Err(other.code()),
+                Err(error) => Err(Some(error.code())),
+            },
+        }
+    }
+
+    async fn read(&self, consistency: &str, number: u64) -> Result<(), ClientError> {
+        let key = read_key(number);
+        let keys = [StateKey::Kv(&key)];
+        let found = match consistency {
+            "current" => self.client.read_current(&keys).await?.kv(0).is_some(),
+            "proven" => self.client.read_proven(&keys, Freshness::default()).await?.kv(0).is_some(),
+            _ => !self.client.read_local(Query::KvGet(key)).await?.answer.entries.is_empty(),
+        };
+        if found { Ok(()) } else { Err(ClientError::NotFound("a benchmark key has no value".to_owned())) }
+    }
+
+    async fn write(&self, number: u64) -> Result<Outcome, ClientError> {
+        if let Some(payload) = &self.payload {
+            return self.client.execute_payload(&self.client.trust().genesis().app, payload).await;
+        }
+        let value = vec![b'x'; self.size];
+        let operations = match self.appends {
+            None => {
+                let key = format!("{}/{}", self.prefix, number % 64).into_bytes();
+                vec![Operation::Put { key, value }]
+            }
+            Some(count) => {
+                let topic = self.prefix.clone().into_bytes();
+                vec![Operation::Append { topic, entry: value }; count]
+            }
+        };
+        self.client.execute(&Operations(operations)).await
+    }
+}
+
+/// Writes a value to each key that the benchmark's clients will read.
+async fn set_read_keys(client: &Client, size: usize) -> Result {
+    let put = |number| Operation::Put { key: read_key(number), value: vec![b'x'; size] };
+    let outcome = client.execute(&Operations((0..READ_KEYS).map(put).collect())).await?;
+    match outcome.code() {
+        None => Ok(()),
+        Some(code) => Err(Failure::new(code).what("the benchmark cannot write the values to read later")),
+    }
+}
+
+/// Fails if `options` would make the ledger refuse every transaction.
+fn fits(client: &Client, options: &Bench) -> Result {
+    if options.payload.is_none() {
+        has_keys(client)
+            .map_err(|failure| failure.fix("measure the application: quorate tx bench --payload TEXT"))?;
+    }
+    may_sign(client.trust().genesis().registry, options.keys)
+}
+
+/// Checks that the ledger will accept the benchmark's signing keys. If `keys` is greater than 1,
+/// the benchmark generates unregistered keys, which only an open ledger accepts.
+fn may_sign(registry: RegistryMode, keys: usize) -> Result {
+    if keys == 1 || registry == RegistryMode::Open {
+        return Ok(());
+    }
+    Err(Failure::new(ErrorCode::Unregistered)
+        .what(format!("this ledger does not accept transactions from {keys} new keys"))
+        .why("--keys creates new keys, but only registered clients may write to this ledger")
+        .fix("leave --keys out, or measure a ledger that was created with --open"))
+}
+
+pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
+    if options.clients == 0 || options.keys == 0 || options.appends == Some(0) {
+        return Err(Failure::new(ErrorCode::Usage)
+            .why("--clients, --keys and --appends must be at least 1")
+            .fix("choose a larger number, or leave the option out"));
+    }
+    let client = context.client(None).await?;
+    fits(&client, options)?;
+    let limits = statuses(&client).await.first().and_then(|status| status.limits).unwrap_or_default();
+    let floor = if options.floor { Some(floor::measure(options.keys)?) } else { None };
+    let loads = loads(context, &client, options)?;
+    if options.reads.is_some() {
+        set_read_keys(&loads[0].client, options.size).await?;
+    }
+    context.output.note(format!(
+        "{} clients, {} keys, values of {} bytes, {}, {:?} after {:?} of warm-up",
+        options.clients,
+        options.keys,
+        options.size,
+        options.rate.map_or("closed loop".to_owned(), |rate| format!("open loop at {rate}/s")),
+        options.duration,
+        options.warmup,
+    ));
+    let measured = Arc::new(Measured::new(options));
+    let before = {
+        let (client, from) = (client.clone(), measured.from);
+        tokio::spawn(async move {
+            tokio::time::sleep_until(from.into()).await;
+            statuses(&client).await
+        })
+    };
+    match options.rate {
+        None => closed_loop(loads, &measured).await,
+        Some(rate) => open_loop(loads, rate, &measured).await?,
+    }
+    let after = statuses(&client).await;
+    let before = before.await.unwrap_or_default();
+    let replicas = Replicas { limits, quorums: client.trust().members().quorums(), before, after };
+    report::report(context, options, &replicas, floor, &measured)
+}
+
+async fn statuses(client: &Client) -> Vec<v1::Status> {
+    client.status().await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
+}
+
+fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load>> {
+    let keys = if options.keys == 1 {
+        let own = || Context::local_network().map(|dir| dir.join("keys/client.pem"));
+        let path = context.global.key.clone().or_else(own);
+        let path = path.ok_or_else(|| {
+            Failure::new(ErrorCode::BadKey)
+                .what("there is no key to sign with")
+                .why("no key was given, and there is no testnet here")
+                .fix("name a key file: --key FILE")
+        })?;
+        vec![context.read_key(&path)?]
+    } else {
+        (0..options.keys).map(|_| Ed25519Signer::generate()).collect()
+    };
+    // Let several clients share a session. The ledger limits how many sessions each sender can
+    // have, and keeps an idle session for a day. If each client had its own session, a few
+    // benchmark runs in one day would reach the limit.
+    let sessions = keys.len().max(options.clients.div_ceil(CLIENTS_PER_SESSION));
+    let signing = |index: usize| client.signing_as(keys[index % keys.len()].clone(), Session::random());
+    let signing: Vec<Client> = (0..sessions).map(signing).collect();
+    let load = |index: usize| Load {
+        client: signing[index % signing.len()].clone(),
+        prefix: format!("bench/{index}"),
+        size: options.size,
+        appends: options.appends,
+        payload: options.payload.clone().map(OsStringExt::into_vec),
+        reads: options.reads.clone(),
+    };
+    Ok((0..options.clients).map(load).collect())
+}
+
+/// Runs a closed loop: each client sends its next transaction when its previous one has finished.
+async fn closed_loop(loads: Vec<Load>, measured: &Arc<Measured>) {
+    let clients = loads.into_iter().map(|load| {
+        let measured = measured.clone();
+        tokio::spawn(async move {
+            let mut number = 0;
+            while Instant::now() < measured.until {
+                let start = Instant::now();
+                let outcome = load.one(number).await;
+                measured.record(start, outcome);
+                number += 1;
+            }
+        })
+    });
+    join_all(clients).await;
+}
+
+/// Sends transactions at a fixed rate, without waiting for the outcomes of earlier ones. If too
+/// many transactions are in flight, the next one waits, and its latency includes that wait.
+async fn open_loop(loads: Vec<Load>, rate: u64, measured: &Arc<Measured>) -> Result {
+    let interval = 1_000_000_000u64
+        .checked_div(rate)
+        .map(Duration::from_nanos)
+        .ok_or_else(|| Failure::new(ErrorCode::Usage).what("--rate must be at least 1"))?;
+    let loads: Vec<Arc<Load>> = loads.into_iter().map(Arc::new).collect();
+    let in_flight = Arc::new(tokio::sync::Semaphore::new(OPEN_LOOP_IN_FLIGHT));
+    let mut tasks = tokio::task::JoinSet::new();
+    let mut due = Instant::now();
+    let mut number = 0u64;
+    while due < measured.until {
+        tokio::time::sleep_until(due.into()).await;
+        let Ok(permit) = in_flight.clone().acquire_owned().await else { break };
+        let load = loads[usize::try_from(number).unwrap_or(0) % loads.len()].clone();
+        let measured = measured.clone();
+        tasks.spawn(async move {
+            let outcome = load.one(number).await;
+            measured.record(due, outcome);
+            drop(permit);
+        });
+        while tasks.try_join_next().is_some() {}
+        number += 1;
+        due += interval;
+    }
+    while tasks.join_next().await.is_some() {}
+    Ok(())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "tx.bench",
+    &[
+        ("n", "integer"),
+        ("f", "integer"),
+        ("quorum", "integer"),
+        ("clients", "integer"),
+        ("keys", "integer"),
+        ("size", "integer"),
+        ("loop", "string"),
+        ("seconds", "number"),
+        ("committed", "integer"),
+        ("others", "integer"),
+        ("reasons", "object"),
+        ("throughput", "number"),
+        ("blocks", "integer"),
+        ("latency_ms", "object"),
+        ("replica_cpu_seconds_per_1000_txs", "number"),
+    ],
+    &[("floor?", "object"), ("reads", "any")],
+)];
+
+#[cfg(test)]
+mod tests {
+    use super::may_sign;
+    use quorate_types::RegistryMode;
+
+    #[test]
+    fn new_keys_need_an_open_ledger() {
+        assert!(may_sign(RegistryMode::Open, 4).is_ok() && may_sign(RegistryMode::Closed, 1).is_ok());
+        let refused = may_sign(RegistryMode::Closed, 4).expect_err("not registered").sentence();
+        assert!(refused.contains("only registered clients"), "{refused}");
+    }
+}

@@ -1,0 +1,278 @@
+//! `quorate history`: who wrote a key or a topic, and when.
+
+use crate::checks::has_keys;
+use crate::context::Context;
+use crate::escape::{quoted, shell_word, shown};
+use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
+use crate::outcome::revision;
+use crate::output::{bytes, time};
+use crate::schema::Document;
+use clap::Args;
+use quorate_client::{Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, TopicHistory};
+use serde_json::{Value, json};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct History {
+    /// Key
+    #[arg(value_name = "KEY", required_unless_present = "topic", conflicts_with = "topic")]
+    pub(crate) name: Option<OsString>,
+    /// Show who appended the entries of this topic
+    #[arg(long)]
+    pub(crate) topic: Option<OsString>,
+    /// Largest number of writes to show
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) limit: u32,
+    /// Show only writes before this revision (such as 17.3) or block height. With --topic, give an
+    /// entry index instead
+    #[arg(long, value_name = "WRITE")]
+    pub(crate) before: Option<Place>,
+    /// Do not search blocks below this height
+    #[arg(long, value_name = "HEIGHT", conflicts_with = "topic")]
+    pub(crate) down_to: Option<u64>,
+    /// Save the receipt of each write in this directory; `receipt verify` checks it
+    #[arg(long, value_name = "DIR")]
+    pub(crate) receipts: Option<PathBuf>,
+}
+
+/// A revision, a height or the index of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) number: u64,
+    /// The position of the transaction in the block.
+    pub(crate) index: Option<u32>,
+}
+
+impl FromStr for Place {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (number, index) = text.split_once('.').map_or((text, None), |(height, at)| (height, Some(at)));
+        let refused = |_| format!("{text:?} is neither a number nor a revision such as 17.3");
+        let index = index.map(str::parse).transpose().map_err(refused)?;
+        Ok(Self { number: number.parse().map_err(refused)?, index })
+    }
+}
+
+/// The timeout for fetching the receipt of a past write. The gateway needs this time to find the
+/// certificate of an old block.
+const RECEIPT_WAIT: Duration = Duration::from_secs(2);
+/// If the search for the next write takes this long, the command prints a note that it is scanning
+/// older blocks.
+const NOTE_AFTER: Duration = Duration::from_secs(5);
+const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
+
+enum Source {
+    Key(KeyHistory),
+    Topic(TopicHistory),
+}
+
+impl Source {
+    async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
+        match self {
+            Self::Key(history) => history.next().await,
+            Self::Topic(history) => history.next().await,
+        }
+    }
+
+    /// The point from which the history is complete: a block height for a key, or an entry index
+    /// for a topic.
+    fn complete_from(&self) -> u64 {
+        match self {
+            Self::Key(history) => history.complete_from(),
+            Self::Topic(history) => history.complete_from(),
+        }
+    }
+
+    /// Returns a note for the user if the listing lacks older writes because no reachable gateway
+    /// still has their blocks. Returns `None` if the listing is complete.
+    fn gap(&self, down_to: Option<u64>) -> Option<String> {
+        let first = self.complete_from();
+        match self {
+            Self::Key(_) if first <= down_to.unwrap_or(1) => None,
+            Self::Key(_) => Some(format!(
+                "the list is complete from block {first} on: no reachable gateway still has older blocks"
+            )),
+            Self::Topic(_) if first == 0 => None,
+            Self::Topic(_) => Some(format!(
+                "the list is complete from entry {first} on: no reachable gateway still has the blocks \
+                 with older entries"
+            )),
+        }
+    }
+}
+
+pub(crate) async fn run(context: &Context, asked: History) -> Result {
+    let client = context.client(None).await?;
+    has_keys(&client)?;
+    let (subject, mut source) = source(&client, &asked)?;
+    if let Some(directory) = &asked.receipts {
+        std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, &error))?;
+    }
+    let (mut names, mut documents, mut last) = (KeyNames::default(), Vec::new(), None);
+    let mut is_over = false;
+    for _ in 0..asked.limit {
+        let next = with_note(context, source.next()).await;
+        let Some(write) = next.map_err(|error| stopped(error, last.as_ref(), &subject))? else {
+            is_over = true;
+            break;
+        };
+        names.add(&client, [write.sender]).await;
+        let mut document = document(&write, &names);
+        if let Some(directory) = &asked.receipts {
+            document["receipt"] = json!(save_receipt(&client, &write, directory).await?);
+        }
+        if !context.output.is_json() {
+            if last.is_none() {
+                context.output.event(&document, || COLUMNS.join("\t"));
+            }
+            context.output.event(&document, || line(&write, &names));
+        }
+        documents.push(document);
+        last = Some(write);
+    }
+    if documents.is_empty() {
+        context
+            .output
+            .note(format!("the ledger has no write of {} in the range that was searched", quoted(&subject)));
+    }
+    let next = last.as_ref().filter(|_| !is_over).map(place);
+    if let Some(next) = &next {
+        context.output.note(format!("to see earlier writes, if there are any, add: --before {next}"));
+    }
+    if let Some(gap) = source.gap(asked.down_to).filter(|_| is_over) {
+        context.output.note(gap);
+    }
+    if context.output.is_json() {
+        let mut document = json!({
+            "schema": "quorate.history.v1", "writes": documents, "complete_from": source.complete_from(),
+            "next": next,
+        });
+        document[if asked.topic.is_some() { "topic" } else { "key" }] = bytes(&subject);
+        context.output.data(&document, String::new);
+    }
+    Ok(())
+}
+
+/// Awaits `next`. If the wait exceeds `NOTE_AFTER`, tells the user why the search is slow.
+async fn with_note<T>(context: &Context, next: impl Future<Output = T>) -> T {
+    tokio::pin!(next);
+    tokio::select! {
+        found = &mut next => return found,
+        () = tokio::time::sleep(NOTE_AFTER) => {}
+    }
+    context.output.note("searching older blocks; to search fewer of them: --down-to HEIGHT");
+    next.await
+}
+
+/// Returns the name of the key or topic in `asked`, and a reader for its history.
+fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
+    if let Some(topic) = &asked.topic {
+        let topic = topic.clone().into_vec();
+        let mut history = client.topic(&topic[..]).history();
+        if let Some(before) = asked.before {
+            if before.index.is_some() {
+                return Err(Failure::input(
+                    "--before names a revision",
+                    "the entries of a topic have an index instead",
+                )
+                .fix("give the index of an entry, such as --before 17"));
+            }
+            history = history.before(before.number);
+        }
+        return Ok((topic, Source::Topic(history)));
+    }
+    let key = asked.name.clone().unwrap_or_default().into_vec();
+    let mut history = client.kv().history(&key[..]);
+    if let Some(before) = asked.before {
+        history = history.before(before.number, before.index);
+    }
+    if let Some(height) = asked.down_to {
+        history = history.down_to(height);
+    }
+    Ok((key, Source::Key(history)))
+}
+
+/// Returns the `--before` value that selects the writes older than `write`.
+fn place(write: &PastWrite) -> String {
+    match (write.entry, write.index) {
+        (Some(entry), _) => entry.to_string(),
+        (None, Some(index)) => revision(write.height, index),
+        (None, None) => write.height.to_string(),
+    }
+}
+
+fn document(write: &PastWrite, names: &KeyNames) -> Value {
+    let mut document = json!({
+        "how": write.kind.to_string(), "value": write.value.as_deref().map(bytes), "height": write.height,
+        "index": write.index, "time": time(write.time.0), "txid": write.id.to_string(),
+    });
+    if let Some(entry) = write.entry {
+        document["entry"] = json!(entry);
+    }
+    names.add_sender(&mut document, &write.sender);
+    document
+}
+
+fn line(write: &PastWrite, names: &KeyNames) -> String {
+    let name = names.get(&write.sender).map_or_else(|| "-".to_owned(), crate::names::word);
+    let key = quorate_crypto::public_key_to_text(&write.sender);
+    let value = write.value.as_deref().map(shown).unwrap_or_default();
+    format!("{}\t{}\t{}\t{name}\t{key}\t{value}", place(write), time(write.time.0), write.kind)
+}
+
+/// Saves the receipt for `write` in `directory`, and returns the path of the file.
+async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> Result<String> {
+    let missing = |why: String| {
+        Failure::new(ErrorCode::NotFound)
+            .what(format!("no gateway has the receipt of transaction {}", write.id))
+            .why(why)
+            .fix("ask a replica that keeps all blocks: --endpoint URL")
+    };
+    let done = match client.outcome(write.id, RECEIPT_WAIT).await? {
+        Outcome::Committed(done) => done,
+        other => return Err(missing(other.to_string())),
+    };
+    let path = directory.join(format!("{}.json", revision(done.verified.height.get(), done.verified.index)));
+    std::fs::write(&path, done.receipt.to_json()).map_err(|error| Failure::io(&path, &error))?;
+    Ok(path.display().to_string())
+}
+
+/// Builds the error for a history listing that stopped early. The error tells the user how to
+/// continue from `last`, the last write shown.
+fn stopped(error: ClientError, last: Option<&PastWrite>, subject: &[u8]) -> Failure {
+    let failure = Failure::from(error);
+    match last {
+        Some(last) => {
+            let option = if last.entry.is_some() { "--topic " } else { "" };
+            let subject = shell_word(subject);
+            failure.fix(format!("then continue: quorate history {option}{subject} --before {}", place(last)))
+        }
+        None => failure,
+    }
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "history",
+    &[("writes", "objects"), ("complete_from", "integer"), ("next", "any")],
+    &[("key?", "bytes"), ("topic?", "bytes")],
+)];
+
+#[cfg(test)]
+mod tests {
+    use super::Place;
+
+    #[test]
+    fn a_place_is_a_revision_or_a_number() {
+        assert_eq!("17.3".parse(), Ok(Place { number: 17, index: Some(3) }));
+        assert_eq!("17".parse(), Ok(Place { number: 17, index: None }));
+        for wrong in ["", "17.", ".3", "17.3.1", "-1", "x", "99999999999999999999"] {
+            assert!(wrong.parse::<Place>().is_err(), "{wrong:?}");
+        }
+    }
+}

@@ -1,0 +1,412 @@
+//! `quorate tx`: submits, looks up and cancels transactions.
+
+use crate::checks::has_keys;
+use crate::commands::ledger::bench::{self, Bench};
+use crate::context::Context;
+use crate::escape::shown;
+use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
+use crate::outcome::{
+    Committed, Write, committed, document, fail_text, line, resubmit, save_proof, settled, to_hex, txid,
+    with_progress, with_sender,
+};
+use crate::output::{bytes, time};
+use crate::schema::{Document, SENDER, WRITTEN};
+use crate::transaction_file;
+use crate::values;
+use clap::Subcommand;
+use quorate_client::{Client, ErrorCode, Operation, OperationOutput, Operations, Outcome, ProvenOutcome};
+use quorate_types::{Number, SessionId, SignedTransaction, Transaction};
+use serde_json::json;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Tx {
+    /// Submit operations as one transaction: either all take effect or none
+    #[command(
+        after_help = "Example file: {\"operations\":[{\"put\":{\"key\":\"a\",\"value\":\"1\"}}]}\nFor the \
+                      full format, run: quorate schema transaction"
+    )]
+    Submit {
+        /// JSON file with the operations; - for stdin
+        #[arg(long, value_name = "FILE", required_unless_present_any = ["hex", "payload", "payload_file"])]
+        file: Option<PathBuf>,
+        /// Payload for the ledger's application
+        #[arg(long, value_name = "TEXT", conflicts_with_all = ["file", "hex"], allow_hyphen_values = true)]
+        payload: Option<OsString>,
+        /// File that holds the payload, byte for byte; - for stdin
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "hex", "payload"])]
+        payload_file: Option<PathBuf>,
+        /// Signed transaction in hex, as --dry-run prints it; - for stdin
+        #[arg(long, conflicts_with = "file")]
+        hex: Option<String>,
+        /// Write only what the transaction returns, byte for byte: the application's output, or the
+        /// values that `get` operations read
+        #[arg(long, conflicts_with = "dry_run")]
+        raw: bool,
+        /// Sign and print the transaction without sending it
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        write: Write,
+    },
+    /// Look up the outcome of a transaction
+    Status {
+        /// Transaction id (64 hex digits)
+        txid: String,
+        /// Wait up to --timeout for the outcome. If this machine signed the transaction and still
+        /// has a copy, also resend it
+        #[arg(long)]
+        wait: bool,
+        /// Write the receipt to this file
+        #[arg(long, value_name = "FILE")]
+        receipt: Option<PathBuf>,
+    },
+    /// Show a transaction, its result and its place in the ledger
+    Show {
+        /// Transaction id (64 hex digits)
+        txid: String,
+    },
+    /// Prevent a transaction from taking effect
+    ///
+    /// The command submits an empty transaction with the same session and number as the original.
+    /// The ledger executes whichever of the two it orders first. If the original comes first, the
+    /// command fails and reports the original's block.
+    Cancel {
+        /// The transaction to cancel: its SESSION and NUMBER, or its id if this machine submitted
+        /// it
+        #[arg(required = true, num_args = 1..=2)]
+        target: Vec<String>,
+    },
+    /// Measure throughput and latency, from signing to verified receipt
+    Bench(Bench),
+}
+
+pub(crate) async fn run(context: &Context, command: Tx) -> Result {
+    match command {
+        Tx::Submit { file, payload, payload_file, hex, raw, dry_run, write } => {
+            let content = match (hex, payload, payload_file) {
+                (Some(text), ..) => Content::Signed(Box::new(from_hex(&text)?)),
+                (None, Some(payload), _) => Content::Payload(payload.into_vec()),
+                (None, None, Some(path)) => Content::Payload(values::read(&path)?),
+                (None, None, None) => {
+                    let text = values::read_text(file.as_deref().unwrap_or(Path::new("-")))?;
+                    Content::Operations(transaction_file::parse(&text)?)
+                }
+            };
+            submit(context, content, raw, dry_run, &write).await
+        }
+        Tx::Status { txid: id, wait, receipt } => status(context, &id, wait, receipt.as_deref()).await,
+        Tx::Show { txid: id } => show(context, &id).await,
+        Tx::Cancel { target } => cancel(context, &target).await,
+        Tx::Bench(options) => bench::run(context, &options).await,
+    }
+}
+
+/// What `tx submit` sends.
+enum Content {
+    Signed(Box<SignedTransaction>),
+    Payload(Vec<u8>),
+    Operations(Operations),
+}
+
+async fn submit(context: &Context, content: Content, raw: bool, dry_run: bool, write: &Write) -> Result {
+    let client = context.client(Some(write.valid_for)).await?;
+    let signed = match content {
+        Content::Signed(signed) => *signed,
+        Content::Payload(payload) => {
+            let trust = client.trust();
+            client.sign_payload(&trust.genesis().app, payload)?
+        }
+        Content::Operations(operations) => {
+            has_keys(&client)?;
+            client.sign(&operations)?
+        }
+    };
+    if dry_run {
+        return dry(context, &client, &signed);
+    }
+    let start = Instant::now();
+    let outcome = with_progress(context, client.submit(signed)).await?;
+    let took = start.elapsed();
+    let done = match settled(write.receipt.as_deref(), outcome) {
+        Ok(done) => done,
+        Err(failure) => return Err(with_sender(&client, failure).await),
+    };
+    let committed = Committed { done, took };
+    if raw {
+        context.output.note(line(&committed));
+        context
+            .output
+            .bytes_of(&document("quorate.tx.submit.v1", &committed.done), &returned(&committed.done));
+        return Ok(());
+    }
+    context.output.data(&document("quorate.tx.submit.v1", &committed.done), || {
+        let (done, line) = (&committed.done, line(&committed));
+        if done.outputs_of_kv().is_some() {
+            return std::iter::once(line).chain(values_read(done)).collect::<Vec<_>>().join("\n");
+        }
+        if done.output().is_empty() { line } else { format!("{line}\n{}", shown(done.output())) }
+    });
+    Ok(())
+}
+
+/// The bytes that a transaction returns: the output of its application, or the values that its
+/// `get` operations read.
+fn returned(done: &ProvenOutcome) -> Vec<u8> {
+    let Some(outputs) = done.outputs_of_kv() else { return done.output().to_vec() };
+    let values = outputs.into_iter().filter_map(|output| match output {
+        OperationOutput::Value(found) => Some(found?.value),
+        _ => None,
+    });
+    values.collect::<Vec<_>>().concat()
+}
+
+/// Formats the result of each `get` operation as one line.
+fn values_read(done: &ProvenOutcome) -> Vec<String> {
+    let operations = done.receipt.transaction.transaction.operations().unwrap_or_default().0;
+    let lines = operations.iter().zip(done.outputs()).filter_map(|(operation, output)| match output {
+        OperationOutput::Value(Some(found)) => {
+            Some(format!("{} = {}", operation_text(operation), shown(&found.value)))
+        }
+        OperationOutput::Value(None) => Some(format!("{}: not set", operation_text(operation))),
+        _ => None,
+    });
+    lines.collect()
+}
+
+/// Reads a signed transaction from its hex digits, or from standard input if `text` is `-`.
+fn from_hex(text: &str) -> Result<SignedTransaction> {
+    let text = if text == "-" { &values::read_text(Path::new(text))? } else { text };
+    let refused = |why: String| {
+        Failure::input("--hex is not a signed transaction", why)
+            .fix("create one: quorate tx submit --dry-run")
+    };
+    let bytes = hex::decode(text.trim()).map_err(|error| refused(error.to_string()))?;
+    let split = bytes
+        .len()
+        .checked_sub(64)
+        .ok_or_else(|| refused("the text is shorter than a signature".to_owned()))?;
+    let (signed, signature) = bytes.split_at(split);
+    let transaction = Transaction::from_signed_bytes(signed).map_err(|error| refused(error.to_string()))?;
+    let signature = quorate_types::Signature(signature.try_into().expect("64 bytes were split off"));
+    Ok(SignedTransaction { transaction, signature })
+}
+
+fn dry(context: &Context, client: &Client, signed: &SignedTransaction) -> Result {
+    if let Some(code) = client.static_fault(signed) {
+        return Err(Failure::new(code));
+    }
+    let transaction = &signed.transaction;
+    let id = quorate_crypto::transaction_id(transaction);
+    let document = json!({
+        "schema": "quorate.tx.dry-run.v1", "txid": id.to_string(), "session": transaction.session.get().to_string(),
+        "number": transaction.number.get(), "valid_until": time(transaction.valid_until.0), "hex": to_hex(signed),
+    });
+    context.output.data(&document, || to_hex(signed));
+    Ok(())
+}
+
+async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>) -> Result {
+    let id = txid(id)?;
+    let client = context.client(None).await?;
+    let timeout = if wait { context.global.timeout } else { Duration::ZERO };
+    let kept = client.session().pending().and_then(|pending| pending.find(&id));
+    let outcome = match kept {
+        Some(signed) if wait => resubmit(context, &client, signed).await?,
+        _ => with_progress(context, client.outcome(id, timeout)).await?,
+    };
+    save_proof(receipt, &outcome)?;
+    if let Outcome::Committed(done) | Outcome::Failed(done) = &outcome {
+        let sender = done.receipt.transaction.transaction.sender;
+        let names = KeyNames::of(&client, [sender]).await;
+        let mut found = document("quorate.tx.status.v1", done);
+        names.add_sender(&mut found, &sender);
+        context.output.data(&found, || {
+            let verified = &done.verified;
+            let word = match done.failure() {
+                None => "committed".to_owned(),
+                Some((reason, _)) => format!("failed ({})", fail_text(reason)),
+            };
+            let place = format!("block {} index {}", verified.height, verified.index);
+            format!("{word}  {place}  {}\nsender  {}", time(verified.time.0), names.beside(&sender))
+        });
+    }
+    match outcome {
+        // The transaction failed, but looking it up worked, so the command succeeds.
+        Outcome::Failed(_) => Ok(()),
+        outcome => committed(outcome).map(|_| ()),
+    }
+}
+
+async fn show(context: &Context, id: &str) -> Result {
+    let id = txid(id)?;
+    let client = context.client(None).await?;
+    let outcome = client.outcome(id, Duration::ZERO).await?;
+    let Some(done) = outcome.done() else {
+        return Err(Failure::new(ErrorCode::NotFound)
+            .what(format!("transaction {id} has no known outcome"))
+            .why("the gateway has no certified block with this transaction")
+            .fix(format!("wait for it: quorate tx status {id} --wait")));
+    };
+    let mut shown_document = document("quorate.tx.show.v1", done);
+    let transaction = &done.receipt.transaction.transaction;
+    let names = KeyNames::of(&client, [transaction.sender]).await;
+    names.add_sender(&mut shown_document, &transaction.sender);
+    shown_document["session"] = json!(transaction.session.get().to_string());
+    shown_document["number"] = json!(transaction.number.get());
+    shown_document["valid_until"] = json!(time(transaction.valid_until.0));
+    shown_document["app"] = json!(transaction.app);
+    shown_document["operations"] = operations_document(transaction);
+    context.output.data(&shown_document, || text(done, &names));
+    Ok(())
+}
+
+pub(crate) fn operations_document(transaction: &Transaction) -> serde_json::Value {
+    let Some(operations) = transaction.operations() else { return json!(null) };
+    operations.0.iter().map(operation_document).collect()
+}
+
+fn operation_document(operation: &Operation) -> serde_json::Value {
+    match operation {
+        Operation::Put { key, value } => json!({ "put": { "key": bytes(key), "value": bytes(value) } }),
+        Operation::PutIfAbsent { key, value } => {
+            json!({ "put-if-absent": { "key": bytes(key), "value": bytes(value) } })
+        }
+        Operation::Get { key } => json!({ "get": { "key": bytes(key) } }),
+        Operation::Delete { key } => json!({ "delete": { "key": bytes(key) } }),
+        Operation::Cas { key, expected, value } => json!({
+            "cas": { "key": bytes(key), "expect": expected.as_deref().map(bytes), "value": bytes(value) }
+        }),
+        Operation::Append { topic, entry } => {
+            json!({ "append": { "topic": bytes(topic), "entry": bytes(entry) } })
+        }
+        Operation::Acquire { name, holder, lasts_ms, about } => json!({ "acquire": {
+            "name": bytes(name), "holder": hex::encode(holder), "lasts-ms": lasts_ms, "about": bytes(about),
+        } }),
+        Operation::Release { name, holder } => {
+            json!({ "release": { "name": bytes(name), "holder": hex::encode(holder) } })
+        }
+        Operation::Guard { name, fence } => {
+            json!({ "guard": { "name": bytes(name), "fence": fence.to_string() } })
+        }
+        Operation::Holds { name } => json!({ "holds": { "name": bytes(name) } }),
+        Operation::Expire { key, lasts_ms } => {
+            json!({ "expire": { "key": bytes(key), "lasts-ms": lasts_ms } })
+        }
+    }
+}
+
+fn text(done: &ProvenOutcome, names: &KeyNames) -> String {
+    let transaction = &done.receipt.transaction.transaction;
+    let verified = &done.verified;
+    let outcome = done
+        .failure()
+        .map_or_else(|| "committed".to_owned(), |(why, _)| format!("failed: {}", fail_text(why)));
+    let mut lines = vec![
+        format!("txid         {}", verified.id),
+        format!("outcome      {outcome}"),
+        format!("block        {} index {}  {}", verified.height, verified.index, time(verified.time.0)),
+        format!("sender       {}", names.beside(&transaction.sender)),
+        format!("session      {} number {}", transaction.session, transaction.number),
+        format!("valid until  {}", time(transaction.valid_until.0)),
+        format!("signed by    {} members", verified.signers.len()),
+    ];
+    for operation in transaction.operations().unwrap_or_default().0 {
+        lines.push(format!("operation    {}", operation_text(&operation)));
+    }
+    lines.join("\n")
+}
+
+pub(crate) fn operation_text(operation: &Operation) -> String {
+    match operation {
+        Operation::Put { key, value } => format!("put {} = {}", shown(key), shown(value)),
+        Operation::PutIfAbsent { key, value } => format!("put-if-absent {} = {}", shown(key), shown(value)),
+        Operation::Get { key } => format!("get {}", shown(key)),
+        Operation::Delete { key } => format!("delete {}", shown(key)),
+        Operation::Cas { key, expected, value } => {
+            let expected = expected.as_deref().map_or_else(|| "nothing".to_owned(), shown);
+            format!("cas {}: {expected} -> {}", shown(key), shown(value))
+        }
+        Operation::Append { topic, entry } => format!("append to {}: {}", shown(topic), shown(entry)),
+        Operation::Acquire { name, lasts_ms, about, .. } => {
+            format!("acquire {} for {lasts_ms} ms: {}", shown(name), shown(about))
+        }
+        Operation::Release { name, .. } => format!("release {}", shown(name)),
+        Operation::Guard { name, fence } => format!("guard {} with fence {fence}", shown(name)),
+        Operation::Holds { name } => format!("who holds {}", shown(name)),
+        Operation::Expire { key, lasts_ms } => format!("expire {} after {lasts_ms} ms", shown(key)),
+    }
+}
+
+/// Cancels a transaction by its session and number. If `target` is a transaction id, reads the
+/// session and number from this machine's copy of the transaction. Cancelling by id fails if this
+/// machine has no copy.
+async fn cancel(context: &Context, target: &[String]) -> Result {
+    let client = context.client(None).await?;
+    let (session, number) = match target {
+        [session, number] => {
+            let parse = |text: &String| {
+                text.parse::<u64>().map_err(|error| {
+                    Failure::input(format!("{text:?} is not a number"), error.to_string())
+                        .fix("give two numbers: quorate tx cancel SESSION NUMBER")
+                })
+            };
+            (SessionId::new(parse(session)?), Number::new(parse(number)?))
+        }
+        [id] => {
+            let id = txid(id)?;
+            let kept = client.session().pending().and_then(|pending| pending.find(&id)).ok_or_else(|| {
+                Failure::new(ErrorCode::NotFound)
+                    .what(format!("this machine does not have transaction {id}"))
+                    .why("only the machine that signed a transaction keeps a copy, and only until the outcome is known")
+                    .fix("give its session and number instead: quorate tx cancel SESSION NUMBER")
+            })?;
+            (kept.transaction.session, kept.transaction.number)
+        }
+        _ => return Err(Failure::new(ErrorCode::Usage)),
+    };
+    let start = Instant::now();
+    let outcome = with_progress(context, client.cancel(session, number)).await?;
+    let committed = Committed { done: committed(outcome)?, took: start.elapsed() };
+    context.output.data(&document("quorate.tx.cancel.v1", &committed.done), || {
+        format!(
+            "cancelled  session {session} number {number}: no other transaction can use this number\n{}",
+            line(&committed)
+        )
+    });
+    Ok(())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    ("tx.cancel", WRITTEN, &[]),
+    (
+        "tx.dry-run",
+        &[
+            ("txid", "hash"),
+            ("session", "string"),
+            ("number", "integer"),
+            ("valid_until", "time"),
+            ("hex", "string"),
+        ],
+        &[],
+    ),
+    (
+        "tx.show",
+        WRITTEN,
+        &[
+            ("sender", "string"),
+            ("session", "string"),
+            ("number", "integer"),
+            ("valid_until", "time"),
+            ("app", "string"),
+            ("operations", "any"),
+            ("sender_name", "any"),
+        ],
+    ),
+    ("tx.status", WRITTEN, SENDER),
+    ("tx.submit", WRITTEN, &[]),
+];

@@ -1,0 +1,151 @@
+//! "Operate": the commands that set up a ledger, change it, back it up and watch over it.
+
+mod access;
+mod backup;
+mod debug;
+mod genesis;
+mod health;
+mod key;
+mod member;
+mod node;
+mod rules;
+mod status;
+mod tls;
+mod verify;
+mod why;
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::options::KeyUse;
+use crate::runtime::online;
+use crate::schema::Document;
+use access::{Access, Operators};
+use clap::Subcommand;
+use key::Key;
+use node::Node;
+use tls::Tls;
+use verify::Verify;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create and show keys
+    #[command(subcommand, alias = "keys")]
+    Key(Key),
+    /// Create TLS certificates for the client APIs of nodes
+    #[command(subcommand)]
+    Tls(Tls),
+    /// Create, show and check a genesis: what the members agree on before block 1
+    #[command(subcommand)]
+    Genesis(genesis::Command),
+    /// Set up, run and recover one replica
+    #[command(subcommand, alias = "nodes")]
+    Node(Node),
+    /// Show and change the members
+    #[command(subcommand, alias = "members")]
+    Member(member::Command),
+    /// Show and change which clients may send transactions
+    #[command(subcommand, alias = "clients")]
+    Client(Access),
+    /// Show and change the operators, who approve changes
+    #[command(subcommand, alias = "operators")]
+    Operator(Operators),
+    /// Show the version of the ledger's execution rules, or raise it after a software upgrade
+    #[command(subcommand)]
+    Rules(rules::Command),
+    /// Copy a replica's ledger, and restore a replica from the copy
+    #[command(subcommand)]
+    Backup(backup::Command),
+    /// Check the files of a replica's ledger against the genesis, offline
+    #[command(after_help = "Exit codes: 0 the ledger is valid, 6 the ledger is not what the members \
+                            signed")]
+    Verify(Verify),
+    /// Show the state of every replica, and whether the ledger can commit
+    #[command(after_help = "Exit codes: 0 normal, 10 works but tolerates no further fault, 7 no quorum")]
+    Status,
+    /// Check that a replica accepts transactions. With --deep, also check that the ledger commits
+    /// and that the replicas agree
+    #[command(after_help = "Exit codes: 0 healthy, 7 not healthy, 6 replicas contradict each other. --deep \
+                            submits an empty transaction.")]
+    Health {
+        /// Commit an empty transaction, and compare the replicas' blocks
+        #[arg(long)]
+        deep: bool,
+    },
+    /// Diagnose a stalled or degraded ledger: name the replica and the protocol phase, and suggest
+    /// a fix
+    #[command(
+        after_help = "Exit codes: 0 nothing is wrong, 10 the ledger works but something is wrong, 7 the ledger \
+                      cannot commit"
+    )]
+    Why,
+    /// Examine recordings of what a replica did
+    #[command(subcommand)]
+    Debug(debug::Debug),
+}
+
+/// The documents that these commands write.
+pub(super) const DOCUMENTS: &[&[Document]] = &[
+    key::DOCUMENTS,
+    tls::DOCUMENTS,
+    genesis::DOCUMENTS,
+    node::DOCUMENTS,
+    member::DOCUMENTS,
+    access::DOCUMENTS,
+    rules::DOCUMENTS,
+    backup::DOCUMENTS,
+    verify::DOCUMENTS,
+    status::DOCUMENTS,
+    health::DOCUMENTS,
+    why::DOCUMENTS,
+    debug::DOCUMENTS,
+];
+
+impl Command {
+    pub(super) fn key_use(&self) -> KeyUse {
+        match self {
+            Self::Status | Self::Health { deep: false } | Self::Node(Node::Status { .. }) => KeyUse::Nothing,
+            Self::Why
+            | Self::Member(member::Command::List)
+            | Self::Client(Access::List { .. } | Access::Show { .. })
+            | Self::Operator(Operators::List)
+            | Self::Rules(rules::Command::Show) => KeyUse::Reads,
+            _ => KeyUse::Signs,
+        }
+    }
+}
+
+pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
+    let done = match command {
+        Command::Key(command) => key::run(context, &command),
+        Command::Tls(command) => tls::run(context, &command),
+        Command::Genesis(command) => genesis::run(context, command),
+        Command::Node(Node::Init { file, join }) => node::init(context, &file, join),
+        Command::Node(Node::Run { file, listen, peer_listen, with_parent }) => {
+            node::run(context, &file, (listen, peer_listen), with_parent)
+        }
+        Command::Node(Node::Downgrade { store_format, file }) => {
+            node::downgrade(context, &file, &store_format)
+        }
+        Command::Node(Node::Recover { file }) => online(node::recover(context, &file)),
+        Command::Node(Node::Status { file }) => online(node::status(context, &file)),
+        Command::Member(command) => online(member::run(context, command)),
+        Command::Client(command) => online(access::run(context, command)),
+        Command::Operator(command) => online(access::run_operators(context, command)),
+        Command::Rules(command) => online(rules::run(context, command)),
+        Command::Backup(backup::Command::Create { out, file }) => {
+            online(backup::create(context, &out, &file))
+        }
+        Command::Backup(backup::Command::Verify { backup, replay }) => {
+            backup::verify(context, backup, replay)
+        }
+        Command::Backup(backup::Command::Restore { backup, file }) => {
+            backup::restore(context, &backup, &file)
+        }
+        Command::Verify(command) => verify::run(context, &command),
+        Command::Status => return online(status::run(context)),
+        Command::Health { deep } => return online(health::run(context, deep)),
+        Command::Why => return online(why::run(context)),
+        Command::Debug(command) => debug::run(context, &command),
+    };
+    done.map(|()| 0)
+}

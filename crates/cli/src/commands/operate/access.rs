@@ -1,0 +1,344 @@
+//! `quorate client` and `quorate operator`: show and change who may do what.
+
+mod add;
+mod file;
+mod keys;
+mod show;
+
+use super::member;
+use crate::clock::millis;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::governance::council::{self, Council};
+use crate::governance::{decide, recent, settle, submit_call, words};
+use crate::names::word;
+use crate::options::duration;
+use crate::schema::{Document, RIGHTS};
+use clap::{Args, Subcommand, ValueEnum};
+use quorate_crypto::{Signer, public_key_to_text};
+use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, RegistryMode};
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Access {
+    /// Register clients, so that they can send transactions
+    ///
+    /// The command returns when all reachable gateways accept transactions from the new clients.
+    #[command(
+        after_help = "Examples:\n  quorate client add shop qpk1... --key operator.pem\n  quorate client add \
+                            --file clients.csv --key operator.pem\n\nThe file has a client on each line: \
+                            NAME,KEY. Spreadsheets save such files as CSV."
+    )]
+    Add {
+        /// Name of the client
+        #[arg(required_unless_present = "file", requires = "public")]
+        name: Option<String>,
+        /// Public key of the client, as `quorate key show` prints it, or a file with the key
+        #[arg(value_name = "KEY")]
+        public: Option<String>,
+        /// File with one NAME,KEY line for each client, or - to read stdin. Clients that are
+        /// already registered are skipped
+        #[arg(long, conflicts_with = "name")]
+        file: Option<PathBuf>,
+    },
+    /// Permanently remove a client, including its current and former keys
+    Remove {
+        /// Name or key of the client
+        client: String,
+    },
+    /// Refuse the transactions of a client until it is unfrozen
+    Freeze {
+        /// Name or key of the client
+        client: String,
+    },
+    /// Accept the transactions of a frozen client again
+    ///
+    /// The ledger then also accepts unexpired transactions that were signed during the freeze. So
+    /// if a thief may have signed with the client's key, remove the client instead.
+    Unfreeze {
+        /// Name or key of the client
+        client: String,
+    },
+    /// Replace your own client key
+    ///
+    /// You sign the change with the old key (--key). The old key can sign transactions for one more
+    /// hour. A client can replace its key once an hour.
+    #[command(
+        after_help = "Example:\n  quorate key new --out next.pem\n  quorate client rotate --to next.pem \
+                            --key shop.pem"
+    )]
+    Rotate {
+        /// File with the client's new private key
+        #[arg(long, value_name = "FILE")]
+        to: PathBuf,
+        /// Revoke the old key immediately
+        #[arg(long)]
+        at_once: bool,
+    },
+    /// List the keys of all clients
+    List {
+        /// List former keys: the keys of removed clients, and keys that were replaced
+        #[arg(long)]
+        former: bool,
+    },
+    /// Show the access rights of a key. For a removed client, show which block removed it. The
+    /// answer has a proof signed by a quorum of members
+    Show {
+        /// Name or key of the client, or a file with the key
+        client: String,
+        /// Write the proof to this file; `receipt verify` checks it
+        #[arg(long, value_name = "FILE")]
+        receipt: Option<PathBuf>,
+    },
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Operators {
+    /// List the operators, the settings that they control, and the pending proposals
+    List,
+    /// Add an operator, who can then propose and approve changes
+    Add {
+        /// Name of the operator
+        name: String,
+        /// Public key of the operator, as `quorate key show` prints it, or a file with the key
+        #[arg(value_name = "KEY")]
+        public: String,
+        /// Add the key as a spare for an existing operator, given by name or key. An operator who
+        /// approves with several keys counts only once
+        #[arg(long, value_name = "OPERATOR")]
+        spare_of: Option<String>,
+    },
+    /// Remove an operator's key, and the proposals that this key has signed
+    ///
+    /// The operator's other keys stay valid, which is right for a lost key. If the person leaves,
+    /// add --all-keys.
+    Remove {
+        /// Name or key of the operator
+        operator: String,
+        /// Remove every key of this person, including spare keys
+        #[arg(long)]
+        all_keys: bool,
+    },
+    /// Set how many operators must approve each change
+    Approvals {
+        /// The number of approvals that a change needs
+        number: u16,
+    },
+    /// Change who may read and write, or how long members wait for a primary
+    Set(Settings),
+    /// Approve a change that another operator proposed
+    Approve {
+        /// Id of the proposal, from `operator list` or `member list`
+        id: String,
+    },
+    /// Take back a change that you proposed
+    Withdraw {
+        /// Id of the proposal, from `operator list` or `member list`
+        id: String,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+#[group(required = true, multiple = true)]
+pub(crate) struct Settings {
+    /// Who may read and write
+    #[arg(long, value_enum, value_name = "MODE")]
+    pub(crate) registry: Option<Registry>,
+    /// How long members wait for a primary before they replace it
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) view_timeout: Option<Duration>,
+    /// Upper limit for the view timeout. The timeout starts at --view-timeout and doubles after
+    /// each failed view change
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) view_timeout_max: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Registry {
+    /// Only registered clients and operators may write; anyone may read
+    Closed,
+    /// Only registered clients and operators may write or read
+    Private,
+    /// Anyone may write and read
+    Open,
+}
+
+impl From<Registry> for RegistryMode {
+    fn from(mode: Registry) -> Self {
+        match mode {
+            Registry::Closed => Self::Closed,
+            Registry::Private => Self::Private,
+            Registry::Open => Self::Open,
+        }
+    }
+}
+
+pub(crate) async fn run(context: &Context, command: Access) -> Result {
+    match command {
+        Access::Add { name, public, file } => {
+            let clients = match (name, public, file) {
+                (Some(name), Some(public), _) => vec![named_key(context, name, &public)?],
+                (_, _, Some(file)) => file::read(&file)?,
+                _ => unreachable!("clap requires a name with a key, or a file"),
+            };
+            add::run(context, clients).await
+        }
+        Access::Remove { client } => change_client(context, &client, AccessChange::RemoveClient).await,
+        Access::Freeze { client } => change_client(context, &client, AccessChange::FreezeClient).await,
+        Access::Unfreeze { client } => change_client(context, &client, AccessChange::UnfreezeClient).await,
+        Access::Rotate { to, at_once } => rotate(context, &to, at_once).await,
+        Access::List { former } => show::clients(context, former).await,
+        Access::Show { client, receipt } => show::client(context, &client, receipt.as_deref()).await,
+    }
+}
+
+pub(crate) async fn run_operators(context: &Context, command: Operators) -> Result {
+    let change = match command {
+        Operators::List => return show::operators(context).await,
+        Operators::Approve { id } => return member::approve(context, &id, None).await,
+        Operators::Withdraw { id } => return member::withdraw(context, &id).await,
+        Operators::Add { name, public, spare_of } => {
+            let operator = named_key(context, name, &public)?;
+            let council = Council::meet(context).await?;
+            let other = spare_of.map(|other| keys::operator(context, &council.operators, &other));
+            let change = AccessChange::AddOperator { operator, spare_of: other.transpose()? };
+            return council.decide(change).await;
+        }
+        Operators::Remove { operator, all_keys } => {
+            return remove_operator(context, &operator, all_keys).await;
+        }
+        Operators::Approvals { number } => AccessChange::SetApprovals(number),
+        Operators::Set(settings) => return set(context, &settings).await,
+    };
+    decide(context, change).await
+}
+
+/// Removes the key that `operator` names or, with `all_keys`, every key of that person.
+async fn remove_operator(context: &Context, operator: &str, all_keys: bool) -> Result {
+    let council = Council::meet(context).await?;
+    if all_keys {
+        let keys = keys::of_person(context, &council, operator).await?;
+        return council.decide_all(keys.into_iter().map(AccessChange::RemoveOperator).collect()).await;
+    }
+    let key = keys::operator(context, &council.operators, operator)?;
+    let changes = vec![AccessChange::RemoveOperator(key)];
+    let remaining = words::remaining(&key, &changes, &council.operators);
+    let remaining: Vec<String> = remaining.iter().map(|other| public_key_to_text(&other.key)).collect();
+    council.decide_with(changes, json!({ "remaining_keys": remaining })).await?;
+    if let Some(other) = remaining.first() {
+        context.output.note(format!("to remove the person: quorate operator remove {other} --all-keys"));
+    }
+    Ok(())
+}
+
+async fn set(context: &Context, settings: &Settings) -> Result {
+    let council = Council::meet(context).await?;
+    let mut changes = Vec::new();
+    changes.extend(settings.registry.map(|mode| AccessChange::SetRegistry(mode.into())));
+    let (first, longest) = (settings.view_timeout.map(millis), settings.view_timeout_max.map(millis));
+    if first.is_some() || longest.is_some() {
+        let now = match first.and(longest) {
+            Some(_) => council.settings.view_timeouts,
+            None => recent::current(context, &council.client).await?.settings().await?.view_timeouts,
+        };
+        changes.push(AccessChange::SetViewTimeouts {
+            first_ms: first.unwrap_or(now.first_ms),
+            longest_ms: longest.unwrap_or(now.longest_ms),
+        });
+    }
+    council.decide_all(changes).await
+}
+
+fn named_key(context: &Context, name: String, public: &str) -> Result<NamedKey> {
+    file::check_name(&name).map_err(|why| {
+        Failure::input(why, "other people must be able to read and type the name").fix("choose another name")
+    })?;
+    Ok(NamedKey { name, key: keys::public_key(context, public)? })
+}
+
+async fn change_client(
+    context: &Context,
+    name: &str,
+    change: impl FnOnce(PublicKey) -> AccessChange,
+) -> Result {
+    let council = Council::meet(context).await?;
+    let key = keys::client(context, council.access(), name).await?;
+    let record = council.access().rights_of(&[key]).await?.pop().and_then(|rights| rights.record);
+    if let Some(record) = record.filter(|record| record.removed) {
+        return Err(Failure::new(ErrorCode::ChangeRefused)
+            .what(format!("client {} was removed in block {}", word(&record.name), record.changed))
+            .why("removal is permanent, and none of the client's keys can write")
+            .fix(
+                "to let the same user write again, add a client with another key: quorate client add NAME \
+                 KEY",
+            ));
+    }
+    council.decide(change(key)).await
+}
+
+async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
+    let client = context.client(None).await?;
+    council::need_rules(client.access().settings().await?.rules)?;
+    let next = context.read_key(to).map_err(|failure| match to.exists() {
+        true => failure,
+        false => failure.fix("create the next key first: quorate key new --out FILE"),
+    })?;
+    let (old, new) = (context.own_key()?.public_key(), next.public_key());
+    if old == new {
+        return Err(Failure::input(
+            format!("{} holds the key that is already in use", to.display()),
+            "the next key must differ from the current key",
+        )
+        .fix("create the next key: quorate key new --out FILE"));
+    }
+    let done = submit_call(context, client.access().rotate(&next, at_once)).await?;
+    let height = done.verified.height;
+    settle(context, &client, height.get()).await;
+    let document = json!({
+        "schema": "quorate.client.rotate.v1", "key": public_key_to_text(&new), "height": height.get(),
+        "replaced": public_key_to_text(&old),
+    });
+    context.output.data(&document, || {
+        let old = if at_once { "the old key is revoked" } else { "the old key expires in an hour" };
+        format!("sign with {} from now on; {old}", to.display())
+    });
+    Ok(())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "access.change",
+        &[
+            ("proposal", "any"),
+            ("height", "integer"),
+            ("change", "string"),
+            ("approvals", "any"),
+            ("approvals_needed", "integer"),
+            ("effective_from", "any"),
+        ],
+        &[
+            ("clients?", "integer"),
+            ("skipped?", "integer"),
+            ("proposals?", "strings"),
+            ("remaining_keys?", "strings"),
+        ],
+    ),
+    ("client.list", &[("height", "integer"), ("registry", "string"), ("clients", "objects")], &[]),
+    ("client.rotate", &[("key", "string"), ("height", "integer"), ("replaced", "string")], &[]),
+    ("client.show", RIGHTS, &[("signers", "integers")]),
+    (
+        "operator.list",
+        &[
+            ("height", "integer"),
+            ("approvals_needed", "integer"),
+            ("registry", "string"),
+            ("view_timeout_ms", "integer"),
+            ("view_timeout_max_ms", "integer"),
+            ("operators", "objects"),
+            ("proposals", "objects"),
+        ],
+        &[],
+    ),
+];

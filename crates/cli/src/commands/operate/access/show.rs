@@ -1,0 +1,161 @@
+//! Shows clients, operators and settings.
+
+use super::keys;
+use crate::clock::wall_ms;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::governance::council::{persons_of, what_next};
+use crate::governance::{recent, rights_document, rights_text, words};
+use crate::key_names::KeyNames;
+use crate::names::word;
+use crate::output::time;
+use quorate_client::{AccessProposal, AccessSettings, ClientKey, OperatorKey};
+use quorate_crypto::public_key_to_text;
+use quorate_types::{ErrorCode, LedgerTime, RegistryMode};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+pub(super) async fn clients(context: &Context, former: bool) -> Result {
+    let client = context.client(None).await?;
+    let access = recent::newest(&client).await.unwrap_or(client.access());
+    let settings = access.settings().await?;
+    let clients = if former { access.former_clients("").await? } else { access.clients().await? };
+    let now = LedgerTime(wall_ms());
+    let entry = |client: &ClientKey| {
+        let record = client.record.as_ref();
+        json!({
+            "name": client.name, "key": public_key_to_text(&client.key),
+            "state": words::of_client(client, now).state, "changed": record.map(|record| record.changed.get()),
+            "ends": record.and_then(|record| record.ends).map(|ends| time(ends.0)),
+        })
+    };
+    // A ledger can have very many clients. To save memory, build either the JSON document or the
+    // table rows, never both.
+    let (mut document, mut rows) = (Value::Null, Vec::new());
+    if context.output.is_json() {
+        document = json!({
+            "schema": "quorate.client.list.v1", "height": settings.height,
+            "registry": settings.registry.name(), "clients": clients.iter().map(entry).collect::<Vec<_>>(),
+        });
+    } else {
+        let row = |client: &ClientKey| {
+            vec![word(&client.name), public_key_to_text(&client.key), words::of_client(client, now).text]
+        };
+        rows = clients.iter().map(row).collect();
+    }
+    context.output.table(&document, &["NAME", "KEY", "STATE"], &rows);
+    if settings.registry == RegistryMode::Open && !former {
+        context.output.note("the ledger is open: keys that are not in this list may write too");
+    }
+    Ok(())
+}
+
+pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>) -> Result {
+    let client = context.client(None).await?;
+    let key = keys::client(context, client.access(), name).await?;
+    let proof = client.access().proof(key).await?;
+    let (rights, signers) = proof
+        .verify(&client.trust())
+        .map_err(|error| Failure::new(ErrorCode::AnswerInvalid).why(error.to_string()))?;
+    if let Some(path) = receipt {
+        std::fs::write(path, proof.to_json()).map_err(|error| Failure::io(path, &error))?;
+    }
+    let mut document = rights_document("quorate.client.show.v1", &rights);
+    document["signers"] = signers.iter().map(|signer| signer.get()).collect();
+    context.output.data(&document, || rights_text(&rights));
+    Ok(())
+}
+
+pub(super) async fn operators(context: &Context) -> Result {
+    let client = context.client(None).await?;
+    let proven = recent::newest(&client).await.ok();
+    let access = proven.unwrap_or(client.access());
+    let settings = access.settings().await?;
+    let (operators, proposals) = (access.operators().await?, access.proposals().await?);
+    let keys = proposals
+        .iter()
+        .flat_map(|proposal| words::keys_in(&proposal.pending.changes).chain([proposal.pending.proposer]));
+    let spares = operators.iter().filter(|operator| operator.person != operator.key);
+    let keys = keys.chain(spares.map(|operator| operator.person));
+    let names = match proven {
+        Some(access) => KeyNames::proven(&client.trust(), access, keys).await?,
+        None => KeyNames::of(&client, keys).await,
+    };
+    let timeouts = settings.view_timeouts;
+    let document = json!({
+        "schema": "quorate.operator.list.v1", "height": settings.height,
+        "approvals_needed": settings.approvals, "registry": settings.registry.name(),
+        "view_timeout_ms": timeouts.first_ms, "view_timeout_max_ms": timeouts.longest_ms,
+        "operators": operators.iter().map(|one| operator_document(one, &names)).collect::<Vec<_>>(),
+        "proposals": proposals.iter().map(|one| proposal_document(one, &names, &operators)).collect::<Vec<_>>(),
+    });
+    context.output.data(&document, || text(&settings, &operators, &proposals, &names));
+    Ok(())
+}
+
+fn operator_document(operator: &OperatorKey, names: &KeyNames) -> Value {
+    let is_spare = operator.person != operator.key;
+    json!({
+        "name": operator.name, "key": public_key_to_text(&operator.key),
+        "person": public_key_to_text(&operator.person),
+        "spare_of": is_spare.then(|| names.get(&operator.person)),
+    })
+}
+
+fn proposal_document(
+    AccessProposal { id, pending, .. }: &AccessProposal,
+    names: &KeyNames,
+    operators: &[OperatorKey],
+) -> Value {
+    let change = |one| words::one_of(one, &pending.changes, names, operators);
+    json!({
+        "id": id.to_string(), "proposer": public_key_to_text(&pending.proposer),
+        "changes": pending.changes.iter().map(change).collect::<Vec<_>>(),
+        "approvals": persons_of(operators, &pending.approvals), "until": time(pending.until.0),
+    })
+}
+
+fn text(
+    settings: &AccessSettings,
+    operators: &[OperatorKey],
+    proposals: &[AccessProposal],
+    names: &KeyNames,
+) -> String {
+    if operators.is_empty() {
+        return "there are no operators, so clients, members and settings can never change".to_owned();
+    }
+    let persons: BTreeSet<_> = operators.iter().map(|operator| operator.person).collect();
+    let (need, timeouts) = (settings.approvals, settings.view_timeouts);
+    let mut lines = vec![
+        format!("{need} of {} operators must approve a change", persons.len()),
+        format!("the ledger is {}: {}", settings.registry.name(), words::meaning(settings.registry)),
+        format!(
+            "members replace a primary after {} ms; each failed attempt doubles this time, up to {} ms",
+            timeouts.first_ms, timeouts.longest_ms
+        ),
+    ];
+    for operator in operators {
+        let spare = match operator.person {
+            person if person == operator.key => String::new(),
+            person if operators.iter().any(|other| other.key == person) => {
+                format!("  spare key of {}", names.author(&person))
+            }
+            person => format!("  spare key of {}, whose first key was removed", names.author(&person)),
+        };
+        lines.push(format!("{:<12} {}{spare}", word(&operator.name), public_key_to_text(&operator.key)));
+    }
+    for AccessProposal { id, pending, .. } in proposals {
+        let have = persons_of(operators, &pending.approvals);
+        lines.push(format!(
+            "proposed {id}: {}\n  by {}, approved by {have} of {need}; {}",
+            words::changes(&pending.changes, names, operators),
+            names.author(&pending.proposer),
+            what_next(*id, usize::from(need).saturating_sub(have), pending.until.0)
+        ));
+        if words::is_abbreviated(&pending.changes) {
+            lines.push("  to see each new client: quorate operator list -o json".to_owned());
+        }
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,314 @@
+//! `quorate backup`: copies a node's ledger, checks the copy, and restores a node from it.
+
+mod state;
+
+use crate::commands::operate::verify::{self, Verify};
+use crate::context::{Context, load_config, read_genesis};
+use crate::failure::{Failure, Result};
+use crate::ledger_files::LedgerFiles;
+use crate::options::NodeFile;
+use crate::progress::Progress;
+use crate::schema::Document;
+use clap::Subcommand;
+use quorate_client::ErrorCode;
+use quorate_crypto::header_hash;
+use quorate_ledger::genesis_header;
+use quorate_proof::TrustRoot;
+use quorate_storage::RealDisk;
+use quorate_storage::backup::{Backup, BackupError, lock_for_reading, newest_certificate, newest_height};
+use quorate_storage::directory::has_running_node;
+use quorate_storage::state::{OpenedState, open_state};
+use quorate_types::{Header, LedgerId, Seq};
+use serde_json::json;
+use state::{ProvenState, Unproven};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Copy a node's ledger to a directory, or add new blocks to an earlier copy
+    ///
+    /// The node may be running.
+    Create {
+        /// Directory of the backup
+        out: PathBuf,
+        #[command(flatten)]
+        file: NodeFile,
+    },
+    /// Check everything in a backup against the genesis, as `quorate verify` does
+    Verify {
+        /// Directory of the backup
+        backup: PathBuf,
+        /// Also execute every block again, and compare the results and the state
+        #[arg(long)]
+        replay: bool,
+    },
+    /// Create the data directory of a node from a backup
+    #[command(
+        after_help = "The node then follows the ledger without voting, since a backup does not contain \
+                      the votes that the node has cast. To let the node vote, run this once it has \
+                      caught up: quorate node recover"
+    )]
+    Restore {
+        /// Directory of the backup
+        backup: PathBuf,
+        #[command(flatten)]
+        file: NodeFile,
+    },
+}
+
+/// How long to wait for the node to store the newest blocks and their certificates. The backup
+/// should include every block that was certified before the command started.
+const CONFIRMED_LIMIT: Duration = Duration::from_secs(10);
+/// How long to wait for the node to store all blocks up to the backup's checkpoint. The node may
+/// lack some of these blocks, because the checkpoint state can come from another node that is
+/// further ahead.
+const BLOCKS_LIMIT: Duration = Duration::from_secs(30);
+/// The interval at which the command polls the node's files for new blocks.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        let of = |code| Failure::new(code).what(error.to_string());
+        let in_use = || {
+            of(ErrorCode::StoreLocked)
+                .why("another job writes to this backup or reads it")
+                .fix("run this command again once that job has ended")
+        };
+        match &error {
+            BackupError::Io(path, error) => Failure::io(path, error),
+            BackupError::InUse(_) => in_use(),
+            BackupError::State(error) if error.is_in_use() => in_use(),
+            BackupError::State(error) if error.is_of_disk() => of(ErrorCode::Io),
+            BackupError::Gap { .. } => {
+                of(ErrorCode::BadInput)
+                    .why("the node has removed blocks that the backup lacks (retain-blocks)")
+                    .fix(
+                        "create a new backup in another directory, or add to this backup from a node \
+                         that keeps more blocks",
+                    )
+            }
+            BackupError::Short { .. } => of(ErrorCode::NotReady)
+                .why("the node that uses this directory is behind the other nodes, or is not running")
+                .fix("try again once quorate status shows that the node has caught up"),
+            BackupError::Older { .. } => of(ErrorCode::BadInput)
+                .why("the backup already has newer blocks than this node")
+                .fix("create the backup from a node that is not behind"),
+            BackupError::NoCheckpoint => of(ErrorCode::NotReady)
+                .why("the node has not reached a checkpoint since its last start, or the backup was interrupted")
+                .fix("start the node, then create the backup while it runs"),
+            BackupError::NoBeginning(_) => of(ErrorCode::NotReady)
+                .why("this node removed its old blocks, or never had them")
+                .fix("create the backup from another node, or after the next checkpoint"),
+            BackupError::OfANode(_) | BackupError::NoBackup(_) => of(ErrorCode::BadInput)
+                .why("a backup needs a directory of its own")
+                .fix("name a new or empty directory, or an earlier backup of this ledger"),
+            BackupError::Unfinished(..) => of(ErrorCode::LedgerInvalid)
+                .why("the first backup into this directory was interrupted, so the backup cannot restore a \
+                     node")
+                .fix("create the backup in another directory"),
+            _ => of(ErrorCode::LedgerInvalid),
+        }
+    }
+}
+
+pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Result {
+    let started = Instant::now();
+    let config = load_config(file)?;
+    let files = LedgerFiles::find(&config.node.dir)?;
+    let mut trust = files.follow(read_genesis(&config.node.genesis)?)?;
+    let mut backup = Backup::open(out, trust.ledger())?;
+    let had = backup.tip();
+    let source = Source::open(context, &files, &trust)?;
+    // This node may lag behind the others. So try to copy up to the ledger's newest certified
+    // block, or up to this node's newest block if that is higher.
+    let newest = source.newest()?.max(state::confirmed(context, &config, trust.ledger()).await);
+    source.copy(&mut backup, (Seq::ZERO, newest), CONFIRMED_LIMIT).await?;
+    let checkpoint = loop {
+        // The membership may have changed during the copy. Load any new members' keys, which are
+        // needed to verify the newest blocks.
+        trust = files.follow(trust)?;
+        let found = ProvenState::find(context, &config, &files, (&trust, out)).await?;
+        if let Some(height) = found.height().filter(|height| *height > backup.tip()) {
+            source.copy(&mut backup, (height, height), BLOCKS_LIMIT).await?;
+        }
+        trust = files.follow(trust)?;
+        backup.keep_handovers(&trust.handovers_to(trust.members().epoch()))?;
+        if found.store(&mut backup, &trust, out).await.map_err(|failure| failure.in_files(&files))? {
+            break backup.checkpoint()?.unwrap_or(Seq::ZERO);
+        }
+    };
+    let header = newest_header(&backup, &trust).map_err(|failure| failure.in_files(&files))?;
+    let height = backup.tip();
+    // Count the blocks that this run copied. Leave out heights below the backup's first block: the
+    // node had pruned them, so they were never copied.
+    let new = height.get().saturating_sub(had.get().max(backup.first().get().saturating_sub(1)));
+    let missing = newest.get().saturating_sub(height.get());
+    let document = json!({
+        "schema": "quorate.backup.create.v1",
+        "backup": out.display().to_string(),
+        "ledger": trust.ledger().to_string(),
+        "height": height.get(),
+        "had": had.get(),
+        "new": new,
+        "missing": missing,
+        "checkpoint": checkpoint.get(),
+        "epoch": header.epoch.get(),
+        "header": header_hash(&header).to_string(),
+        "seconds": started.elapsed().as_secs_f64(),
+    });
+    context.output.data(&document, || {
+        format!("{} holds the ledger up to block {height}; {new} blocks are new", out.display())
+    });
+    if missing > 0 {
+        context.output.note(format!(
+            "the backup lacks the ledger's {missing} newest blocks, up to block {newest}: this node does \
+             not yet have these blocks, or their proof. To add the blocks, run this command again while \
+             the node runs"
+        ));
+    }
+    Ok(())
+}
+
+/// The block files of the node.
+struct Source<'a> {
+    context: &'a Context,
+    files: &'a LedgerFiles,
+    ledger: LedgerId,
+    disk: RealDisk,
+}
+
+impl<'a> Source<'a> {
+    fn open(context: &'a Context, files: &'a LedgerFiles, trust: &TrustRoot) -> Result<Self> {
+        let disk = RealDisk::open(&files.blocks).map_err(|error| Failure::io(&files.blocks, &error))?;
+        Ok(Self { context, files, ledger: trust.ledger(), disk })
+    }
+
+    fn newest(&self) -> Result<Seq> {
+        newest_height(&self.disk, self.ledger).map_err(|error| Failure::io(&self.files.blocks, &error))
+    }
+
+    /// Copies the node's blocks into `backup`. Copying normally stops at the node's newest
+    /// certified block. If the caller has its own proof for later blocks, it passes the last such
+    /// height as `proven`, and those blocks are copied too. If the node is running, waits up to
+    /// `limit` for the backup to reach height `wanted`.
+    async fn copy(&self, backup: &mut Backup, (proven, wanted): (Seq, Seq), limit: Duration) -> Result {
+        let begun = Instant::now();
+        let progress = Progress::bytes(self.context.output, self.files.bytes());
+        loop {
+            let certificate = newest_certificate(&self.disk, self.ledger);
+            let certificate = certificate.map_err(|error| Failure::io(&self.files.blocks, &error))?;
+            let certified = certificate.map_or(Seq::ZERO, |certificate| certificate.height);
+            backup.copy_blocks(&self.disk, certified.max(proven), |read| progress.at(read))?;
+            let is_running = has_running_node(&self.files.data)
+                || matches!(open_state(&self.files.data, self.ledger), Ok(OpenedState::InUse));
+            if backup.tip() >= wanted || begun.elapsed() > limit || !is_running {
+                break;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        progress.finish();
+        Ok(())
+    }
+}
+
+/// Returns the header of the last block in the backup. First checks that the backup's newest
+/// certificate is valid and matches its block.
+fn newest_header(backup: &Backup, trust: &TrustRoot) -> Result<Header, Unproven> {
+    if let Some(certificate) = backup.newest_certificate()? {
+        trust.check_certificate(&certificate).map_err(|error| Unproven::Invalid(error.to_string()))?;
+        let header = backup.header(certificate.height)?;
+        if header.is_none_or(|header| header_hash(&header) != certificate.header) {
+            return Err(Unproven::Invalid(format!(
+                "the members signed another block at height {}",
+                certificate.height
+            )));
+        }
+    }
+    match backup.header(backup.tip())? {
+        Some(header) => Ok(header),
+        None => Ok(genesis_header(trust.genesis()).map_err(verify::unusable)?),
+    }
+}
+
+pub(crate) fn verify(context: &Context, backup: PathBuf, replay: bool) -> Result {
+    let _lock = lock_for_reading(&backup)?;
+    check_state(&backup, context.trust()?)?;
+    verify::run(context, &Verify { what: None, path: Some(backup), replay, jobs: None })
+}
+
+/// Checks that `backup` contains either a certified checkpoint state or the genesis state.
+/// Restoring a node requires one of the two. `quorate verify` alone is not enough, because it
+/// accepts a directory that has no state.
+fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoot)> {
+    let invalid = |what: &str, why: String| {
+        Failure::new(ErrorCode::LedgerInvalid)
+            .what(format!("{what} in {}", backup.display()))
+            .why(why)
+            .fix("use another backup, or update this one: quorate backup create")
+    };
+    let files = LedgerFiles::find(backup)?;
+    let trust = files.follow(trust)?;
+    let state = match files.open_state(&trust)? {
+        OpenedState::Open(state) => state,
+        OpenedState::NotClosed => {
+            let why = "the file is damaged, or the backup was interrupted";
+            return Err(invalid("the state file was not closed", why.to_owned()));
+        }
+        OpenedState::InUse => return Err(BackupError::InUse(backup.to_owned()).into()),
+        OpenedState::Empty => return Err(BackupError::NoCheckpoint.into()),
+    };
+    match state.proof() {
+        Some(proof) => {
+            let signed = trust.check_certificate(&proof.certificate);
+            signed
+                .map_err(|error| invalid("the certificate of the state is not valid", error.to_string()))?;
+        }
+        // A backup that was made before the ledger's first checkpoint holds the genesis state. That
+        // state needs no proof.
+        None if state.position().0 == Seq::ZERO => {}
+        None => return Err(BackupError::NoCheckpoint.into()),
+    }
+    Ok((files, trust))
+}
+
+pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Result {
+    let config = load_config(file)?;
+    let _lock = lock_for_reading(backup)?;
+    let (files, trust) = check_state(backup, read_genesis(&config.node.genesis)?)?;
+    verify::audit(context, &trust, &files, (false, None))?;
+    let (store, height) = quorate_node::init_from_backup(&config, backup)?;
+    let dir = config.node.dir.display().to_string();
+    let document = json!({
+        "schema": "quorate.backup.restore.v1",
+        "dir": dir,
+        "store": store.to_string(),
+        "height": height.get(),
+    });
+    context.output.data(&document, || format!("created {dir}, with the ledger up to block {height}"));
+    context.output.note(
+        "the node will follow the ledger without voting; to let the node vote, run this once it has \
+         caught up: quorate node recover",
+    );
+    Ok(())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "backup.create",
+        &[
+            ("backup", "string"),
+            ("ledger", "hash"),
+            ("height", "integer"),
+            ("had", "integer"),
+            ("new", "integer"),
+            ("missing", "integer"),
+            ("checkpoint", "integer"),
+            ("epoch", "integer"),
+            ("header", "hash"),
+            ("seconds", "number"),
+        ],
+        &[],
+    ),
+    ("backup.restore", &[("dir", "string"), ("store", "string"), ("height", "integer")], &[]),
+];

@@ -1,0 +1,297 @@
+//! Adds the state of the last checkpoint to a backup. Without this state, no node can be restored
+//! from the backup. The state is copied in parts, and only a few parts are in memory at a time.
+
+use crate::commands::operate::verify;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::ledger_files::LedgerFiles;
+use quorate_client::{Client, ClientError, ErrorCode};
+use quorate_crypto::header_hash;
+use quorate_crypto::sparse::parts::{hash_of, part_with, root_of};
+use quorate_ledger::transfer::Assembly;
+use quorate_ledger::{Machine, PartLeaves, StateProof, applications};
+use quorate_node::FileConfig;
+use quorate_proof::TrustRoot;
+use quorate_storage::backup::{Backup, BackupError};
+use quorate_storage::directory::has_running_node;
+use quorate_storage::state::{OpenedState, StateReader, is_damage, open_state};
+use quorate_storage::state_file::{self, StateFile};
+use quorate_types::{BlockCertificate, CertificateKind, Header, LedgerId, RegistryMode, Seq, StateParts};
+use std::path::Path;
+
+/// Why the files of a node cannot be backed up.
+pub(super) enum Unproven {
+    /// The node's ledger differs from what the members signed. The string gives the details.
+    Invalid(String),
+    Other(Box<Failure>),
+}
+
+impl<E: Into<Failure>> From<E> for Unproven {
+    fn from(error: E) -> Self {
+        Self::Other(Box::new(error.into()))
+    }
+}
+
+impl Unproven {
+    pub(super) fn in_files(self, files: &LedgerFiles) -> Failure {
+        match self {
+            Self::Other(failure) => *failure,
+            Self::Invalid(why) => Failure::new(ErrorCode::LedgerInvalid)
+                .what(format!("the ledger in {} is not what the members signed", files.named.display()))
+                .why(why)
+                .fix(
+                    "create the backup from another replica; quorate verify shows which of this replica's \
+                     blocks are good",
+                ),
+        }
+    }
+}
+
+/// Where a backup gets the state of a checkpoint.
+pub(super) enum ProvenState {
+    /// The ledger has no checkpoint yet.
+    None,
+    /// The node stopped between two checkpoints, so no certificate proves its stored state.
+    WithoutProof,
+    /// The state comes from the node's files.
+    File(StateReader, Box<StateProof>),
+    /// The state must be downloaded from gateways, in parts. The list of parts has already been
+    /// verified.
+    Gateways(Box<Client>, Box<StateParts>),
+}
+
+/// Returns the highest certified height that any member reports, or zero if no member answers. This
+/// function asks the members because the local node may be lagging or stopped, so its files may be
+/// out of date.
+pub(super) async fn confirmed(context: &Context, config: &FileConfig, ledger: LedgerId) -> Seq {
+    let Ok(near) = context.near(config, true) else { return Seq::ZERO };
+    let Ok(client) = near.client(None).await else { return Seq::ZERO };
+    if client.trust().ledger() != ledger {
+        return Seq::ZERO;
+    }
+    let reported = client.status().await.into_iter().filter_map(|(_, status)| status.ok());
+    reported.map(|status| Seq::new(status.certified)).max().unwrap_or(Seq::ZERO)
+}
+
+impl ProvenState {
+    /// Finds the state of the last checkpoint in the node's files. If the state file is locked,
+    /// asks gateways for the state instead. The file is locked while a node with store format 1 or
+    /// 2 is running. Temporary files go into `folder`.
+    pub(super) async fn find(
+        context: &Context,
+        config: &FileConfig,
+        files: &LedgerFiles,
+        (trust, folder): (&TrustRoot, &Path),
+    ) -> Result<Self> {
+        let state = match files.open_state(trust)? {
+            OpenedState::NotClosed => repaired(files, trust, folder)?,
+            opened => opened,
+        };
+        let is_checkpoint = |proof: &StateProof| proof.certificate.kind == CertificateKind::Checkpoint;
+        match state {
+            // A node that is catching up may have no checkpoint state in its files, so ask the
+            // gateways.
+            OpenedState::Open(state)
+                if state.position().0 > Seq::ZERO
+                    && !state.proof().is_some_and(is_checkpoint)
+                    && has_running_node(&files.data) =>
+            {
+                Self::ask(context, config, trust).await
+            }
+            OpenedState::Open(state) => Ok(match state.proof().cloned() {
+                Some(proof) => Self::File(state, Box::new(proof)),
+                None if state.position().0 == Seq::ZERO => Self::None,
+                None => Self::WithoutProof,
+            }),
+            OpenedState::Empty => Ok(Self::None),
+            OpenedState::NotClosed | OpenedState::InUse => Self::ask(context, config, trust).await,
+        }
+    }
+
+    /// Asks gateways which parts the state consists of. Verifies their answers against the
+    /// checkpoint's certificate, so no gateway needs to be trusted.
+    async fn ask(context: &Context, config: &FileConfig, trust: &TrustRoot) -> Result<Self> {
+        let mut context = context.clone();
+        if context.global.endpoint.is_empty() {
+            context.global.ask_node(config);
+        }
+        context.global.genesis = Some(config.node.genesis.display().to_string());
+        if trust.genesis().registry == RegistryMode::Private && !context.has_key() {
+            return Err(Failure::new(ErrorCode::BadKey)
+                .what("reading the state of this private ledger needs a key, but none was given")
+                .why("a running node gives the state only to registered clients and to operators")
+                .fix("name such a key: --key FILE"));
+        }
+        let client = context.client(None).await?;
+        // The membership may have changed since this command read the node's files. Therefore, also
+        // accept a certificate from any later epoch that the client knows.
+        let later = client.trust();
+        let is_proven = |parts: &StateParts| {
+            let certificate = &parts.certificate;
+            certificate.kind == CertificateKind::Checkpoint
+                && certificate.header == header_hash(&parts.header)
+                && root_of(&parts.parts) == Some(parts.header.state_root)
+                && [trust, &*later].iter().any(|trust| trust.check_certificate(certificate).is_ok())
+        };
+        let parts = client.state_parts(Seq::ZERO, |parts| is_proven(&parts).then_some(parts)).await;
+        match parts {
+            Ok(parts) => Ok(Self::Gateways(Box::new(client), Box::new(parts))),
+            // Every gateway keeps the state of the last checkpoint, so `NotFound` means that the
+            // ledger has no checkpoint yet.
+            Err(ClientError::NotFound(_)) => Ok(Self::None),
+            Err(ClientError::Unreachable(why)) => Err(Failure::new(ErrorCode::NotReady)
+                .what("no replica sent the state of the ledger")
+                .why(why)
+                .fix("correct this error, then run this command again")),
+            Err(other) => Err(other.into()),
+        }
+    }
+
+    /// The height of the checkpoint.
+    pub(super) fn height(&self) -> Option<Seq> {
+        match self {
+            Self::None | Self::WithoutProof => None,
+            Self::File(state, _) => Some(state.position().0),
+            Self::Gateways(_, parts) => Some(parts.header.height),
+        }
+    }
+
+    /// Checks the state and stores it in `backup`, unless `backup` already has the same state or a
+    /// later one. Returns `false` if the download failed because the gateways have replaced this
+    /// state with that of a newer checkpoint.
+    pub(super) async fn store(
+        self,
+        backup: &mut Backup,
+        trust: &TrustRoot,
+        folder: &Path,
+    ) -> Result<bool, Unproven> {
+        let held = backup.checkpoint()?;
+        if held.is_some() && held >= self.height() {
+            return Ok(true);
+        }
+        match self {
+            Self::None => {
+                let genesis = Machine::genesis(trust.genesis(), applications());
+                backup.finish_without_checkpoint(&genesis.map_err(verify::unusable)?)?;
+                Ok(true)
+            }
+            Self::WithoutProof => Err(BackupError::NoCheckpoint.into()),
+            Self::File(state, proof) => {
+                copy(&state, *proof, (backup, trust), folder)?;
+                Ok(true)
+            }
+            Self::Gateways(client, parts) => fetch(&client, *parts, (backup, trust)).await,
+        }
+    }
+}
+
+/// Opens the state of a node that was killed. Such a node has not closed its state file, so the
+/// file needs a repair before it can be read. A backup must not change the node's files, so this
+/// function repairs and opens a copy.
+fn repaired(files: &LedgerFiles, trust: &TrustRoot, folder: &Path) -> Result<OpenedState> {
+    let folder = tempfile::tempdir_in(folder).map_err(|error| Failure::io(folder, &error))?;
+    let [original, copy] = [&files.data, folder.path()].map(|folder| folder.join(state_file::NAME));
+    std::fs::copy(&original, &copy).map_err(|error| Failure::io(&original, &error))?;
+    // The node may have restarted and changed the file while it was being copied. Discard the copy
+    // if the node is running.
+    if matches!(files.open_state(trust)?, OpenedState::InUse) {
+        return Ok(OpenedState::InUse);
+    }
+    drop(StateFile::open(&copy).map_err(BackupError::from)?);
+    // Dropping `folder` deletes the copy, but the caller can still read it through the open file.
+    open_state(folder.path(), trust.ledger()).map_err(|error| files.unreadable_state(&error))
+}
+
+/// Checks that the members signed `header`, and that `backup` has the same block.
+fn check_block(
+    (header, certificate): (&Header, &BlockCertificate),
+    (backup, trust): (&Backup, &TrustRoot),
+) -> Result<(), Unproven> {
+    let height = header.height;
+    trust.check_certificate(certificate).map_err(|error| Unproven::Invalid(error.to_string()))?;
+    let Some(stored) = backup.header(height)? else {
+        return Err(BackupError::Short { tip: backup.tip(), state: height }.into());
+    };
+    let hashes = [header_hash(&stored), header_hash(header)];
+    if hashes == [certificate.header; 2] {
+        return Ok(());
+    }
+    Err(Unproven::Invalid(format!("the members signed another block at height {height}")))
+}
+
+/// Copies the state from the node's files.
+fn copy(
+    state: &StateReader,
+    StateProof { header, certificate }: StateProof,
+    (backup, trust): (&mut Backup, &TrustRoot),
+    folder: &Path,
+) -> Result<(), Unproven> {
+    check_block((&header, &certificate), (&*backup, trust))?;
+    let height = header.height;
+    let wrong = || Unproven::Invalid(format!("the state at height {height} does not match block {height}"));
+    let unreadable = |error: std::io::Error| match is_damage(&error) {
+        true => Unproven::Invalid(error.to_string()),
+        false => Failure::io(folder, &error).into(),
+    };
+    let hash = header_hash(&header);
+    if state.position() != (height, hash) || state.root(folder).map_err(unreadable)? != header.state_root {
+        return Err(wrong());
+    }
+    let mut draft = backup.begin_state()?;
+    for leaf in state.leaves_below(&[]).map_err(unreadable)? {
+        draft.add([leaf.map_err(unreadable)?]).map_err(BackupError::from)?;
+    }
+    backup.finish(draft, hash, certificate)?;
+    Ok(())
+}
+
+/// Fetches the state from gateways, part by part. Returns `false` if the gateways no longer keep
+/// the requested state.
+async fn fetch(
+    client: &Client,
+    StateParts { header, certificate, parts }: StateParts,
+    (backup, trust): (&mut Backup, &TrustRoot),
+) -> Result<bool, Unproven> {
+    check_block((&header, &certificate), (&*backup, trust))?;
+    let (height, depth) = (header.height, parts.len().trailing_zeros() as usize);
+    let mut slices =
+        Assembly::new(&header, parts.clone()).map_err(|error| Unproven::Invalid(error.to_string()))?;
+    let mut draft = backup.begin_state()?;
+    for (index, part) in (0..).zip(&parts) {
+        let expected = hash_of(part);
+        let is_part = |leaves: &PartLeaves| {
+            let borrowed = leaves.iter().map(|(key, value)| (&key[..], &value[..]));
+            part_with(depth, index as usize, borrowed).is_some_and(|found| hash_of(&found) == expected)
+        };
+        if is_part(&PartLeaves::new()) {
+            continue;
+        }
+        let fetched = client
+            .state_leaves((height, index), |answer| {
+                let asked = (answer.height, answer.index) == (height, index);
+                (asked && is_part(&answer.leaves)).then_some(answer.leaves)
+            })
+            .await;
+        let refused = match fetched {
+            Ok(leaves) => {
+                draft.add(leaves).map_err(BackupError::from)?;
+                continue;
+            }
+            Err(error) => error,
+        };
+        // The part may be too large for one message.
+        while let Some(from) = slices.cursor(index as usize) {
+            let fetched = client.state_slice((height, index), from, |slice| {
+                let asked = (slice.height, slice.index) == (height, index);
+                (asked && slices.accept_slice(&slice).is_ok()).then_some(slice.leaves)
+            });
+            match (fetched.await, &refused) {
+                (Ok(leaves), _) => draft.add(leaves).map_err(BackupError::from)?,
+                (Err(ClientError::NotFound(_)), _) | (_, ClientError::NotFound(_)) => return Ok(false),
+                (Err(_), _) => return Err(refused.into()),
+            }
+        }
+    }
+    backup.finish(draft, header_hash(&header), certificate)?;
+    Ok(true)
+}

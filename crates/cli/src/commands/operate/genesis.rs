@@ -1,0 +1,401 @@
+//! `quorate genesis`: creates, shows and checks the file that defines a ledger.
+
+mod warnings;
+
+use crate::clock::wall_ms;
+use crate::commands::operate::key::MemberFile;
+use crate::context::{Context, read_genesis};
+use crate::escape::shell_word;
+use crate::failure::{Failure, Result};
+use crate::names::{check_new, word};
+use crate::options::NewLedger;
+use crate::schema::{Document, Fields};
+use crate::text_files;
+use clap::{Args, Subcommand};
+use quorate_client::TrustRoot;
+use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier, public_key_from_text, public_key_to_text};
+use quorate_proof::genesis_file;
+use quorate_types::{
+    ErrorCode, Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, PublicKey, RegistryMode, Signature,
+};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use warnings::{addresses, warnings};
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create a genesis from the public keys of its members
+    New(NewGenesis),
+    /// Show a genesis, and how many faulty members it tolerates
+    Show {
+        /// Genesis file; by default the genesis of the ledger in use
+        file: Option<PathBuf>,
+    },
+    /// Print the ledger id, which is a hash of everything in the genesis except the addresses
+    Hash {
+        /// Genesis file; by default the genesis of the ledger in use
+        file: Option<PathBuf>,
+    },
+    /// Check that a genesis is valid, and warn of mistakes that nobody can correct later
+    Check {
+        /// Genesis file, or - to read from stdin
+        file: PathBuf,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct NewGenesis {
+    /// Name of the ledger
+    #[arg(long)]
+    pub(crate) name: String,
+    /// A member's member.toml file, followed by the address that other members connect to
+    #[arg(long = "member", required = true, value_name = "MEMBER.toml@HOST:PORT")]
+    pub(crate) members: Vec<String>,
+    /// Public key of a client that may write
+    #[arg(long = "client", value_name = "qpk1...")]
+    pub(crate) clients: Vec<String>,
+    /// Public key of an operator. Operators approve membership changes
+    #[arg(long = "operator", value_name = "qpk1...")]
+    pub(crate) operators: Vec<String>,
+    #[command(flatten)]
+    pub(crate) ledger: NewLedger,
+    /// Write https:// addresses into the genesis, for client APIs that use TLS
+    #[arg(long)]
+    pub(crate) https: bool,
+    /// File to write the genesis to
+    #[arg(long, default_value = "genesis.toml")]
+    pub(crate) out: PathBuf,
+}
+
+pub(crate) fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::New(options) => new(context, options),
+        Command::Show { file } => {
+            let trust = given_or_in_use(context, file.as_deref())?;
+            let mut document = document(&trust);
+            document["schema"] = json!("quorate.genesis.show.v1");
+            context.output.data(&document, || text(&trust));
+            Ok(())
+        }
+        Command::Hash { file } => {
+            let hash = given_or_in_use(context, file.as_deref())?.ledger().to_string();
+            let document = json!({ "schema": "quorate.genesis.hash.v1", "ledger": hash });
+            context.output.data(&document, || hash.clone());
+            Ok(())
+        }
+        Command::Check { file } => {
+            let trust = read_genesis(&file)?;
+            let mut document = document(&trust);
+            document["schema"] = json!("quorate.genesis.check.v1");
+            document["valid"] = json!(true);
+            let warnings = all_warnings(trust.genesis());
+            document["warnings"] = json!(warnings);
+            context.output.data(&document, || format!("valid\n{}", text(&trust)));
+            note(context, &warnings);
+            Ok(())
+        }
+    }
+}
+
+fn new(context: &Context, options: NewGenesis) -> Result {
+    let scheme = if options.https { "https" } else { "http" };
+    let members = options.members.iter().map(|text| read_member(text, scheme)).collect::<Result<Vec<_>>>()?;
+    let n = u16::try_from(members.len()).unwrap_or(u16::MAX);
+    let (clients, operators) =
+        (named_keys("client", &options.clients)?, named_keys("operator", &options.operators)?);
+    let genesis = Genesis {
+        name: options.name,
+        created: LedgerTime(wall_ms()),
+        app: options.ledger.app,
+        faults: options.ledger.faults.unwrap_or(n.saturating_sub(1) / 3),
+        allow_crash_only: options.ledger.allow_crash_only,
+        parameters: Parameters::default(),
+        approvals: u16::try_from(operators.len() / 2 + 1).unwrap_or(1),
+        members,
+        clients,
+        operators,
+        registry: options.ledger.registry.into(),
+    };
+    refuse_slips(&genesis)?;
+    create(context, genesis, &options.out)?;
+    context.output.note(
+        "the ledger begins with version 1 of its rules; once all members run, raise the version: quorate \
+         rules raise",
+    );
+    Ok(())
+}
+
+/// Rejects clearly wrong names and addresses in `genesis`, so that they never reach nodes or
+/// clients.
+fn refuse_slips(genesis: &Genesis) -> Result {
+    genesis.names().try_for_each(|name| check_new(name))?;
+    // Do not reject a bad address if the ledger has a single member; a warning is enough. The
+    // ledger can still work: the member has no peers, and clients can give the right address with
+    // `--endpoint`.
+    match addresses(genesis).into_iter().next().filter(|_| genesis.members.len() > 1) {
+        Some(fault) => Err(Failure::input(fault, "nodes and clients find the members by these addresses")
+            .fix("correct the address after the @ of --member")),
+        None => Ok(()),
+    }
+}
+
+/// Parses `keys` and names them. Each name is `kind` followed by the key's index, such as
+/// `client0`.
+fn named_keys(kind: &str, keys: &[String]) -> Result<Vec<NamedKey>> {
+    let mut seen = BTreeSet::new();
+    if let Some(twice) = keys.iter().find(|key| !seen.insert(*key)) {
+        return Err(Failure::input(
+            format!("--{kind} {} is given twice", word(twice)),
+            "each key belongs to one owner",
+        )
+        .fix("leave one of them out"));
+    }
+    let named = |(index, text): (usize, &String)| {
+        Ok(NamedKey { name: format!("{kind}{index}"), key: public_key(text)? })
+    };
+    keys.iter().enumerate().map(named).collect()
+}
+
+/// Reads the genesis from `file`. If `file` is `None`, returns the genesis of the ledger that the
+/// CLI is configured to use.
+fn given_or_in_use(context: &Context, file: Option<&Path>) -> Result<TrustRoot> {
+    match file {
+        Some(file) => read_genesis(file),
+        None => context.trust(),
+    }
+}
+
+fn public_key(text: &str) -> Result<PublicKey> {
+    public_key_from_text(text.trim()).map_err(|error| {
+        let failure = Failure::new(ErrorCode::BadKey).what(error.to_string());
+        if Path::new(text).is_file() {
+            failure
+                .why("it is the name of a file; a genesis needs the public key itself")
+                .fix(format!("print the public key: quorate key show {}", shell_word(text.as_bytes())))
+        } else {
+            failure
+                .why("a letter is missing or wrong")
+                .fix("copy the whole line that quorate key show FILE prints")
+        }
+    })
+}
+
+/// Reads a member given as `MEMBER.toml@HOST:PORT`. The file must be signed with both the member's
+/// vote key and its transport key, as proof that the member possesses them (G5).
+fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
+    let (path, address) = text.rsplit_once('@').ok_or_else(|| {
+        Failure::input(format!("{text:?} is not a member"), "a member is given as MEMBER.toml@HOST:PORT")
+            .fix("write it like this: --member alice/member.toml@10.0.0.1:7238")
+    })?;
+    let path = Path::new(path);
+    let content = text_files::read(path)?;
+    let member: MemberFile = toml::from_str(&content).map_err(|error| {
+        Failure::input(format!("{} cannot be read", path.display()), error.to_string())
+            .fix("use the replica's unchanged member.toml; to create one: quorate key new --role replica")
+    })?;
+    let (vote, transport) = (public_key(&member.vote)?, public_key(&member.transport)?);
+    for (which, key, proof) in
+        [("vote", vote, &member.vote_proof), ("transport", transport, &member.transport_proof)]
+    {
+        if !proves(key, &member, proof) {
+            return Err(Failure::new(ErrorCode::BadKey)
+                .what(format!("{}: the owner of the {which} key did not sign this file", path.display()))
+                .why("the key's signature in the file (its proof of possession) does not verify")
+                .fix(
+                    "create the keys and this file again on the member's machine: quorate key new --role \
+                     replica",
+                ));
+        }
+    }
+    Ok(GenesisMember {
+        name: member.name,
+        vote,
+        transport,
+        peer: address.to_owned(),
+        api: format!("{scheme}://{address}"),
+    })
+}
+
+fn proves(key: PublicKey, member: &MemberFile, proof: &str) -> bool {
+    let Ok(signature) = proof.parse::<Signature>() else { return false };
+    Ed25519Verifier.verify(&[Claim::new(key, member.signed_bytes(), signature, Rule::Strict)]) == [true]
+}
+
+fn create(context: &Context, genesis: Genesis, out: &Path) -> Result {
+    if out.exists() {
+        return Err(Failure::new(ErrorCode::AlreadyInitialised)
+            .what(format!("{} exists", out.display()))
+            .why("an existing genesis is never overwritten")
+            .fix("choose another file: --out FILE"));
+    }
+    let printed = genesis_file::print(&genesis);
+    let trust = TrustRoot::from_genesis(genesis).map_err(|error| {
+        Failure::new(ErrorCode::BadGenesis)
+            .what("no valid genesis can be created with these options")
+            .why(error.to_string())
+            .fix("correct the options")
+    })?;
+    std::fs::write(out, printed).map_err(|error| Failure::io(out, &error))?;
+    let mut document = document(&trust);
+    document["schema"] = json!("quorate.genesis.new.v1");
+    document["file"] = json!(out.display().to_string());
+    let warnings = all_warnings(trust.genesis());
+    document["warnings"] = json!(warnings);
+    context.output.data(&document, || text(&trust));
+    note(context, &warnings);
+    Ok(())
+}
+
+fn note(context: &Context, warnings: &[String]) {
+    for warning in warnings {
+        context.output.note(format!("warning: {warning}"));
+    }
+}
+
+fn all_warnings(genesis: &Genesis) -> Vec<String> {
+    let applications = quorate_ledger::applications();
+    let names: Vec<String> = applications.iter().map(|application| application.name().to_owned()).collect();
+    warnings(genesis, wall_ms(), &names)
+}
+
+fn document(trust: &TrustRoot) -> Value {
+    let genesis = trust.genesis();
+    let quorums = trust.members().quorums();
+    let members: Vec<Value> = genesis
+        .members
+        .iter()
+        .map(|member| {
+            json!({
+                "name": member.name, "vote": public_key_to_text(&member.vote),
+                "transport": public_key_to_text(&member.transport), "peer": member.peer, "api": member.api,
+            })
+        })
+        .collect();
+    let operators: Vec<Value> = genesis
+        .operators
+        .iter()
+        .map(|operator| json!({ "name": operator.name, "key": public_key_to_text(&operator.key) }))
+        .collect();
+    json!({
+        "name": genesis.name,
+        "ledger": trust.ledger().to_string(),
+        "created": crate::output::time(genesis.created.0),
+        "n": quorums.members(),
+        "f": quorums.faults(),
+        "quorum": quorums.strong(),
+        "crash_only": quorums.is_crash_only(),
+        "arithmetic": quorums.explain(),
+        "members": members,
+        "clients": genesis.clients.len(),
+        "operators": operators,
+        "approvals": genesis.approvals,
+        "registry": genesis.registry.name(),
+    })
+}
+
+fn text(trust: &TrustRoot) -> String {
+    let genesis = trust.genesis();
+    let mut lines = vec![
+        format!("ledger   {}", word(&genesis.name)),
+        format!("id       {}", trust.ledger()),
+        format!("created  {}", crate::output::time(genesis.created.0)),
+        format!("quorum   {}", trust.members().quorums().explain()),
+    ];
+    for member in &genesis.members {
+        lines.push(format!(
+            "member   {}  {}  {}",
+            word(&member.name),
+            word(&member.peer),
+            public_key_to_text(&member.vote)
+        ));
+    }
+    for operator in &genesis.operators {
+        lines.push(format!("operator {}  {}", word(&operator.name), public_key_to_text(&operator.key)));
+    }
+    lines.push(format!(
+        "changes  {} of {} operators must approve a change of the members",
+        genesis.approvals.max(1),
+        genesis.operators.len()
+    ));
+    let registry = match genesis.registry {
+        RegistryMode::Open => "any key may send transactions".to_owned(),
+        RegistryMode::Closed => format!("{} registered keys may send transactions", genesis.clients.len()),
+        RegistryMode::Private => {
+            format!(
+                "{} registered keys may send transactions; only these and the operators may read",
+                genesis.clients.len()
+            )
+        }
+    };
+    lines.push(format!("clients  {registry}"));
+    lines.join("\n")
+}
+
+const GENESIS: Fields = &[
+    ("name", "string"),
+    ("ledger", "hash"),
+    ("created", "time"),
+    ("n", "integer"),
+    ("f", "integer"),
+    ("quorum", "integer"),
+    ("crash_only", "boolean"),
+    ("arithmetic", "string"),
+    ("members", "objects"),
+    ("clients", "integer"),
+    ("operators", "objects"),
+    ("approvals", "integer"),
+    ("registry", "string"),
+];
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    ("genesis.check", GENESIS, &[("valid", "boolean"), ("warnings", "strings")]),
+    ("genesis.hash", &[("ledger", "hash")], &[]),
+    ("genesis.new", GENESIS, &[("file", "string"), ("warnings", "strings")]),
+    ("genesis.show", GENESIS, &[]),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_crypto::{Ed25519Signer, Signer};
+
+    fn example() -> Genesis {
+        let key = |seed| Ed25519Signer::from_seed(&[seed; 32]).public_key();
+        let member = |name: &str, seed| GenesisMember::new(name.to_owned(), key(seed), key(seed + 100));
+        let members = vec![member("alice", 1), member("dave\u{1b}[2K\rclients  1", 2)];
+        let mut genesis = Genesis::new("trade", LedgerTime(1), members);
+        genesis.allow_crash_only = true;
+        genesis.operators = vec![NamedKey { name: "op".to_owned(), key: key(3) }];
+        genesis.approvals = 2;
+        genesis
+    }
+
+    /// Members check that they agree on a genesis by comparing their printouts of it. So a name
+    /// that contains control characters must not be able to add fake lines to the printout.
+    #[test]
+    fn the_text_shows_what_members_agree_on() {
+        let trust = TrustRoot::from_genesis(example()).unwrap();
+        let text = text(&trust);
+        assert!(text.contains("2 of 1 operators must approve"), "{text}");
+        assert!(text.contains(&public_key_to_text(&trust.genesis().operators[0].key)), "{text}");
+        assert_eq!(text.lines().filter(|line| line.starts_with("clients")).count(), 1, "{text}");
+        assert!(!text.contains('\u{1b}') && !text.contains('\r'), "{text}");
+    }
+
+    #[test]
+    fn slips_are_refused_before_the_genesis_exists() {
+        let mut genesis = example();
+        assert!(refuse_slips(&genesis).unwrap_err().sentence().contains("control characters"));
+        genesis.members[1].name = "dave".to_owned();
+        assert!(refuse_slips(&genesis).is_ok());
+        genesis.members[1].peer = "10.0.0.1".to_owned();
+        assert!(refuse_slips(&genesis).unwrap_err().sentence().contains("no port"));
+        let key = public_key_to_text(&genesis.members[0].vote);
+        let twice = named_keys("client", &[key.clone(), key.clone()]).unwrap_err().sentence();
+        assert!(twice.contains(&format!("--client {key} is given twice")), "{twice}");
+        assert!(
+            named_keys("client", &[key[1..].to_owned()]).unwrap_err().sentence().contains("missing or wrong")
+        );
+    }
+}

@@ -1,0 +1,218 @@
+//! `quorate health`: tells scripts and orchestrators whether replicas accept transactions. With
+//! `--deep`, the command also commits a transaction to prove that the ledger works.
+
+use crate::context::Context;
+use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, local_replicas};
+use crate::failure::{Failure, Result};
+use crate::outcome::committed;
+use crate::schema::Document;
+use quorate_client::{Client, ErrorCode, Operations, Outcome, v1};
+use quorate_types::Quorums;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// The empty transaction that `--deep` committed.
+struct Commit {
+    height: u64,
+    signatures: usize,
+    latency: Duration,
+}
+
+/// How many replicas have the same block at one height.
+struct Agreement {
+    height: u64,
+    /// How many replicas have the block that a quorum signed.
+    replicas: usize,
+    /// How many replicas answered.
+    of: usize,
+}
+
+pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
+    let client = context.client(None).await?;
+    let answers = client.status().await;
+    let no_quorum = no_quorum(&answers, &local_replicas(context), &client.trust().members().quorums());
+    let ready = no_quorum.is_none() && answers.iter().any(|(_, answer)| is_ready(answer));
+    let (mut commit, mut agreement) = (None, None);
+    if deep {
+        let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        // Send no transaction while replicas disagree on a block's result. The transaction would
+        // get no outcome. Worse, it would use up one of the window's remaining slots. The replicas
+        // need a free slot to resolve their disagreement, and until then the window gains no new
+        // slots.
+        if let Some(results) = TwoResults::found(client.trust().members(), statuses()) {
+            return Err(Failure::new(ErrorCode::NoQuorum)
+                .what(format!("not healthy: {}", results.text()))
+                .why("no result has a quorum, so neither this block nor a later one can be certified")
+                .fix("quorate why"));
+        }
+        if let Some(halted) = statuses().find(|status| status.state == "halted") {
+            return Err(Failure::new(ErrorCode::AnswerInvalid)
+                .what(format!("not healthy: {} stopped voting", halted.node))
+                .why(halted.why.clone())
+                .fix("quorate why"));
+        }
+        commit = Some(commit_empty(&client, no_quorum.as_deref()).await?);
+        agreement = compare_blocks(&client, &answers).await?;
+    }
+    let healthy = ready || deep;
+    let members = client.trust().members().count();
+    let mut document = json!({
+        "schema": "quorate.health.v1", "healthy": healthy,
+        "nodes": answers.iter().map(node).collect::<Vec<_>>(),
+    });
+    if let Some(commit) = &commit {
+        document["commit"] = json!({
+            "height": commit.height, "signatures": commit.signatures, "members": members,
+            "latency_us": u64::try_from(commit.latency.as_micros()).unwrap_or(u64::MAX),
+        });
+    }
+    if let Some(found) = &agreement {
+        document["agreement"] = json!({ "height": found.height, "replicas": found.replicas, "of": found.of });
+    }
+    context.output.data(&document, || match &commit {
+        None => lines(&answers, no_quorum.as_deref()),
+        Some(commit) => {
+            let agree = agreement.as_ref().map_or(String::new(), |found| {
+                format!(
+                    "; {} of {} replicas have the block {} that a quorum signed",
+                    found.replicas, found.of, found.height
+                )
+            });
+            format!(
+                "healthy: an empty transaction committed in block {} with {} of {members} signatures in \
+                 {:.1} ms{agree}",
+                commit.height,
+                commit.signatures,
+                commit.latency.as_secs_f64() * 1_000.0
+            )
+        }
+    });
+    Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
+}
+
+/// Returns an explanation if too few replicas are voting to form a quorum. This check is needed in
+/// addition to `is_ready`, because a replica may accept transactions even without a quorum: it
+/// cannot tell whether its connected peers are voting.
+fn no_quorum(
+    answers: &[(String, Result<v1::Status, String>)],
+    local: &BTreeSet<String>,
+    quorums: &Quorums,
+) -> Option<String> {
+    let statuses = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+    let (exit, verdict) = Voters::connected(statuses, local).verdict(quorums);
+    (exit == NO_QUORUM_EXIT).then_some(verdict)
+}
+
+/// Whether the replica that sent `answer` accepts transactions. The `/readyz` endpoint applies the
+/// same rule. The function checks `state` as well as `not_ready`, because older releases never set
+/// `not_ready`.
+fn is_ready(answer: &Result<v1::Status, String>) -> bool {
+    answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
+}
+
+/// Why a replica accepts no transactions.
+fn why_not(status: &v1::Status) -> &str {
+    if status.not_ready.is_empty() { &status.why } else { &status.not_ready }
+}
+
+fn node((url, answer): &(String, Result<v1::Status, String>)) -> Value {
+    let ready = is_ready(answer);
+    match answer {
+        Ok(status) => {
+            json!({ "api": url, "node": status.node, "ready": ready, "state": status.state, "why": why_not(status) })
+        }
+        Err(why) => json!({ "api": url, "ready": ready, "state": "unreachable", "why": why }),
+    }
+}
+
+fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&str>) -> String {
+    let line = |(url, answer): &(String, Result<v1::Status, String>)| match answer {
+        Ok(status) if is_ready(answer) => match no_quorum {
+            None => format!("healthy: {} has executed block {}", status.node, status.executed),
+            Some(why) => format!("not healthy: {} votes, but there is {why}", status.node),
+        },
+        Ok(status) => {
+            format!("not healthy: {} is in state {}: {}", status.node, status.state, why_not(status))
+        }
+        Err(why) => format!("not healthy: {url}: {why}"),
+    };
+    answers.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
+/// other. If the replicas lack a quorum, the caller passes the reason in `no_quorum`. The error for
+/// a failed commit then includes that reason.
+async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
+    let begin = Instant::now();
+    let outcome = client.execute(&Operations::default()).await?;
+    let latency = begin.elapsed();
+    match outcome.done() {
+        Some(done) => {
+            let signatures = done.verified.signers.len();
+            Ok(Commit { height: done.verified.height.get(), signatures, latency })
+        }
+        None => Err(not_committed(outcome, no_quorum)),
+    }
+}
+
+fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
+    let code = outcome.code().unwrap_or(ErrorCode::Unknown);
+    // The transaction did not commit, so `committed` returns an error that explains why. Build the
+    // failure message from that error.
+    let Err(failure) = committed(outcome) else { return Failure::new(code) };
+    match (code, no_quorum) {
+        (ErrorCode::Unregistered, _) => {
+            failure.what("the health is unknown: the ledger accepts no transaction from this key")
+        }
+        (_, Some(why)) => {
+            failure.what("not healthy: an empty transaction did not commit").why(why).fix("quorate why")
+        }
+        _ => failure.what("not healthy: an empty transaction did not commit").fix("quorate why"),
+    }
+}
+
+/// Checks that the replicas have the same block. Compares them at the highest height for which
+/// every replica has a certificate. Skips replicas that have pruned the block. Returns `None` if no
+/// block is certified.
+async fn compare_blocks(
+    client: &Client,
+    answers: &[(String, Result<v1::Status, String>)],
+) -> Result<Option<Agreement>> {
+    let certified = answers.iter().filter_map(|(_, answer)| Some(answer.as_ref().ok()?.certified));
+    let Some(height) = certified.filter(|height| *height > 0).min() else { return Ok(None) };
+    // Fetch the block with `client.block`, which verifies it against the genesis. The verified
+    // block is the reference: every replica must report the same hash.
+    let block = client.block(height).await?;
+    let hashes = client.hashes_at(height).await;
+    let mut found = Agreement { height, replicas: 0, of: 0 };
+    for (url, hash) in hashes {
+        let Ok(hash) = hash else { continue };
+        found.of += 1;
+        if hash == block.hash {
+            found.replicas += 1;
+        } else if block.certificate.is_some() {
+            return Err(Failure::new(ErrorCode::AnswerInvalid)
+                .what(format!("block {height} at {url} differs from the block that a quorum signed"))
+                .why(format!(
+                    "the header from this replica has the hash {hash}, but the header that the quorum \
+                     signed has the hash {}",
+                    block.hash
+                ))
+                .fix(
+                    "do not use this replica as a gateway; on its machine, check its files: quorate \
+                     verify DIR",
+                ));
+        }
+    }
+    Ok(Some(found))
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "health",
+    &[("healthy", "boolean"), ("nodes", "objects")],
+    &[("commit?", "object"), ("agreement?", "object")],
+)];
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,172 @@
+//! `quorate key`: creates and shows key files, and signs HTTP tokens.
+
+use crate::clock::{millis, wall_ms};
+use crate::context::Context;
+use crate::escape::shell_word;
+use crate::failure::{Failure, Result};
+use crate::names::check_new;
+use crate::options::duration;
+use crate::schema::Document;
+use clap::Subcommand;
+use quorate_crypto::{Ed25519Signer, KeyError, Signer, public_key_to_text};
+use quorate_proof::AccessToken;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Key {
+    /// Create a key
+    New {
+        /// File to write the key to. With --role replica, give a directory instead
+        #[arg(long)]
+        out: PathBuf,
+        /// `client` and `operator` create one key. `replica` creates the two keys of a member, and
+        /// writes their public parts to member.toml
+        #[arg(long, value_parser = ["client", "operator", "replica"], default_value = "client")]
+        role: String,
+        /// Name of the member in member.toml; by default the name of the directory
+        #[arg(long)]
+        name: Option<String>,
+    },
+    /// Print the public key of a key file
+    Show {
+        /// The key file
+        file: PathBuf,
+    },
+    /// Create an HTTP token for a private ledger: an `authorization` header, signed with --key
+    Token {
+        /// How long the token is valid, at most a day
+        #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
+        valid_for: Duration,
+    },
+}
+
+/// The contents of member.toml. A future member uses this file to give its public keys to the
+/// author of the genesis.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MemberFile {
+    pub(crate) format: u32,
+    pub(crate) name: String,
+    pub(crate) vote: String,
+    pub(crate) transport: String,
+    /// The vote key's signature on the name and both public keys. It proves that the owner of the
+    /// vote key created this file (G5).
+    pub(crate) vote_proof: String,
+    pub(crate) transport_proof: String,
+}
+
+impl MemberFile {
+    /// Encodes the name and the two public keys. The vote key and the transport key each sign the
+    /// result.
+    pub(crate) fn signed_bytes(&self) -> Vec<u8> {
+        let mut bytes = b"quorate/member-proof/v1\0".to_vec();
+        for text in [&self.name, &self.vote, &self.transport] {
+            bytes.extend(u16::try_from(text.len()).unwrap_or(u16::MAX).to_be_bytes());
+            bytes.extend(text.as_bytes());
+        }
+        bytes
+    }
+}
+
+fn new_key(context: &Context, path: &Path) -> Result<Ed25519Signer> {
+    let (key, passphrase) = (Ed25519Signer::generate(), context.passphrase()?);
+    if passphrase.as_ref().is_some_and(|passphrase| passphrase.is_empty()) {
+        return Err(KeyError::EmptyPassphrase(path.display().to_string()).into());
+    }
+    key.write_file(path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?;
+    Ok(key)
+}
+
+pub(crate) fn run(context: &Context, command: &Key) -> Result {
+    match command {
+        Key::New { out, role, name } if role == "replica" => new_replica(context, out, name.as_deref()),
+        Key::New { out, role, name } => {
+            if name.is_some() {
+                context.output.note("warning: --name has no effect: only the keys of a replica have a name");
+            }
+            let key = new_key(context, out)?;
+            let public = public_key_to_text(&key.public_key());
+            let document = json!({
+                "schema": "quorate.key.new.v1", "role": role, "files": [out.display().to_string()], "public": public,
+            });
+            context.output.data(&document, || public.clone());
+            Ok(())
+        }
+        Key::Show { file } if file.is_dir() => Err(Failure::input(
+            format!("{} is a directory", file.display()),
+            "the keys of a replica are the files vote.pem and transport.pem in its directory",
+        )
+        .fix(format!("quorate key show {}", shell_word(file.join("vote.pem").as_os_str().as_bytes())))),
+        Key::Show { file } => {
+            let key = context.read_key(file)?;
+            let public = public_key_to_text(&key.public_key());
+            let hex = hex::encode(key.public_key().0);
+            let document = json!({ "schema": "quorate.key.show.v1", "public": public, "hex": hex });
+            context.output.data(&document, || public.clone());
+            Ok(())
+        }
+        Key::Token { valid_for } => token(context, *valid_for),
+    }
+}
+
+fn token(context: &Context, valid_for: Duration) -> Result {
+    let ledger = context.ledger()?;
+    let key = context.own_key()?;
+    let lasts = millis(valid_for);
+    if lasts > AccessToken::LONGEST_MS {
+        return Err(Failure::input("--valid-for is too long", "a token is valid for a day at most")
+            .fix("choose a shorter time, and create new tokens when needed"));
+    }
+    let until = wall_ms() + lasts;
+    let header = format!("authorization: {}", AccessToken::issue(&key, &ledger, until).to_header());
+    let document = json!({
+        "schema": "quorate.key.token.v1", "header": header, "until": crate::output::time(until),
+    });
+    context.output.data(&document, || header.clone());
+    Ok(())
+}
+
+fn new_replica(context: &Context, dir: &Path, name: Option<&str>) -> Result {
+    let absolute = std::path::absolute(dir).map_err(|error| Failure::io(dir, &error))?;
+    let from_dir =
+        || absolute.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = name.map_or_else(from_dir, ToOwned::to_owned);
+    check_new(&name)?;
+    std::fs::create_dir_all(dir).map_err(|error| Failure::io(dir, &error))?;
+    let files = ["vote.pem", "transport.pem", "member.toml"].map(|file| dir.join(file));
+    if let Some(taken) = files.iter().find(|path| path.exists()) {
+        return Err(KeyError::Exists(taken.display().to_string()).into());
+    }
+    let (vote, transport) = (new_key(context, &files[0])?, new_key(context, &files[1])?);
+    let mut member = MemberFile {
+        format: 1,
+        name,
+        vote: public_key_to_text(&vote.public_key()),
+        transport: public_key_to_text(&transport.public_key()),
+        vote_proof: String::new(),
+        transport_proof: String::new(),
+    };
+    member.vote_proof = vote.sign(&member.signed_bytes()).to_string();
+    member.transport_proof = transport.sign(&member.signed_bytes()).to_string();
+    let text = toml::to_string(&member).expect("a member must have a TOML form");
+    std::fs::write(&files[2], text).map_err(|error| Failure::io(&files[2], &error))?;
+    let document = json!({
+        "schema": "quorate.key.new.v1", "role": "replica", "public": member.vote,
+        "files": files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>(),
+    });
+    context.output.data(&document, || member.vote.clone());
+    context.output.note(format!(
+        "next: give {} to the person who creates the genesis; keep the .pem files secret",
+        files[2].display()
+    ));
+    Ok(())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    ("key.new", &[("role", "string"), ("public", "string"), ("files", "strings")], &[]),
+    ("key.show", &[("public", "string"), ("hex", "hash")], &[]),
+];

@@ -1,0 +1,220 @@
+//! `quorate node`: sets up, runs and recovers one node.
+
+use super::member;
+use crate::context::{Context, load_config};
+use crate::failure::{Failure, Result};
+use crate::guarded::reap_orphans;
+use crate::options::NodeFile;
+use crate::parent::die_with;
+use crate::schema::Document;
+use clap::Subcommand;
+use quorate_node::{Downgrade, FileConfig};
+use quorate_types::ErrorCode;
+use serde_json::json;
+use std::io::IsTerminal;
+use std::net::SocketAddr;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Node {
+    /// Create the data directory of a new member
+    Init {
+        #[command(flatten)]
+        file: NodeFile,
+        /// Prepare a node that is not listed in the genesis; `member add` makes the node a member
+        /// later
+        #[arg(long)]
+        join: bool,
+    },
+    /// Run a node until SIGTERM
+    Run {
+        #[command(flatten)]
+        file: NodeFile,
+        /// TCP address of the client API; by default the api.listen setting
+        #[arg(long)]
+        listen: Option<SocketAddr>,
+        /// UDP address on which to listen for other members; by default the peer.listen setting
+        #[arg(long)]
+        peer_listen: Option<SocketAddr>,
+        /// Die when the process with this pid dies
+        #[arg(long, hide = true)]
+        with_parent: Option<u32>,
+    },
+    /// Convert a stopped node's data directory to an older store format, which older releases can read
+    Downgrade {
+        /// The store format. Format 3 is also possible after a raise of the rules
+        #[arg(long, value_name = "N", default_value = "1", value_parser = ["1", "3"])]
+        store_format: String,
+        #[command(flatten)]
+        file: NodeFile,
+    },
+    /// Replace the lost disk of a member
+    #[command(after_help = "Run this command twice on the machine that lost its disk:\n  1. While the node \
+                            is stopped. The command creates an empty data directory. The node can then \
+                            run, but does not vote yet.\n  2. Once the node runs and follows the ledger. \
+                            Pass the key of a client or operator with --key. The command asks the members \
+                            to admit the data directory. Then the node votes again.")]
+    Recover {
+        #[command(flatten)]
+        file: NodeFile,
+    },
+    /// Show the state of one node
+    Status {
+        #[command(flatten)]
+        file: NodeFile,
+    },
+}
+
+/// Loads a node's configuration. The option `--passphrase-file` overrides the configured passphrase
+/// file.
+fn config_of(context: &Context, file: &NodeFile) -> Result<FileConfig> {
+    let mut config = load_config(file)?;
+    if context.global.has_passphrase_option {
+        config.node.key_passphrase_file = context.global.passphrase_file.clone();
+    }
+    Ok(config)
+}
+
+pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
+    let config = config_of(context, file)?;
+    let store = if join { quorate_node::init_recovered(&config)? } else { quorate_node::init(&config)? };
+    let dir = config.node.dir.display().to_string();
+    let document = json!({ "schema": "quorate.node.init.v1", "dir": dir, "store": store.to_string() });
+    context.output.data(&document, || format!("created {dir}"));
+    Ok(())
+}
+
+pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) -> Result {
+    let config = config_of(context, file)?;
+    let dir = config.node.dir.display().to_string();
+    let format = if store_format == "3" {
+        quorate_node::downgrade_log(&config)?
+    } else if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
+        let why = format!(
+            "this member has declared itself ready for version {} of the rules, but no release that uses \
+             store format 1 supports that version",
+            mark.version
+        );
+        return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)
+            .fix("keep this program, or go back only to store format 3 with --store-format 3"));
+    } else {
+        1
+    };
+    let document = json!({ "schema": "quorate.node.downgrade.v1", "dir": dir, "format": format });
+    context.output.data(&document, || format!("{dir} has store format {format}"));
+    context
+        .output
+        .note("next: start the older program; running this release would migrate the directory again");
+    Ok(())
+}
+
+/// Restores a member that has lost its disk (L2). The user runs the command twice. The first run
+/// creates a new data directory. The node can then follow the ledger, but cannot vote. The second
+/// run asks the members to admit the new directory, so that the node can vote again.
+pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
+    let config = load_config(file)?;
+    let dir = config.node.dir.display().to_string();
+    if !quorate_node::is_initialised(&config.node.dir) {
+        let store = quorate_node::init_recovered(&config)?;
+        let document = json!({ "schema": "quorate.node.recover.v1", "step": "store", "dir": dir, "store": store.to_string() });
+        context.output.data(&document, || {
+            format!(
+                "created {dir}: with this data directory the node follows the ledger, \
+                 but does not vote yet"
+            )
+        });
+        context.output.note(
+            "next: start the node, and once it follows the ledger, run this command again with the key of a \
+             client or operator",
+        );
+        return Ok(());
+    }
+    member::recover(&context.near(&config, true)?, &config).await
+}
+
+/// Turns transparent huge pages off for this process. Huge pages speed up access to a large cache,
+/// but cost a varying amount of extra resident memory, up to 40 MiB. The node calls this function
+/// if the operator has reduced the cache size, since that operator probably values low and steady
+/// memory use over speed.
+fn avoid_huge_pages() {
+    // Ignore an error: the node still works with huge pages, and only uses more memory.
+    let _ = nix::sys::prctl::set_thp_disable(true);
+}
+
+/// Runs a node until a signal stops it.
+pub(crate) fn run(
+    context: &Context,
+    file: &NodeFile,
+    (listen, peer_listen): (Option<SocketAddr>, Option<SocketAddr>),
+    with_parent: Option<u32>,
+) -> Result {
+    if let Some(parent) = with_parent {
+        die_with(parent)?;
+    }
+    let damaged_store_exit = damaged_store_exit()?;
+    let mut config = config_of(context, file)?;
+    config.api.listen = listen.unwrap_or(config.api.listen);
+    config.peer.listen = peer_listen.unwrap_or(config.peer.listen);
+    quorate_node::init_logging(&config, std::io::stderr().is_terminal()).map_err(|why| {
+        Failure::new(ErrorCode::BadConfig)
+            .what("log.level is not valid")
+            .why(why)
+            .fix("correct log.level in the configuration file, or QUORATE_LOG__LEVEL")
+    })?;
+    if !quorate_node::is_initialised(&config.node.dir) {
+        return Err(Failure::new(ErrorCode::NotInitialised)
+            .what(format!("{} is not initialised", config.node.dir.display())));
+    }
+    crate::panics::report_to(&config.node.dir);
+    if config.storage.cache_mib < FileConfig::default().storage.cache_mib {
+        avoid_huge_pages();
+    }
+    crate::runtime::run(crate::runtime::new(config.threads.runtime)?, async move {
+        if std::process::id() == 1 {
+            // As PID 1 of a container, the node inherits all orphaned processes. It must reap them,
+            // or they remain zombies.
+            tokio::spawn(reap_orphans(None));
+        }
+        let stop = quorate_node::stop_signal(std::io::stderr().is_terminal());
+        let stop = stop.map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))?;
+        quorate_node::run(config, |_| {}, stop).await.map_err(|error| {
+            let failure = Failure::from(error);
+            match damaged_store_exit.filter(|_| failure.code == ErrorCode::StoreCorrupt) {
+                Some(exit) => failure.exiting(exit),
+                None => failure,
+            }
+        })
+    })
+}
+
+/// The exit code that the service manager wants after a damaged store. By default, that error
+/// shares its code with a failed disk, although only the latter is worth another start. This is no
+/// option or configuration key, because older programs would refuse a unit file that sets one.
+fn damaged_store_exit() -> Result<Option<u8>> {
+    const NAME: &str = "QUORATE_DAMAGED_STORE_EXIT";
+    let Some(value) = std::env::var_os(NAME).filter(|value| !value.is_empty()) else { return Ok(None) };
+    let exit = value.to_str().and_then(|text| text.parse::<std::num::NonZeroU8>().ok());
+    exit.map(|exit| Some(exit.get())).ok_or_else(|| {
+        Failure::new(ErrorCode::BadConfig)
+            .what(format!("{NAME} is not valid"))
+            .why(format!("{value:?} is not an exit code from 1 to 255"))
+            .fix("set it to such a number, or remove it")
+    })
+}
+
+/// Shows the status of the node that `file` configures.
+pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
+    let config = load_config(file)?;
+    let mut context = context.clone();
+    context.global.ask_node(&config);
+    context.global.genesis = Some(config.node.genesis.display().to_string());
+    crate::commands::operate::status::run(&context).await.map(|_| ())
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    ("node.init", &[("dir", "string"), ("store", "string")], &[]),
+    (
+        "node.recover",
+        &[("step", "string"), ("store", "string")],
+        &[("dir?", "string"), ("height?", "integer"), ("effective_from?", "integer"), ("epoch?", "integer")],
+    ),
+];

@@ -1,0 +1,182 @@
+//! `quorate dev`: runs a temporary network of replicas, and deletes its files on exit.
+
+use crate::context::{Context, cache_dir};
+use crate::failure::{Failure, Result};
+use crate::governance::raising::ready_with_newest_rules;
+use crate::guarded::{Rest, code, find_program, guarded};
+use crate::options::application;
+use crate::output::to_stderr;
+use clap::Args;
+use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
+use quorate_testnet::supervisor::{Ended, Supervisor};
+use quorate_testnet::{DEV_MARKER, Plan, Testnet, control, create};
+use quorate_types::{ErrorCode, RegistryMode};
+use std::net::IpAddr;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Dev {
+    /// Number of replicas
+    #[arg(short, default_value_t = 4)]
+    pub(crate) n: u16,
+    /// Port of the first replica; each further replica uses the next port. 0 chooses free ports
+    #[arg(long, alias = "base-port", default_value_t = 7238)]
+    pub(crate) port: u16,
+    /// Loopback address of all replicas
+    #[arg(long, default_value = "127.0.0.1", hide = true)]
+    pub(crate) address: IpAddr,
+    /// Allow n = 1, 2 or 3: such a ledger works while more than half of its replicas run, but
+    /// tolerates no replica that lies
+    #[arg(long)]
+    pub(crate) allow_crash_only: bool,
+    /// Application that executes the transactions
+    #[arg(long, value_name = "NAME", default_value = "kv", value_parser = application)]
+    pub(crate) app: String,
+    /// Once the network is ready, write the path of its directory to FILE
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ready_file: Option<PathBuf>,
+    /// Command to run once the network is ready; when the command ends, the network stops
+    #[arg(last = true, value_name = "CMD")]
+    pub(crate) command: Vec<String>,
+}
+
+/// How long the new network may take to commit its first transaction.
+const READY_LIMIT: Duration = Duration::from_secs(30);
+/// How long a new dev network may take to start its supervisor process. If a network's directory is
+/// at least this old and no supervisor is running for it, `remove_stale` deletes the directory.
+const START_LIMIT: Duration = Duration::from_secs(2);
+
+/// Runs until Ctrl-C, or until `options.command` ends. Returns the exit code.
+pub(crate) fn run(context: &Context, options: &Dev) -> Result<u8> {
+    let start = Instant::now();
+    let cache = cache_dir()?;
+    remove_stale(&cache);
+    let dir = make_dir(&cache)?;
+    let done = run_in(context, options, &dir, start);
+    remove(&dir);
+    done
+}
+
+fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Result<u8> {
+    let plan = Plan {
+        name: "dev".to_owned(),
+        app: options.app.clone(),
+        n: options.n,
+        base_port: options.port,
+        address: options.address,
+        registry: RegistryMode::Open,
+        faults: None,
+        allow_crash_only: options.allow_crash_only,
+        operators: 1,
+        checkpoint_every: 128,
+    };
+    let testnet = create(dir, &plan)?;
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
+    runtime.block_on(async {
+        let supervisor = Supervisor::start(dir, &testnet, &[], false).await?;
+        match supervisor.serve(session(context, options, dir, &testnet, start)).await {
+            Ok(done) => done,
+            Err(Ended::Signal(number)) if number != 2 => Ok(128 + u8::try_from(number).unwrap_or(0)),
+            Err(_) => Ok(0),
+        }
+    })
+}
+
+/// Waits until the ledger is ready, then runs `options.command`. Without a command, waits for ever.
+async fn session(
+    context: &Context,
+    options: &Dev,
+    dir: &Path,
+    testnet: &Testnet,
+    start: Instant,
+) -> Result<u8> {
+    let client = ready_with_newest_rules(dir, READY_LIMIT).await?;
+    if !context.output.quiet {
+        announce(context, dir, testnet, client.trust().members().quorums());
+    }
+    context.output.note(format!("\nready in {:.1} s", start.elapsed().as_secs_f64()));
+    if let Some(path) = &options.ready_file {
+        let text = format!("{}\n", dir.display());
+        std::fs::write(path, text).map_err(|error| Failure::io(path, &error))?;
+    }
+    let Some(program) = options.command.first() else {
+        return std::future::pending().await;
+    };
+    if find_program(program).is_none() {
+        return Err(Failure::input(format!("{program} cannot be run"), "there is no such program")
+            .fix("correct the command after --"));
+    }
+    let status = guarded(&options.command, Rest::Stays)
+        .env("QUORATE_ENDPOINTS", testnet.endpoints().join(","))
+        .env("QUORATE_GENESIS", dir.join("genesis.toml"))
+        .env("QUORATE_KEY", dir.join("keys/client.pem"))
+        .status()
+        .await
+        .map_err(|error| {
+            Failure::input(format!("{program} cannot be run"), error.to_string())
+                .fix("correct the command after --")
+        })?;
+    Ok(code(status))
+}
+
+fn announce(context: &Context, dir: &Path, testnet: &Testnet, quorums: quorate_types::Quorums) {
+    let output = context.output;
+    let replicas: Vec<String> = testnet
+        .node
+        .iter()
+        .enumerate()
+        .map(|(index, place)| format!("{}{} {}", place.name, if index == 0 { "*" } else { "" }, place.api))
+        .collect();
+    let key = dir.join("keys/client.pem");
+    let public = Ed25519Signer::read_file(&key, None)
+        .map(|key| public_key_to_text(&key.public_key()))
+        .unwrap_or_default();
+    let version = format!("quorate {}", env!("CARGO_PKG_VERSION"));
+    output.headline(&version, " dev network (everything is deleted when it stops)\n");
+    output.note(format!("  replicas   {}   * primary of view 0", replicas.join("   ")));
+    output.note(format!("  quorum     {}", quorums.explain()));
+    output.note(format!("  client API {}, or that of any other replica", testnet.node[0].api));
+    output.note(format!("  metrics    http://{}/metrics", testnet.node[0].api));
+    output.note(format!("  client key {}   {}", key.display(), crate::output::short(&public)));
+    output.note("  try        quorate kv put hello world          quorate testnet kill 0");
+    output.note(format!("  stop       Ctrl-C (removes {})", dir.display()));
+}
+
+fn make_dir(cache: &Path) -> Result<PathBuf> {
+    std::fs::create_dir_all(cache).map_err(|error| Failure::io(cache, &error))?;
+    let mut random = [0; 4];
+    getrandom::fill(&mut random).map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))?;
+    let dir = cache.join(format!("dev-{}", hex::encode(random)));
+    std::fs::DirBuilder::new().mode(0o700).create(&dir).map_err(|error| Failure::io(&dir, &error))?;
+    let marker = dir.join(DEV_MARKER);
+    std::fs::write(&marker, "quorate dev created this directory, and will remove it\n")
+        .map_err(|error| Failure::io(&marker, &error))?;
+    Ok(dir)
+}
+
+/// Removes `dir`, but only if it is the directory of a dev network.
+fn remove(dir: &Path) {
+    if dir.join(DEV_MARKER).exists()
+        && let Err(error) = std::fs::remove_dir_all(dir)
+    {
+        to_stderr(format_args!("warning: {} cannot be removed: {error}", dir.display()));
+    }
+}
+
+/// Removes the directories that earlier dev networks have left in `cache`. A directory is left
+/// behind if the network's supervisor process is killed before it can clean up.
+fn remove_stale(cache: &Path) {
+    for entry in std::fs::read_dir(cache).into_iter().flatten().flatten() {
+        let path = entry.path();
+        let young = entry
+            .metadata()
+            .and_then(|data| data.modified())
+            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age < START_LIMIT));
+        if path.join(DEV_MARKER).exists() && !control::is_up(&path) && !young {
+            remove(&path);
+        }
+    }
+}

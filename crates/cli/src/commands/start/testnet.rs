@@ -1,0 +1,377 @@
+//! `quorate testnet`: runs replicas on this machine and injects faults. Unlike `quorate dev`, a
+//! testnet keeps its files when it stops.
+
+mod chaos;
+mod net;
+mod up;
+
+use crate::clock::millis;
+use crate::context::{Context, read_genesis};
+use crate::failure::{Failure, Result};
+use crate::names::check_new;
+use crate::options::{NewLedger, duration, percent, replica};
+use crate::schema::Document;
+use clap::{Args, Subcommand};
+use quorate_testnet::control::{self, NodeState, Request, ask};
+use quorate_testnet::links::Rule;
+use quorate_testnet::{Plan, Testnet, create};
+use serde_json::{Value, json};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use up::UpTestnet;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create the keys, the genesis and the configuration of a network
+    New(NewTestnet),
+    /// Run the replicas, and stop them when this command ends
+    Up(UpTestnet),
+    /// Stop the replicas
+    Down {
+        /// Directory of the testnet
+        #[arg(default_value = ".")]
+        dir: PathBuf,
+    },
+    /// Show which replicas are running, and which of their links are cut or disturbed
+    Status {
+        /// Directory of the testnet
+        #[arg(default_value = ".")]
+        dir: PathBuf,
+    },
+    /// Print the last log lines of replicas
+    Logs {
+        /// Which replicas, by number; by default all
+        #[arg(value_parser = replica)]
+        nodes: Vec<usize>,
+        /// Directory of the testnet
+        #[arg(long, default_value = ".")]
+        dir: PathBuf,
+        /// Number of lines to print for each replica
+        #[arg(short, long, default_value_t = 20)]
+        lines: usize,
+    },
+    /// Send a signal to a replica
+    Kill {
+        /// Number of the replica
+        #[arg(value_parser = replica)]
+        node: usize,
+        /// The signal
+        #[arg(long, default_value = "KILL", value_parser = ["KILL", "TERM", "INT", "STOP", "CONT"])]
+        signal: String,
+        /// Directory of the testnet
+        #[arg(long, default_value = ".")]
+        dir: PathBuf,
+    },
+    /// Start a replica that is down
+    Start(OneNode),
+    /// Stop a replica with SIGTERM, and start it again
+    Restart(OneNode),
+    /// Freeze a replica with SIGSTOP
+    Pause(OneNode),
+    /// Resume a paused replica with SIGCONT
+    Resume(OneNode),
+    /// Delay, drop, duplicate or slow down the packets that a replica sends
+    #[command(
+        after_help = "The testnet must have been started with --links. Each call replaces the earlier \
+                      settings of the links that it affects."
+    )]
+    Net {
+        /// Number of the replica that sends
+        #[arg(value_parser = replica)]
+        node: usize,
+        /// Affect only the packets sent to this replica; by default all packets
+        #[arg(long, value_name = "NODE", value_parser = replica)]
+        to: Option<usize>,
+        /// Delay of each packet
+        #[arg(long, value_parser = duration, default_value = "0ms", value_name = "TIME")]
+        delay: Duration,
+        /// Maximum random delay to add to each packet, on top of --delay
+        #[arg(long, value_parser = duration, default_value = "0ms", value_name = "TIME")]
+        jitter: Duration,
+        /// Percentage of packets to drop
+        #[arg(long, value_parser = percent, default_value = "0%", value_name = "PERCENT")]
+        loss: f64,
+        /// Percentage of packets to send twice
+        #[arg(long, value_parser = percent, default_value = "0%", value_name = "PERCENT")]
+        duplicate: f64,
+        /// Largest number of bytes per second; 0 means no limit
+        #[arg(long, default_value_t = 0, value_name = "BYTES")]
+        rate: u64,
+        /// Directory of the testnet
+        #[arg(long, default_value = ".")]
+        dir: PathBuf,
+    },
+    /// Cut the links between groups of replicas
+    #[command(
+        after_help = "'0,1|2,3': nothing passes between the two groups. '0>1,2': nothing passes from 0 to \
+                      1 and 2."
+    )]
+    Partition {
+        /// The groups, such as '0,1|2,3'
+        groups: String,
+        /// Heal the links after this time; by default they stay cut until `testnet heal`
+        #[arg(long = "for", value_parser = duration, value_name = "TIME")]
+        time: Option<Duration>,
+        /// Directory of the testnet
+        #[arg(long, default_value = ".")]
+        dir: PathBuf,
+    },
+    /// Let all links work normally again, after `testnet net` or `testnet partition`
+    Heal {
+        /// Directory of the testnet
+        #[arg(default_value = ".")]
+        dir: PathBuf,
+    },
+    /// Send transactions while replicas and links fail, then check all answers and ledger copies
+    #[command(
+        after_help = "The run ends when all replicas have recovered. It fails if an answer was wrong, \
+                      the replicas' ledgers differ, an acknowledged transaction is missing, or no \
+                      disturbance had an effect.\n\nThe same seed repeats the same disturbances, but not \
+                      at exactly the same times."
+    )]
+    Chaos {
+        /// How long to disturb replicas
+        #[arg(long = "for", value_parser = duration, default_value = "60s", value_name = "TIME")]
+        time: Duration,
+        /// Seed for choosing the disturbances; random by default
+        #[arg(long)]
+        seed: Option<u64>,
+        /// Largest number of replicas to disturb at a time; by default as many as the ledger
+        /// tolerates
+        #[arg(long)]
+        faults: Option<usize>,
+        /// Transactions per second
+        #[arg(long, default_value_t = 200)]
+        load: u32,
+        /// Directory of the testnet
+        #[arg(long, default_value = ".")]
+        dir: PathBuf,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct NewTestnet {
+    /// Directory of the testnet; must be empty or not exist
+    pub(crate) dir: PathBuf,
+    /// Number of replicas
+    #[arg(short, default_value_t = 4)]
+    pub(crate) n: u16,
+    /// Port of the first replica; each further replica uses the next port. 0 chooses free ports
+    #[arg(long, alias = "port", default_value_t = 7238)]
+    pub(crate) base_port: u16,
+    /// Name of the ledger; by default the name of the directory
+    #[arg(long, value_name = "NAME")]
+    pub(crate) chain_name: Option<String>,
+    /// Loopback address of all replicas
+    #[arg(long, default_value = "127.0.0.1", value_name = "IP")]
+    pub(crate) address: IpAddr,
+    #[command(flatten)]
+    pub(crate) ledger: NewLedger,
+    /// Number of operators. More than half of them must approve each membership change
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub(crate) operators: u16,
+    /// Blocks between checkpoints
+    #[arg(long, hide = true, default_value_t = 128)]
+    pub(crate) checkpoint_every: u64,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OneNode {
+    /// Number of the replica
+    #[arg(value_parser = replica)]
+    pub(crate) node: usize,
+    /// Directory of the testnet
+    #[arg(long, default_value = ".")]
+    pub(crate) dir: PathBuf,
+}
+
+/// The maximum time that `testnet down` waits for the supervisor process to unlock the testnet's
+/// directory.
+const RELEASE_LIMIT: Duration = Duration::from_secs(10);
+
+pub(crate) fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::New(options) => new(context, options),
+        Command::Up(options) => up::run(context, &absolute(&options.dir)?, &options),
+        Command::Down { dir } => {
+            ask(&dir, &Request::Down)?;
+            wait_until_free(&dir);
+            context.output.note("stopped");
+            Ok(())
+        }
+        Command::Status { dir } => status(context, &dir),
+        Command::Logs { nodes, dir, lines } => logs(&dir, &nodes, lines),
+        Command::Kill { node, signal, dir } => act(context, &dir, &Request::Signal { node, signal }),
+        Command::Start(OneNode { node, dir }) => act(context, &dir, &Request::Start { node }),
+        Command::Restart(OneNode { node, dir }) => act(context, &dir, &Request::Restart { node }),
+        Command::Pause(OneNode { node, dir }) => {
+            act(context, &dir, &Request::Signal { node, signal: "STOP".to_owned() })
+        }
+        Command::Resume(OneNode { node, dir }) => {
+            act(context, &dir, &Request::Signal { node, signal: "CONT".to_owned() })
+        }
+        Command::Net { node, to, delay, jitter, loss, duplicate, rate, dir } => {
+            let rule = Rule {
+                delay_ms: millis(delay),
+                jitter_ms: millis(jitter),
+                loss_percent: loss,
+                duplicate_percent: duplicate,
+                rate,
+                cut: false,
+            };
+            net::set_rule(context, &resolve(&dir), node, to, rule)
+        }
+        Command::Partition { groups, time, dir } => net::partition(context, &resolve(&dir), &groups, time),
+        Command::Heal { dir } => net::heal(context, &resolve(&dir)),
+        Command::Chaos { time, seed, faults, load, dir } => {
+            chaos::run(context, &resolve(&dir), &chaos::Plan { time, seed, faults, load })
+        }
+    }
+}
+
+fn absolute(dir: &Path) -> Result<PathBuf> {
+    std::path::absolute(dir).map_err(|error| Failure::io(dir, &error))
+}
+
+/// Finds the testnet that a command should act on. If the user gave no directory, searches the
+/// working directory and its ancestors, then falls back to the running dev network.
+fn resolve(dir: &Path) -> PathBuf {
+    if dir == Path::new(".") && !dir.join(Testnet::FILE).exists() {
+        Context::local_network().unwrap_or_else(|| dir.to_owned())
+    } else {
+        dir.to_owned()
+    }
+}
+
+fn new(context: &Context, options: NewTestnet) -> Result {
+    let dir = options.dir;
+    let from_dir = || dir.file_name().map(|name| name.to_string_lossy().into_owned());
+    let plan = Plan {
+        name: options.chain_name.or_else(from_dir).unwrap_or_else(|| "testnet".to_owned()),
+        app: options.ledger.app,
+        n: options.n,
+        base_port: options.base_port,
+        address: options.address,
+        registry: options.ledger.registry.into(),
+        faults: options.ledger.faults,
+        allow_crash_only: options.ledger.allow_crash_only,
+        operators: options.operators,
+        checkpoint_every: options.checkpoint_every,
+    };
+    check_new(&plan.name)?;
+    let testnet = create(&dir, &plan)?;
+    let trust = read_genesis(&dir.join("genesis.toml"))?;
+    let arithmetic = trust.members().quorums().explain();
+    let document = json!({
+        "schema": "quorate.testnet.new.v1", "dir": dir.display().to_string(), "name": testnet.name,
+        "ledger": testnet.ledger, "arithmetic": arithmetic, "endpoints": testnet.endpoints(),
+    });
+    context.output.data(&document, || {
+        format!(
+            "created {} (ledger {})\n{arithmetic}\nnext: quorate testnet up {}",
+            dir.display(),
+            testnet.ledger,
+            dir.display()
+        )
+    });
+    Ok(())
+}
+
+fn act(context: &Context, dir: &Path, request: &Request) -> Result {
+    let dir = resolve(dir);
+    let reply = ask(&dir, request)?;
+    if let Request::Signal { node, .. } | Request::Start { node } | Request::Restart { node } = request
+        && let Some(state) = reply.nodes.get(*node)
+    {
+        context.output.note(describe(state));
+    }
+    Ok(())
+}
+
+fn describe(node: &NodeState) -> String {
+    match node.pid {
+        Some(pid) => format!("{} {} (pid {pid})", node.name, node.state),
+        None => format!("{} {} ({})", node.name, node.state, node.ended),
+    }
+}
+
+fn status(context: &Context, dir: &Path) -> Result {
+    let dir = resolve(dir);
+    let reply = ask(&dir, &Request::Status)?;
+    let document = json!({
+        "schema": "quorate.testnet.status.v1", "dir": dir.display().to_string(),
+        "nodes": reply.nodes.iter().map(node_document).collect::<Vec<_>>(),
+        "links": reply.links.iter().map(net::document).collect::<Vec<_>>(),
+    });
+    let dash = || "-".to_owned();
+    let rows: Vec<Vec<String>> = reply
+        .nodes
+        .iter()
+        .map(|node| {
+            let since = humantime::format_duration(Duration::from_secs(node.since_ms / 1_000)).to_string();
+            let pid = node.pid.map_or_else(dash, |pid| pid.to_string());
+            vec![node.name.clone(), node.state.clone(), pid, since, node.ended.clone()]
+        })
+        .collect();
+    context.output.table(&document, &["NODE", "PROCESS", "PID", "SINCE", "ENDED"], &rows);
+    for link in reply.links.iter().filter(|link| link.rule != Rule::default()) {
+        context.output.note(net::describe(link));
+    }
+    Ok(())
+}
+
+fn node_document(node: &NodeState) -> Value {
+    json!({
+        "name": node.name, "state": node.state, "pid": node.pid, "since_ms": node.since_ms, "ended": node.ended,
+    })
+}
+
+fn logs(dir: &Path, nodes: &[usize], lines: usize) -> Result {
+    let dir = resolve(dir);
+    let testnet = Testnet::load(&dir)?;
+    let all: Vec<usize> = (0..testnet.node.len()).collect();
+    for index in if nodes.is_empty() { &all } else { nodes } {
+        let path = Testnet::node_dir(&dir, *index).join("node.log");
+        let text = std::fs::read_to_string(&path).map_err(|error| Failure::io(&path, &error))?;
+        let found: Vec<&str> = text.lines().collect();
+        for line in &found[found.len().saturating_sub(lines)..] {
+            crate::output::line(&format!("node{index}  {line}"));
+        }
+    }
+    Ok(())
+}
+
+fn wait_until_free(dir: &Path) {
+    let deadline = Instant::now() + RELEASE_LIMIT;
+    while control::is_up(dir) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "testnet.chaos",
+        &[
+            ("seed", "integer"),
+            ("events", "objects"),
+            ("acknowledged", "integer"),
+            ("unknown", "integer"),
+            ("longest_wait_ms", "integer"),
+            ("checks", "strings"),
+        ],
+        &[],
+    ),
+    (
+        "testnet.new",
+        &[
+            ("dir", "string"),
+            ("name", "string"),
+            ("ledger", "hash"),
+            ("arithmetic", "string"),
+            ("endpoints", "strings"),
+        ],
+        &[],
+    ),
+    ("testnet.status", &[("dir", "string"), ("nodes", "objects"), ("links", "objects")], &[]),
+];

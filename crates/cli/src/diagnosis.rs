@@ -1,0 +1,11 @@
+//! Judges a ledger by what its replicas report, for `status`, `health` and `why`. Nothing here
+//! prints.
+//!
+//! - `quorum` counts the replicas that vote, and notices if they have computed different results.
+//! - `clocks` compares the replicas' clocks with each other and with the ledger's time.
+//! - `causes` asks each replica twice what it waits for. It names the replica and the protocol phase
+//!   behind each problem, and suggests a fix.
+
+pub(crate) mod causes;
+pub(crate) mod clocks;
+pub(crate) mod quorum;

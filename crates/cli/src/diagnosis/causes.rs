@@ -1,0 +1,166 @@
+//! Asks every replica what it is waiting for. From the answers, finds the causes of a stalled ledger
+//! and of other problems.
+
+mod clocks;
+mod links;
+mod members;
+mod results;
+mod snapshot;
+mod stopped;
+mod waits;
+
+use crate::context::Context;
+use crate::diagnosis::clocks::Clocks;
+use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults};
+use crate::failure::Result;
+use serde_json::{Value, json};
+use snapshot::{Commits, Snapshot};
+use std::time::{Duration, Instant};
+
+/// Time between the two snapshots that this command compares. The ledger counts as blocked if
+/// transactions are pending but no block is executed between the snapshots.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
+
+/// The `phase` value for findings about the application. These findings do not change the exit
+/// code, because the ledger itself still works.
+const APPLICATION: &str = "application";
+
+/// The phase that a replica reports while it waits for a slot's batch. This value is also the
+/// `phase` of a finding about a missing batch. The JSON output shows it as "body", and the text
+/// output as "batch".
+const BATCH: &str = "body";
+
+/// A diagnosed problem, with its cause and a suggested fix.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Finding {
+    replica: Option<usize>,
+    phase: String,
+    cause: String,
+    action: String,
+}
+
+/// The condition of a ledger, and the causes of its problems.
+pub(crate) struct Diagnosis {
+    /// The document `quorate.why.v1`.
+    pub(crate) document: Value,
+    pub(crate) text: String,
+    /// The exit code of `quorate why`.
+    pub(crate) exit: u8,
+}
+
+pub(crate) async fn diagnose(context: &Context) -> Result<Diagnosis> {
+    let client = context.client_or_no_quorum().await?;
+    let trust = client.trust();
+    let before = links::snapshot_once_connected(trust.members(), &client).await;
+    tokio::time::sleep(SNAPSHOT_INTERVAL).await;
+    let asked = Instant::now();
+    let mut now = Snapshot::take(trust.members(), &client).await;
+    let took = asked.elapsed();
+    now.stopped = stopped::in_testnet(context);
+    now.uncertified = now.uncertified_since(&before);
+    let commits = now.commits_since(&before);
+    let clocks = Clocks::compare(now.statuses(), &trust.genesis().parameters, took);
+    let mut findings = now.findings(commits);
+    findings.extend(clocks::findings(&clocks));
+    let present = now.voting();
+    let verdict = match &now.two_results {
+        Some(results) => format!("nothing commits: {}", results.text()),
+        None => verdict(commits, present, now.quorum),
+    };
+    let document = json!({
+        "schema": "quorate.why.v1",
+        "ledger": trust.ledger().to_string(),
+        "commits": match commits { Commits::Flow => "flow", Commits::Idle => "idle", Commits::Blocked => "blocked" },
+        "verdict": verdict,
+        "present": present,
+        "two_results": now.two_results.as_ref().map(TwoResults::document),
+        "arithmetic": trust.members().quorums().explain(),
+        "findings": findings.iter().map(|finding| now.document(finding)).collect::<Vec<_>>(),
+    });
+    let exit = match (commits, present) {
+        (Commits::Blocked, _) => NO_QUORUM_EXIT,
+        (_, present) if present < now.quorum => NO_QUORUM_EXIT,
+        // A panic in the application does not affect the exit code: only one transaction fails, and
+        // the ledger keeps working.
+        _ if findings.iter().any(|finding| finding.phase != APPLICATION) => DEGRADED_EXIT,
+        _ => 0,
+    };
+    Ok(Diagnosis { document, text: now.text(&verdict, &findings), exit })
+}
+
+fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
+    let voters = format!("{present} replicas vote, commits need {quorum}");
+    match commits {
+        Commits::Flow => format!("transactions commit: {voters}"),
+        Commits::Idle if present < quorum => format!("no transaction waits, and none could commit: {voters}"),
+        Commits::Idle => format!("no transaction waits: {voters}"),
+        Commits::Blocked => format!("nothing commits: {voters}"),
+    }
+}
+
+impl Snapshot<'_> {
+    /// Lists the problems that the replicas' answers reveal. If the ledger cannot commit, the
+    /// search also covers missing votes, stalled view changes and unsigned checkpoints.
+    fn findings(&self, commits: Commits) -> Vec<Finding> {
+        let mut findings: Vec<Finding> =
+            (0..self.names.len()).filter_map(|member| self.of_member(member)).collect();
+        findings.splice(0..0, self.of_lost_votes());
+        findings.extend(self.of_rivals());
+        findings.extend(self.of_links());
+        findings.extend(self.of_disks());
+        findings.extend(self.of_certificates());
+        if let Some(results) = &self.two_results {
+            findings.insert(0, self.of_results(results));
+        } else if commits == Commits::Blocked {
+            findings.extend(self.uncertified.map(|height| self.of_certificate(height)));
+            findings.extend(self.of_view());
+            findings.extend(self.of_slot());
+            findings.extend(self.of_checkpoint());
+            if findings.is_empty() {
+                findings.push(unexplained());
+            }
+        }
+        findings.extend(self.of_application());
+        findings
+    }
+
+    fn document(&self, finding: &Finding) -> Value {
+        json!({
+            "replica": finding.replica.and_then(|member| self.names.get(member)),
+            "phase": finding.phase,
+            "cause": finding.cause,
+            "action": finding.action,
+        })
+    }
+
+    fn text(&self, verdict: &str, findings: &[Finding]) -> String {
+        let mut lines = vec![verdict.to_owned()];
+        for finding in findings {
+            let name = finding.replica.and_then(|member| self.names.get(member).copied()).unwrap_or("ledger");
+            let phase = if finding.phase == BATCH { "batch" } else { finding.phase.as_str() };
+            lines.push(format!("  {name}  {phase}"));
+            lines.push(format!("    why: {}", finding.cause));
+            lines.push(format!("    fix: {}", finding.action));
+        }
+        if findings.is_empty() {
+            lines.push("  every replica votes and is connected to the others".to_owned());
+        }
+        lines.join("\n")
+    }
+}
+
+fn unexplained() -> Finding {
+    Finding {
+        replica: None,
+        phase: "unknown".to_owned(),
+        cause: "transactions wait, but every replica votes, is connected, and reports no reason \
+                for the delay"
+            .to_owned(),
+        action: "run quorate why again; if the result stays the same, send the developers the output of \
+                 quorate -o json why and the logs of all nodes"
+            .to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,237 @@
+//! The steps that all operator commands share: checking that the ledger allows a change, proposing
+//! the change, and finding out who else must approve it.
+
+use super::{as_operator, outcome, recent, settle, submit_call, words};
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
+use crate::output::time;
+use quorate_client::{Access, AccessSettings, Client, OperatorKey, ProvenOutcome};
+use quorate_crypto::{Signer, public_key_to_text};
+use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+pub(crate) struct Council {
+    context: Context,
+    pub(crate) client: Client,
+    pub(crate) settings: AccessSettings,
+    pub(crate) operators: Vec<OperatorKey>,
+}
+
+/// The first version of the rules that allows changes to clients and operators.
+fn first_rules() -> u32 {
+    (rules::FIRST..)
+        .find(|version| rules::rules(*version).is_none_or(|rules| rules.access.is_some()))
+        .unwrap_or(0)
+}
+
+/// Fails if the rules version `active` is too old for changes to clients and operators. Under such
+/// rules, the ledger would execute the transaction but change nothing.
+pub(crate) fn need_rules(active: u32) -> Result {
+    let first = first_rules();
+    if active >= first {
+        return Ok(());
+    }
+    let times = match first - active {
+        1 => "run this".to_owned(),
+        raises => format!("run this {raises} times"),
+    };
+    Err(Failure::new(ErrorCode::ChangeRefused)
+        .what("the clients, operators and settings of this ledger cannot change yet")
+        .why(format!(
+            "the ledger follows version {active} of its rules, and only version {first} and later ones \
+             allow such changes"
+        ))
+        .fix(format!(
+            "once every node runs this version of the program, {times}: quorate rules raise --key \
+             OPERATOR.pem"
+        )))
+}
+
+impl Council {
+    /// Connects with an operator's key, and checks that this operator can propose changes.
+    pub(crate) async fn meet(context: &Context) -> Result<Self> {
+        let context = as_operator(context);
+        let client = context.client(None).await?;
+        let council = Self::of(&context, client.clone(), recent::newest(&client).await?).await?;
+        need_rules(council.settings.rules)?;
+        check_operator(&council.operators, &context.own_key()?.public_key())?;
+        Ok(council)
+    }
+
+    /// Reads the settings and the operators through `access`.
+    pub(crate) async fn of(context: &Context, client: Client, access: Access<'_>) -> Result<Self> {
+        let (settings, operators) = (access.settings().await?, access.operators().await?);
+        Ok(Self { context: context.clone(), client, settings, operators })
+    }
+
+    /// Reads only proven states that are at least as new as the settings.
+    pub(crate) fn access(&self) -> Access<'_> {
+        self.client.access().since(self.settings.height)
+    }
+
+    /// Describes `changes` for those who propose or approve them.
+    pub(crate) async fn words(&self, changes: &[AccessChange]) -> Result<String> {
+        let names = KeyNames::proven(&self.client.trust(), self.access(), words::keys_in(changes)).await?;
+        Ok(words::changes(changes, &names, &self.operators))
+    }
+
+    /// Proposes one change, and prints the outcome.
+    pub(crate) async fn decide(&self, change: AccessChange) -> Result {
+        self.decide_all(vec![change]).await
+    }
+
+    pub(crate) async fn decide_all(&self, changes: Vec<AccessChange>) -> Result {
+        self.decide_with(changes, json!({})).await
+    }
+
+    /// Proposes `changes`, and prints the outcome. `more` holds extra fields for the JSON output.
+    pub(crate) async fn decide_with(&self, changes: Vec<AccessChange>, more: Value) -> Result {
+        let words = self.words(&changes).await?;
+        let waiting = self.waiting().await?;
+        if let Some((id, _)) = waiting.iter().find(|(_, waiting)| *waiting == changes) {
+            return Err(proposed_already(format!("this change is proposed already: {words}"), *id));
+        }
+        let done = self.propose(changes).await?;
+        self.report(&[done.verified.id], &done, &words, more).await
+    }
+
+    /// Returns the proposals that still need approvals. If the ledger requires only one approval,
+    /// every proposal takes effect at once, so the list is empty.
+    pub(crate) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<AccessChange>)>> {
+        if self.settings.approvals <= 1 {
+            return Ok(Vec::new());
+        }
+        let found = self.access().proposals().await?;
+        Ok(found.into_iter().map(|found| (found.id, found.pending.changes)).collect())
+    }
+
+    pub(crate) async fn propose(&self, changes: Vec<AccessChange>) -> Result<ProvenOutcome> {
+        submit_call(&self.context, self.client.access().propose(changes)).await
+    }
+
+    /// Returns how many distinct operators have approved `proposal`, and when the proposal expires.
+    /// Returns `None` if the proposal has taken effect.
+    pub(crate) async fn approvals(
+        &self,
+        proposal: TransactionId,
+        done: &ProvenOutcome,
+    ) -> Result<Option<(usize, u64)>> {
+        let pending = self.client.access().proposal(proposal, done.verified.height.get()).await?;
+        Ok(pending.map(|pending| (persons_of(&self.operators, &pending.approvals), pending.until.0)))
+    }
+
+    /// Prints that a change has taken effect or, if it still needs approvals, how the other
+    /// operators can approve it. `proposals` has several entries if the change was too large for
+    /// one proposal. `done` is the outcome of the last proposal. `more` holds extra fields for the
+    /// JSON output.
+    pub(crate) async fn report(
+        &self,
+        proposals: &[TransactionId],
+        done: &ProvenOutcome,
+        words: &str,
+        more: Value,
+    ) -> Result {
+        let proposal = *proposals.last().expect("there must be a proposal");
+        let waits = self.approvals(proposal, done).await?;
+        if waits.is_none() {
+            settle(&self.context, &self.client, done.verified.height.get()).await;
+        }
+        let need = self.settings.approvals;
+        let counts = (waits.map(|(have, _)| have), need);
+        let mut document = outcome("quorate.access.change.v1", (proposal, done), counts);
+        document["change"] = words.into();
+        if let (Value::Object(document), Value::Object(more)) = (&mut document, more) {
+            document.extend(more);
+        }
+        self.context.output.data(&document, || match waits {
+            None => format!("{words} (from block {} on)", done.verified.height.next()),
+            Some((have, until)) => {
+                let next = |proposal| what_next(proposal, usize::from(need).saturating_sub(have), until);
+                if let [proposal] = *proposals {
+                    let next = next(proposal);
+                    return format!(
+                        "proposed {proposal}: {words}\n  approved by {have} of {need} operators; {next}"
+                    );
+                }
+                let all: String =
+                    proposals.iter().map(|proposal| format!("\n  {}", next(*proposal))).collect();
+                format!("proposed in {} parts: {words}{all}", proposals.len())
+            }
+        });
+        Ok(())
+    }
+}
+
+/// Builds the error for a change that is already pending as `proposal`.
+pub(crate) fn proposed_already(what: impl Into<String>, proposal: TransactionId) -> Failure {
+    Failure::new(ErrorCode::ChangeRefused)
+        .what(what)
+        .why(format!("other operators have not approved the proposal {proposal} yet"))
+        .fix(format!("let each of them run: quorate operator approve {proposal} --key FILE"))
+}
+
+/// Counts the distinct operators who own `keys`. One operator can own several keys. Former
+/// operators do not count.
+pub(crate) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
+    let present = operators.iter().filter(|operator| keys.contains(&operator.key));
+    present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()
+}
+
+/// Describes what other operators must do for `proposal` to take effect.
+pub(crate) fn what_next(proposal: TransactionId, missing: usize, until: u64) -> String {
+    // A proposal takes effect only when it gets an approval, even if it has enough of them because
+    // the required number was lowered.
+    let others =
+        if missing <= 1 { "another operator runs".to_owned() } else { format!("{missing} others run") };
+    format!(
+        "the proposal expires on {}; to approve it, {others}: quorate operator approve {proposal} --key \
+         FILE",
+        time(until)
+    )
+}
+
+fn check_operator(operators: &[OperatorKey], own: &PublicKey) -> Result {
+    if operators.iter().any(|operator| operator.key == *own) {
+        return Ok(());
+    }
+    let failure = Failure::new(ErrorCode::ChangeRefused);
+    Err(match operators.is_empty() {
+        true => failure
+            .what("the clients, operators and settings of this ledger can never change")
+            .why("only operators can make such changes, and the genesis lists no operator")
+            .fix("create another ledger, with the key of at least one operator: genesis new --operator"),
+        false => failure
+            .what("this key cannot change clients, operators or settings")
+            .why(format!("{} is not an operator's key", public_key_to_text(own)))
+            .fix("sign with the key of an operator: --key FILE; to see the operators: quorate operator list"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_rules_are_refused_before_a_transaction() {
+        assert_eq!(first_rules(), 3);
+        let refused = need_rules(2).unwrap_err();
+        assert!(refused.sentence().contains("follows version 2 of its rules"), "{}", refused.sentence());
+        assert!(need_rules(3).is_ok() && need_rules(4).is_ok());
+    }
+
+    #[test]
+    fn a_ledger_without_operators_says_what_that_means() {
+        let refused = check_operator(&[], &PublicKey([1; 32])).unwrap_err();
+        assert!(refused.sentence().contains("can never change"), "{}", refused.sentence());
+    }
+
+    #[test]
+    fn a_proposal_says_what_the_others_must_run() {
+        let id = TransactionId([7; 32]);
+        let text = what_next(id, 1, 0);
+        assert!(text.contains(&format!("another operator runs: quorate operator approve {id}")), "{text}");
+        assert!(what_next(id, 3, 0).contains("3 others run"));
+    }
+}

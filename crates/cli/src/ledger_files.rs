@@ -1,0 +1,91 @@
+//! Finds and reads a ledger's files, either in a node's directory or in a backup copy.
+
+use crate::failure::{Failure, Result};
+use quorate_client::ErrorCode;
+use quorate_proof::TrustRoot;
+use quorate_storage::blocks::{Base, read_base};
+use quorate_storage::state::{OpenedState, is_damage, open_state};
+use quorate_storage::{Handovers, RealDisk};
+use std::path::{Path, PathBuf};
+
+/// Paths of the files that hold a ledger.
+pub(crate) struct LedgerFiles {
+    /// The directory that the user gave on the command line.
+    pub(crate) named: PathBuf,
+    pub(crate) blocks: PathBuf,
+    /// The directory with the state store or the state file.
+    pub(crate) data: PathBuf,
+    handovers: PathBuf,
+}
+
+impl LedgerFiles {
+    /// Finds the ledger files in `path`. `path` may be a node's directory, a data directory, or a
+    /// directory that holds only block files.
+    pub(crate) fn find(path: &Path) -> Result<Self> {
+        for data in [path.join("data"), path.to_owned()] {
+            if data.join("blocks").is_dir() {
+                let blocks = data.join("blocks");
+                let handovers = data.join("handovers");
+                return Ok(Self { named: path.to_owned(), blocks, data, handovers });
+            }
+        }
+        let is_block_file = |entry: std::io::Result<std::fs::DirEntry>| {
+            entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "blk"))
+        };
+        let mut files = std::fs::read_dir(path).map_err(|error| Failure::io(path, &error))?;
+        if files.any(is_block_file) {
+            let (blocks, data) = (path.to_owned(), path.to_owned());
+            return Ok(Self { named: path.to_owned(), blocks, data, handovers: path.join("handovers") });
+        }
+        let what = format!("{} holds no ledger", path.display());
+        let why = "it contains no blocks/ directory, no data/blocks/ directory and no *.blk files";
+        Err(Failure::input(what, why).fix("name the directory of a node, or its data directory"))
+    }
+
+    /// Adds the members of later epochs to `trust`, by applying the stored handovers. A handover
+    /// lists the next epoch's members and is signed by the outgoing members.
+    pub(crate) fn follow(&self, mut trust: TrustRoot) -> Result<TrustRoot> {
+        let Ok(disk) = RealDisk::open(&self.handovers) else { return Ok(trust) };
+        let handovers = Handovers::new(disk, trust.ledger());
+        loop {
+            let epoch = trust.members().epoch();
+            let invalid = |why: String| {
+                Failure::new(ErrorCode::LedgerInvalid)
+                    .what(format!("the handover of epoch {epoch} in {} is not valid", self.named.display()))
+                    .why(why)
+            };
+            let found = handovers.get(epoch).map_err(|error| invalid(error.to_string()))?;
+            let Some(handover) = found else { return Ok(trust) };
+            trust.follow(&handover).map_err(|error| invalid(error.to_string()))?;
+        }
+    }
+
+    /// The size of all block files together, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        let files = std::fs::read_dir(&self.blocks).into_iter().flatten();
+        files.filter_map(|file| file.ok()?.metadata().ok()).map(|metadata| metadata.len()).sum()
+    }
+
+    /// The header and certificate of the last pruned block, if blocks were pruned.
+    pub(crate) fn base(&self, trust: &TrustRoot) -> Result<Option<Base>> {
+        let disk = RealDisk::open(&self.blocks).map_err(|error| Failure::io(&self.blocks, &error))?;
+        read_base(&disk, trust.ledger()).map_err(|error| Failure::io(&self.blocks, &error))
+    }
+
+    /// Opens the state without reading all of it.
+    pub(crate) fn open_state(&self, trust: &TrustRoot) -> Result<OpenedState> {
+        open_state(&self.data, trust.ledger()).map_err(|error| self.unreadable_state(&error))
+    }
+
+    pub(crate) fn unreadable_state(&self, error: &std::io::Error) -> Failure {
+        if !is_damage(error) {
+            return Failure::new(ErrorCode::Io)
+                .what(format!("the state in {} cannot be checked", self.data.display()))
+                .why(error.to_string())
+                .fix("check the permissions and the disk; to put temporary files elsewhere, set TMPDIR");
+        }
+        Failure::new(ErrorCode::LedgerInvalid)
+            .what(format!("the state in {} cannot be read", self.data.display()))
+            .why(error.to_string())
+    }
+}

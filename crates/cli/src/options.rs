@@ -1,0 +1,100 @@
+//! The options that several commands share, and the parsers of values such as durations, sizes and
+//! replicas.
+
+mod global;
+
+use clap::Args;
+pub(crate) use global::{Global, KeyUse};
+use quorate_types::RegistryMode;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text).map_err(|error| error.to_string())
+}
+
+pub(crate) fn fence(text: &str) -> Result<(String, u64), String> {
+    let parts = text.rsplit_once(':').and_then(|(name, token)| Some((name.to_owned(), token.parse().ok()?)));
+    parts.ok_or_else(|| format!("{text:?} is not of the form NAME:TOKEN, in which TOKEN is a number"))
+}
+
+pub(crate) fn size(text: &str) -> Result<usize, String> {
+    text.parse::<usize>().map_err(|_| format!("{text:?} is not a number of bytes"))
+}
+
+/// Reads a percentage, written as `2%` or `2`.
+pub(crate) fn percent(text: &str) -> Result<f64, String> {
+    let number = text.strip_suffix('%').unwrap_or(text);
+    match number.parse::<f64>() {
+        Ok(share) if (0.0..=100.0).contains(&share) => Ok(share),
+        _ => Err(format!("{text:?} is not a percentage from 0% to 100%")),
+    }
+}
+
+/// Parses a replica id, written as `1` or `node1`.
+pub(crate) fn replica(text: &str) -> Result<usize, String> {
+    let number = text.trim().strip_prefix("node").unwrap_or(text.trim());
+    number.parse().map_err(|_| format!("{text:?} is not a replica; use 0, 1, ... or node0, node1, ..."))
+}
+
+/// Accepts `name` if an application of that name is built into this program.
+pub(crate) fn application(name: &str) -> Result<String, String> {
+    let known = quorate_ledger::applications();
+    let names: Vec<&str> = known.iter().map(|application| application.name()).collect();
+    if names.contains(&name) {
+        Ok(name.to_owned())
+    } else {
+        Err(format!("this program contains only {}", names.join(", ")))
+    }
+}
+
+// The options of a new ledger: how many faults it tolerates, which application it runs, and who may
+// use it. This is deliberately not a doc comment: clap would show a doc comment as the help text of
+// every command that has these options.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct NewLedger {
+    #[command(flatten)]
+    pub(crate) registry: Registry,
+    /// Number of members that may be faulty; by default as many as possible, (n - 1) / 3
+    #[arg(long, value_name = "F")]
+    pub(crate) faults: Option<u16>,
+    /// Allow f = 0: the ledger then works while more than half of its members run, but tolerates no
+    /// member that lies
+    #[arg(long)]
+    pub(crate) allow_crash_only: bool,
+    /// Application that executes the transactions
+    #[arg(long, value_name = "NAME", default_value = "kv", value_parser = application)]
+    pub(crate) app: String,
+}
+
+// Who may write to the ledger, and who may read it. This is deliberately not a doc comment, because
+// clap would show a doc comment as help text.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct Registry {
+    /// Let every key write, not only registered ones
+    #[arg(long)]
+    open: bool,
+    /// Let only registered keys read
+    #[arg(long, conflicts_with = "open")]
+    private: bool,
+}
+
+impl From<Registry> for RegistryMode {
+    fn from(chosen: Registry) -> Self {
+        match chosen {
+            Registry { open: true, .. } => Self::Open,
+            Registry { private: true, .. } => Self::Private,
+            Registry { .. } => Self::Closed,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct NodeFile {
+    /// Directory of the node, with quorate.toml, vote.pem and transport.pem
+    #[arg(long, default_value = ".")]
+    pub(crate) dir: PathBuf,
+    /// Configuration file; by default quorate.toml in the node's directory
+    #[arg(short, long, env = "QUORATE_CONFIG")]
+    pub(crate) config: Option<PathBuf>,
+}

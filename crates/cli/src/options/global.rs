@@ -1,0 +1,102 @@
+//! The options that every command accepts.
+
+use super::duration;
+use crate::output::{Color, Format};
+use clap::Args;
+use quorate_node::FileConfig;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// What a command does with the key of the user.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KeyUse {
+    /// The command signs transactions.
+    #[default]
+    Signs,
+    /// The command reads the ledger. Only a private ledger requires a key for that.
+    Reads,
+    /// The command requests only public information, so it needs no key.
+    Nothing,
+}
+
+/// The TLS files from a node's configuration. Commands that run on the node's machine use these
+/// files to connect to gateways.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NodeTls {
+    /// The certificate of the node's client API.
+    pub(crate) certificate: Option<PathBuf>,
+    /// The certificates that the node trusts. The option `--tls-trust` overrides them.
+    pub(crate) trust: Option<PathBuf>,
+    /// The node's TLS client certificate and private key, for connections to gateways. The option
+    /// `--tls-identity` overrides both files.
+    pub(crate) identity: Option<(PathBuf, PathBuf)>,
+}
+
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Global options")]
+pub(crate) struct Global {
+    /// Gateways to ask: HOST:PORT or https://HOST:PORT, separated by commas
+    ///
+    /// A gateway is the client API of a replica. By default, commands connect to the testnet in the
+    /// current directory. If there is none, they connect to a running `quorate dev`. As a last
+    /// resort, they use the addresses in the genesis.
+    #[arg(short, long, global = true, env = "QUORATE_ENDPOINTS", value_delimiter = ',', value_name = "URL")]
+    pub(crate) endpoint: Vec<String>,
+    /// CA certificates (PEM) to trust for https gateways
+    #[arg(long, global = true, env = "QUORATE_TLS_TRUST", value_name = "FILE")]
+    pub(crate) tls_trust: Option<PathBuf>,
+    #[arg(skip)]
+    pub(crate) node_tls: NodeTls,
+    #[arg(skip)]
+    pub(crate) key_use: KeyUse,
+    /// Whether the passphrase file was given on the command line rather than in the environment.
+    #[arg(skip)]
+    pub(crate) has_passphrase_option: bool,
+    /// Certificate and private key of this client (PEM), for gateways that require a client
+    /// certificate
+    #[arg(long, global = true, env = "QUORATE_TLS_IDENTITY", value_name = "FILE")]
+    pub(crate) tls_identity: Option<PathBuf>,
+    /// Genesis to check answers against: a file, or the ledger id (64 hex digits)
+    ///
+    /// The default is the genesis of the testnet in the current directory, or of `quorate dev`.
+    #[arg(long, global = true, env = "QUORATE_GENESIS", value_name = "FILE|HASH")]
+    pub(crate) genesis: Option<String>,
+    /// Key file that signs transactions
+    ///
+    /// The default is keys/client.pem from the testnet in the current directory, or from
+    /// `quorate dev`.
+    #[arg(short, long, global = true, env = "QUORATE_KEY", value_name = "FILE")]
+    pub(crate) key: Option<PathBuf>,
+    /// File whose first line is the passphrase of the key file; `key new` encrypts the new key with
+    /// this passphrase
+    #[arg(long, global = true, env = "QUORATE_PASSPHRASE_FILE", value_name = "FILE")]
+    pub(crate) passphrase_file: Option<PathBuf>,
+    /// Format of the data on stdout
+    #[arg(short, long, global = true, value_enum, default_value = "table")]
+    pub(crate) output: Format,
+    /// Print no notes on stderr
+    #[arg(short, long, global = true)]
+    pub(crate) quiet: bool,
+    /// When to highlight text on stderr
+    #[arg(long, global = true, value_enum, default_value = "auto")]
+    pub(crate) color: Color,
+    /// How long to wait for an outcome: a time such as 500ms or 2m
+    #[arg(long, global = true, value_parser = duration, default_value = "10s", value_name = "TIME")]
+    pub(crate) timeout: Duration,
+}
+
+impl Global {
+    /// Makes commands connect only to the node that `config` describes. If the node uses TLS,
+    /// commands trust the certificate that `config` names, even if its issuer is unknown.
+    pub(crate) fn ask_node(&mut self, config: &FileConfig) {
+        self.endpoint = vec![config.api.own_endpoint()];
+        self.node_tls.certificate = config.api.tls_cert.clone();
+        self.use_node_tls(config);
+    }
+
+    /// Makes commands use the TLS settings of the node that `config` describes.
+    pub(crate) fn use_node_tls(&mut self, config: &FileConfig) {
+        self.node_tls.trust = config.peer.gateways_trust.clone();
+        self.node_tls.identity = config.shown_certificate().map(|(own, key)| (own.clone(), key.clone()));
+    }
+}

@@ -1,0 +1,319 @@
+//! Submits transactions and reports their outcomes, for all commands that write.
+
+use crate::checks::has_keys;
+use crate::context::Context;
+use crate::escape::{quoted, shell_word, shown};
+use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
+use crate::options::duration;
+use crate::output::{bytes, short, time, to_stderr};
+use clap::Args;
+use quorate_client::{
+    Client, ErrorCode, Lease, Operation, OperationOutput, Operations, Outcome, ProvenOutcome,
+    TransactionResult,
+};
+use quorate_crypto::public_key_to_text;
+use quorate_types::{FailReason, SignedTransaction, TransactionId, VoidReason};
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Write {
+    /// How long the transaction stays valid, measured by the ledger's clock
+    #[arg(long, value_parser = duration, default_value = "60s", value_name = "TIME")]
+    pub(crate) valid_for: Duration,
+    /// Write the proof of the answer, such as a receipt, to this file; `receipt verify` checks it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) receipt: Option<PathBuf>,
+}
+
+/// A committed transaction, and how long it took.
+pub(crate) struct Committed {
+    pub(crate) done: ProvenOutcome,
+    pub(crate) took: Duration,
+}
+
+/// Signs and submits operations, and waits for their outcome. Writes the receipt if `--receipt`
+/// names a file. Fails unless the outcome is `Committed`.
+pub(crate) async fn write(context: &Context, write: &Write, operations: Operations) -> Result<Committed> {
+    let client = context.client(Some(write.valid_for)).await?;
+    has_keys(&client)?;
+    let start = Instant::now();
+    let outcome = with_progress(context, client.execute(&operations)).await?;
+    let took = start.elapsed();
+    let only_reads =
+        operations.0.iter().all(|one| matches!(one, Operation::Get { .. } | Operation::Holds { .. }));
+    if let (Outcome::Unknown { id, why }, true) = (&outcome, only_reads) {
+        return Err(Failure::new(ErrorCode::Unknown)
+            .what("the read has no answer yet")
+            .txid(id)
+            .why(why)
+            .fix("read again")
+            .fix("read what one replica has, without a proof: --consistency local"));
+    }
+    match settled(write.receipt.as_deref(), outcome) {
+        Ok(done) => Ok(Committed { done, took }),
+        Err(failure) => Err(with_sender(&client, failure).await),
+    }
+}
+
+/// If `failure` says that the sender is not registered, adds the sender's key to the message. Also
+/// adds the sender's name if the key was registered in the past. Returns other failures unchanged.
+pub(crate) async fn with_sender(client: &Client, failure: Failure) -> Failure {
+    let Some(sender) = client.public_key().filter(|_| failure.code == ErrorCode::Unregistered) else {
+        return failure;
+    };
+    let names = KeyNames::of(client, [sender]).await;
+    let failure = failure.what(format!("the sender is not registered: {}", names.beside(&sender)));
+    if names.get(&sender).is_none() {
+        return failure;
+    }
+    failure
+        .why("an operator has frozen or removed this client, or the client has replaced this key")
+        .fix(format!("see what the key may do: quorate client show {}", public_key_to_text(&sender)))
+}
+
+/// Writes the proof of `outcome` to `path`, whatever the outcome is. Returns a failure if the
+/// transaction did not commit, or if the proof could not be written.
+pub(crate) fn settled(path: Option<&Path>, outcome: Outcome) -> Result<ProvenOutcome> {
+    let saved = save_proof(path, &outcome);
+    match (committed(outcome), saved) {
+        (Err(failure), Err(lost)) => {
+            Err(failure.fix(format!("the proof of this outcome was not saved: {}", lost.sentence())))
+        }
+        (Ok(_), Err(lost)) => Err(lost),
+        (done, Ok(())) => done,
+    }
+}
+
+/// Writes the proof of `outcome` to `path`. Does nothing if `path` is `None` or `outcome` has no
+/// proof.
+pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
+    let (Some(path), Some(text)) = (path, outcome.to_file()) else { return Ok(()) };
+    std::fs::write(path, text).map_err(|error| match outcome {
+        Outcome::Committed(done) => {
+            let id = done.verified.id;
+            Failure::new(ErrorCode::Io)
+                .what(format!("the receipt cannot be written to {}: {error}", path.display()))
+                .txid(id)
+                .why("only the receipt is missing: the transaction has committed")
+                .fix(format!("get the receipt: quorate tx status {id} --receipt FILE"))
+        }
+        _ => Failure::io(path, &error),
+    })
+}
+
+/// Awaits `work`. On a terminal, prints a progress note after 0.3 s and another after 3 s.
+pub(crate) async fn with_progress<T>(
+    context: &Context,
+    work: impl Future<Output = Result<T, quorate_client::ClientError>>,
+) -> Result<T> {
+    use std::io::IsTerminal;
+    tokio::pin!(work);
+    if context.output.quiet || !std::io::stderr().is_terminal() {
+        return Ok(work.await?);
+    }
+    for (after, text) in [
+        (300, "waiting for a certificate..."),
+        (2_700, "still waiting; to look for the reason, run: quorate why"),
+    ] {
+        tokio::select! {
+            done = &mut work => return Ok(done?),
+            () = tokio::time::sleep(Duration::from_millis(after)) => to_stderr(text),
+        }
+    }
+    Ok(work.await?)
+}
+
+/// Returns the proven outcome if the transaction committed. Turns every other outcome into a
+/// failure.
+pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
+    let code = outcome.code();
+    match outcome {
+        Outcome::Committed(done) => Ok(*done),
+        Outcome::Failed(done) => Err(failed(&done, code.unwrap_or(ErrorCode::NotApplied))),
+        Outcome::Superseded(done) => Err(Failure::new(ErrorCode::Superseded)
+            .txid(done.verified.id)
+            .why(format!(
+                "transaction {} in block {} has already used the same number in this session",
+                done.verified.id, done.verified.height
+            ))
+            .fix(format!("quorate tx show {}", done.verified.id))),
+        Outcome::Expired(expiry) => Err(Failure::new(ErrorCode::Expired)
+            .what("expired: the transaction was not executed, and never will be")
+            .txid(quorate_crypto::transaction_id(&expiry.transaction.transaction))
+            .why(format!(
+                "the transaction was valid until {}, and at block {} ({}) its session number was still \
+                 unused",
+                time(expiry.transaction.transaction.valid_until.0),
+                expiry.state.header.height,
+                time(expiry.state.header.time.0)
+            ))),
+        Outcome::Rejected { id, code } => Err(Failure::new(code).txid(id)),
+        Outcome::Refused { id, code, gateways } => Err(Failure::new(code).txid(id).why(format!(
+            "{}, according to {}",
+            code.text().why,
+            gateways.join(", ")
+        ))),
+        Outcome::Unknown { id, why } => Err(Failure::new(ErrorCode::Unknown)
+            .what("unknown: no certificate came in time, and the transaction may still commit")
+            .txid(id)
+            .why(why)
+            .fix(format!("send the same transaction again, and wait: quorate tx status {id} --wait"))
+            .fix(
+                "until the outcome is known, do not repeat the command, since that would send a second \
+                 transaction",
+            )),
+    }
+}
+
+fn failed(done: &ProvenOutcome, code: ErrorCode) -> Failure {
+    let operations = done.receipt.transaction.transaction.operations().unwrap_or_default();
+    let number = done.failure().map_or(0, |(_, operation)| operation as usize);
+    let operation = operations.0.get(number);
+    let place = format!("block {} index {}", done.verified.height, done.verified.index);
+    let found = match done.outputs().into_iter().next() {
+        Some(OperationOutput::Value(Some(found))) => format!("the ledger has {}", quoted(&found.value)),
+        Some(OperationOutput::Value(None)) => "the key is not set".to_owned(),
+        Some(OperationOutput::Lease(None)) => "no process holds it now".to_owned(),
+        Some(OperationOutput::Lease(Some(lease))) => {
+            format!("{} holds it now, with fence {}", shown(&lease.about), lease.fence)
+        }
+        _ => "the ledger has another value".to_owned(),
+    };
+    let failure = Failure::new(code).txid(done.verified.id);
+    match operation {
+        Some(Operation::Cas { key, expected, .. }) => {
+            let expected = expected.as_ref().map_or_else(|| "nothing".to_owned(), |value| quoted(value));
+            failure
+                .what(format!("compare-and-set on {} did not match", quoted(key)))
+                .why(format!("expected {expected}, but {found} (decided in {place})"))
+                .fix(format!("read the new value and decide again: quorate kv get {}", shell_word(key)))
+        }
+        Some(Operation::Guard { name, fence }) => failure
+            .what(format!("the lock {} is no longer held with fence {fence}", quoted(name)))
+            .why(format!("{found} (decided in {place})")),
+        Some(Operation::PutIfAbsent { key, .. }) => failure
+            .what(format!("the key {} is already set", quoted(key)))
+            .why(format!("{found} (decided in {place})")),
+        None if done.failure().is_some_and(|(reason, _)| reason == FailReason::Application) => {
+            failure.why(format!("{} (decided in {place})", shown(done.output())))
+        }
+        _ => failure.why(format!("{} (operation {number}, {place})", code.text().why)),
+    }
+}
+
+/// The JSON document of a transaction that has a receipt.
+pub(crate) fn document(schema: &str, done: &ProvenOutcome) -> Value {
+    let verified = &done.verified;
+    let outcome = match &verified.result {
+        TransactionResult::Committed { .. } => "committed",
+        TransactionResult::Failed { .. } => "failed",
+        TransactionResult::Void { .. } => "void",
+    };
+    let mut document = json!({
+        "schema": schema,
+        "txid": verified.id.to_string(),
+        "outcome": outcome,
+        "height": verified.height.get(),
+        "index": verified.index,
+        "block_time": time(verified.time.0),
+        "signers": verified.signers.iter().map(|signer| signer.get()).collect::<Vec<_>>(),
+        "outputs": done.outputs().iter().map(output_document).collect::<Vec<_>>(),
+    });
+    if done.outputs_of_kv().is_none() {
+        document["output"] = bytes(done.output());
+    }
+    if let Some((reason, operation)) = done.failure() {
+        document["reason"] = json!(fail_text(reason));
+        document["operation"] = json!(operation);
+    }
+    document
+}
+
+fn output_document(output: &OperationOutput) -> Value {
+    match output {
+        OperationOutput::Done { existed } => json!({ "done": { "existed": existed } }),
+        OperationOutput::Value(None) => json!({ "value": null }),
+        OperationOutput::Value(Some(found)) => {
+            json!({ "value": bytes(&found.value), "revision": revision(found.height, found.index) })
+        }
+        OperationOutput::Appended { index } => json!({ "appended": { "index": index } }),
+        OperationOutput::Lease(None) => json!({ "lease": null }),
+        OperationOutput::Lease(Some(lease)) => json!({ "lease": lease_document(lease) }),
+    }
+}
+
+/// The JSON document of a lease.
+pub(crate) fn lease_document(lease: &Lease) -> Value {
+    json!({
+        "fence": lease.fence.to_string(),
+        "about": bytes(&lease.about),
+        "sender": public_key_to_text(&lease.sender),
+        "expires": time(lease.expires.0),
+    })
+}
+
+/// Formats a revision as `height.index`. A revision identifies the transaction that wrote a value.
+pub(crate) fn revision(height: u64, index: u32) -> String {
+    format!("{height}.{index}")
+}
+
+/// Formats the one-line summary of a committed write.
+pub(crate) fn line(committed: &Committed) -> String {
+    let verified = &committed.done.verified;
+    format!(
+        "committed  block {} index {}  {} ms  tx {}",
+        verified.height,
+        verified.index,
+        committed.took.as_millis(),
+        short(&verified.id.to_string())
+    )
+}
+
+pub(crate) fn fail_text(reason: FailReason) -> &'static str {
+    match reason {
+        FailReason::Malformed => "malformed operations",
+        FailReason::CasMismatch => "compare-and-set did not match",
+        FailReason::KeyExists => "key exists",
+        FailReason::LimitExceeded => "limit exceeded",
+        FailReason::Application => "refused by the application",
+        FailReason::LeaseHeld => "another client has the lease",
+        FailReason::LeaseLost => "the lease has ended",
+    }
+}
+
+pub(crate) fn void_text(reason: VoidReason) -> &'static str {
+    match reason {
+        VoidReason::Unregistered => "sender not registered",
+        VoidReason::Expired => "expired",
+        VoidReason::ValidTooLong => "valid for too long",
+        VoidReason::NumberBelowWindow => "number below the session's window",
+        VoidReason::NumberAboveWindow => "number above the session's window",
+        VoidReason::NumberUsed => "number used",
+        VoidReason::TooManySessions => "too many sessions",
+    }
+}
+
+pub(crate) fn txid(text: &str) -> Result<TransactionId> {
+    text.parse().map_err(|_| {
+        Failure::input(format!("{text:?} is not a transaction id"), "an id has 64 hex digits")
+            .fix("give the whole id; commands print it with -o json")
+    })
+}
+
+/// A signed transaction in hex: the signed bytes, then the signature.
+pub(crate) fn to_hex(signed: &SignedTransaction) -> String {
+    hex::encode([&signed.transaction.signed_bytes()[..], &signed.signature.0[..]].concat())
+}
+
+/// Resends `signed`, the local copy of an earlier transaction, and waits for the outcome. The
+/// ledger executes the transaction at most once.
+pub(crate) async fn resubmit(
+    context: &Context,
+    client: &Client,
+    signed: SignedTransaction,
+) -> Result<Outcome> {
+    with_progress(context, client.submit(signed)).await
+}

@@ -1,0 +1,89 @@
+//! Follows the ledger, for `kv watch`, `topic watch` and `block watch`.
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::key_names::KeyNames;
+use clap::Args;
+use quorate_client::{Client, ClientError, PublicKey, VerifiedBlock};
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Watch {
+    /// Start at the block with this height (1 or more); by default, start at the next new block
+    #[arg(long, value_name = "HEIGHT")]
+    pub(crate) from: Option<u64>,
+    /// End after the first result
+    #[arg(long)]
+    pub(crate) once: bool,
+}
+
+/// How long to wait before trying again when no gateway can be reached.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The height of the first block to look at.
+pub(crate) async fn first_height(client: &Client, watch: Watch) -> Result<u64> {
+    match watch.from {
+        Some(from) => Ok(from),
+        None => match client.block(0).await {
+            Ok(newest) => Ok(newest.header.height.get() + 1),
+            Err(ClientError::NotFound(_)) => Ok(1),
+            Err(error) => Err(error.into()),
+        },
+    }
+}
+
+/// The clients that sent the transactions of a block.
+pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> {
+    block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender)
+}
+
+/// Follows the ledger block by block. Calls `of` on each block to extract the items to display.
+/// Then calls `show` with each item in order, along with the names of the clients that sent the
+/// block's transactions. With `--once`, returns after the first item. Without `--once`, runs until
+/// an error occurs.
+pub(crate) async fn blocks<T>(
+    context: &Context,
+    client: &Client,
+    watch: Watch,
+    of: impl Fn(&VerifiedBlock) -> Vec<T>,
+    mut show: impl FnMut(&VerifiedBlock, T, &KeyNames),
+) -> Result {
+    let mut blocks = client.blocks(first_height(client, watch).await?);
+    let mut names = KeyNames::default();
+    loop {
+        let block = after_outages(context, async || blocks.next().await).await?;
+        let found = of(&block);
+        if !found.is_empty() && context.output.shows_names() {
+            names.add(client, senders(&block)).await;
+        }
+        for found in found {
+            show(&block, found, &names);
+            if watch.once {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Calls `next` and returns its result, retrying every second while no gateway is reachable.
+/// Nothing is lost: after the outage, the client's stream resumes where it stopped.
+pub(crate) async fn after_outages<T>(
+    context: &Context,
+    mut next: impl AsyncFnMut() -> Result<T, ClientError>,
+) -> Result<T> {
+    let mut outage_noted = false;
+    loop {
+        match next().await {
+            Err(ClientError::Unreachable(why)) => {
+                if !std::mem::replace(&mut outage_noted, true) {
+                    context
+                        .output
+                        .note(format!("no gateway is sending blocks ({why}); trying again every second"));
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            done => return Ok(done?),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Waits until a testnet commits transactions.
+
+use crate::control::{Request, ask};
+use crate::error::{Error, Result};
+use crate::layout::Testnet;
+use quorate_client::{Client, ClientError, Operations, Outcome, TrustRoot};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// The delay before a failed attempt to commit is retried.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Waits until an empty transaction commits on the testnet and has a verified receipt. Returns the
+/// client that submitted the transaction.
+///
+/// # Errors
+/// If nothing commits within `limit`, or if the files in `dir` cannot be read.
+pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
+    let testnet = Testnet::load(dir)?;
+    let deadline = Instant::now() + limit;
+    let trust = TrustRoot::read_file(dir.join("genesis.toml")).map_err(ClientError::from)?;
+    let mut why = String::new();
+    loop {
+        let builder = Client::builder()
+            .endpoints(testnet.endpoints())
+            .genesis(trust.clone())
+            .key_file(dir.join("keys/client.pem"))?
+            .timeout(deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
+        match builder.connect().await {
+            Ok(client) => match client.execute(&Operations::default()).await? {
+                // The empty transaction may fail if the application is not `kv`. That is good
+                // enough: a failed transaction is also recorded in a block, which proves that the
+                // testnet can commit.
+                Outcome::Committed(_) | Outcome::Failed(_) => return Ok(client),
+                Outcome::Unknown { why: last, .. } => why = last,
+                other => why = other.code().map_or_else(String::new, |code| code.text().what.to_owned()),
+            },
+            Err(error) => why = format!("{why}{error}"),
+        }
+        if Instant::now() >= deadline {
+            return Err(not_ready(dir, &testnet, limit, &why));
+        }
+        why.clear();
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Waits until `client` gets an answer from every replica. Waiting for a first commit is not
+/// enough, because a quorum can commit before the last replica has started. Fails at once if a
+/// replica is down.
+pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
+    let deadline = Instant::now() + limit;
+    loop {
+        let silent = client.status().await.into_iter().find_map(|(url, answer)| Some((url, answer.err()?)));
+        let Some((url, why)) = silent else { return Ok(()) };
+        let down = replicas_down(dir);
+        if down.is_some() || Instant::now() >= deadline {
+            let why = down.unwrap_or_else(|| format!("{url}: {why}"));
+            return Err(Error::Silent { dir: dir.to_owned(), why });
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn not_ready(dir: &Path, testnet: &Testnet, limit: Duration, why: &str) -> Error {
+    let why = replicas_down(dir).unwrap_or_else(|| why.to_owned());
+    Error::NoCommit { dir: dir.to_owned(), name: testnet.name.clone(), limit, why }
+}
+
+/// Says which replicas are down, and how they ended.
+fn replicas_down(dir: &Path) -> Option<String> {
+    let ended: Vec<String> = ask(dir, &Request::Status)
+        .map(|reply| reply.nodes)
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|node| node.state == "down")
+        .map(|node| format!("{} is down ({})", node.name, node.ended))
+        .collect();
+    (!ended.is_empty()).then(|| ended.join(", "))
+}
