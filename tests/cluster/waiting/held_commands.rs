@@ -217,6 +217,13 @@ fn a_client_that_can_never_get_the_lock_fails_at_once() {
         assert_eq!(refused.status.code(), Some(125), "{error}");
         assert!(error.contains(code), "{error}");
     }
+    // Every refusal of a --ttl names the true limit: the lock accepts it, and nothing below it.
+    for (ttl, limit) in [("3s", "must last 4.8 s to"), ("4s", "at least 4.8s"), ("4799ms", "at least 4.8s")] {
+        let refused = net.run(&["lock", "job", "--ttl", ttl, "--", "true"]);
+        let error = String::from_utf8_lossy(&refused.stderr);
+        assert!(refused.status.code() == Some(125) && error.contains(limit), "{ttl}: {error}");
+    }
+    net.succeed(&["lock", "shortest", "--ttl", "4.8s", "--", "true"]);
     let quorate = env!("CARGO_BIN_EXE_quorate");
     let inside = net.run(&["lock", "job", "--", quorate, "lock", "job", "--", "true"]);
     assert_eq!(inside.status.code(), Some(125), "{}", String::from_utf8_lossy(&inside.stderr));

@@ -4,7 +4,7 @@ mod process;
 mod restarts;
 
 use crate::checks::has_keys;
-use crate::clock::wall_ms;
+use crate::clock::{millis, wall_ms};
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::escape::shown;
@@ -18,9 +18,10 @@ use crate::schema::Document;
 use clap::{Args, Subcommand};
 use nix::sys::signal::Signal;
 use process::Process;
-use quorate_client::ErrorCode;
 use quorate_client::lease::{Candidate, HeldLease, LeaseError, RENEWALS, Taken};
-use quorate_types::StateKey;
+use quorate_client::{Client, ErrorCode};
+use quorate_types::lease::margin;
+use quorate_types::{StateKey, limits};
 use restarts::Restarts;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -137,8 +138,8 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
     loop {
         // Create a new candidate for each run of the command. The ledger treats each candidate as a
         // new holder of the lease, so each run gets a new fencing token.
-        let candidate = client.candidate(hold.name.as_str(), hold.ttl, &about).map_err(failure)?;
-        let grace = grace(hold, &candidate)?;
+        let candidate = candidate(&client, hold, &about)?;
+        let grace = grace(hold.ttl, hold.grace);
         let held = tokio::select! {
             held = acquire(context, hold, grace, &candidate) => held,
             number = end_signal(&mut signals) => {
@@ -217,22 +218,59 @@ fn note(context: &Context, text: String) {
 
 /// Returns the grace period: how long the command has between SIGTERM and SIGKILL. If the lease is
 /// not renewed, the command gets SIGKILL when the lease ends, and SIGTERM one grace period earlier.
-/// Fails if the grace period is too long. There must be time for two renewal attempts before
-/// SIGTERM is due.
-fn grace(hold: &Hold, candidate: &Candidate) -> Result<Duration> {
-    let grace = hold.grace.unwrap_or(hold.ttl / 4);
-    let most = candidate.holds_for().saturating_sub(hold.ttl / RENEWALS * 2);
-    if grace <= most {
-        return Ok(grace);
+/// `chosen` is the value of `--grace`.
+fn grace(ttl: Duration, chosen: Option<Duration>) -> Duration {
+    chosen.unwrap_or(ttl / 4)
+}
+
+/// Whether a lease of `ttl` leaves time for two renewal attempts before SIGTERM is due. `skew` is the
+/// ledger's `max-clock-skew`.
+fn can_renew(ttl: Duration, chosen_grace: Option<Duration>, skew: Duration) -> bool {
+    grace(ttl, chosen_grace) <= ttl.saturating_sub(margin(ttl, skew)).saturating_sub(ttl / RENEWALS * 2)
+}
+
+/// The shortest `--ttl` from `least` to `most` that leaves time to renew, in whole milliseconds.
+fn shortest_ttl(
+    (least, most): (Duration, Duration),
+    grace: Option<Duration>,
+    skew: Duration,
+) -> Option<Duration> {
+    let suffices = |ms| can_renew(Duration::from_millis(ms), grace, skew);
+    let (mut low, mut high) = (millis(least), millis(most));
+    while low < high {
+        let middle = low.midpoint(high);
+        if suffices(middle) { high = middle } else { low = middle + 1 }
     }
-    let why = format!(
-        "with --ttl {:?}, a renewal lets the command run for {:?}; that time must cover two attempts to \
-         renew again, followed by --grace ({grace:?})",
-        hold.ttl,
-        candidate.holds_for()
-    );
-    Err(Failure::input("there is no time to renew the lease", why)
-        .fix("choose a longer --ttl, or a shorter --grace"))
+    suffices(high).then(|| Duration::from_millis(high))
+}
+
+/// Creates a candidate for the lock. Fails if the ledger does not allow `--ttl`, or if it leaves no
+/// time to renew the lease. Both messages name the shortest `--ttl` that passes both checks.
+fn candidate(client: &Client, hold: &Hold, about: &str) -> Result<Candidate> {
+    let skew = Duration::from_millis(client.trust().genesis().parameters.max_clock_skew_ms);
+    match client.candidate(hold.name.as_str(), hold.ttl, about) {
+        Ok(candidate) if can_renew(hold.ttl, hold.grace, skew) => Ok(candidate),
+        Ok(candidate) => {
+            let why = format!(
+                "with --ttl {:?}, a renewal lets the command run for {:?}; that time must cover two attempts \
+                 to renew again, followed by --grace ({:?})",
+                hold.ttl,
+                candidate.holds_for(),
+                grace(hold.ttl, hold.grace)
+            );
+            let most = Duration::from_millis(*limits::LEASE_MS.end());
+            let fix = match shortest_ttl((hold.ttl, most), hold.grace, skew) {
+                Some(least) => format!("choose a --ttl of at least {least:?}, or a shorter --grace"),
+                None => "choose a shorter --grace".to_owned(),
+            };
+            Err(Failure::input("there is no time to renew the lease", why).fix(fix))
+        }
+        Err(LeaseError::Duration { least, most }) => {
+            let least = shortest_ttl((least, most), hold.grace, skew).unwrap_or(least);
+            Err(failure(LeaseError::Duration { least, most }))
+        }
+        Err(error) => Err(failure(error)),
+    }
 }
 
 /// Releases the lease, so that other processes can take the lock at once. If the release fails,
@@ -425,3 +463,20 @@ pub(super) const DOCUMENTS: &[Document] = &[(
     &[("name", "string"), ("about", "bytes"), ("fence", "string"), ("sender", "string"), ("expires", "time")],
     &[("sender_name", "any")],
 )];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shortest_ttl_depends_on_the_grace_period_and_the_clocks() {
+        let ms = Duration::from_millis;
+        let shortest =
+            |grace: Option<u64>, skew| shortest_ttl((ms(8 * skew), ms(86_400_000)), grace.map(ms), ms(skew));
+        assert_eq!(shortest(None, 500), Some(ms(4_800)));
+        assert_eq!(shortest(None, 1_000), Some(ms(9_600)));
+        assert_eq!(shortest(Some(2_000), 500), Some(ms(6_000)));
+        assert_eq!(shortest(Some(100), 500), Some(ms(4_000)), "the ledger's own limit is higher");
+        assert_eq!(shortest(Some(86_400_000), 500), None);
+    }
+}

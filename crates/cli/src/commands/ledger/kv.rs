@@ -118,7 +118,7 @@ pub(crate) enum Kv {
     ///
     /// Verifies a proof for each change, and never skips a change.
     #[command(after_help = "To read a key and then every later change, without a gap:\n  quorate kv get \
-                            config          # the answer names its block, here 41\n  quorate kv watch \
+                            config -o json    # \"height\" is the block of the read, here 41\n  quorate kv watch \
                             config --from 42\n\nA command after -- runs once for each change; the runs \
                             never overlap. The command gets the environment variables QUORATE_WATCH_EVENT \
                             (put, delete or expire), QUORATE_WATCH_KEY, _VALUE, _HEIGHT and _REV. A \
