@@ -7,11 +7,11 @@ mod endpoint;
 /// Generated from `proto/quorate/v1/ledger.proto`.
 #[allow(clippy::all, unreachable_pub, missing_docs, clippy::wildcard_imports)]
 pub mod v1 {
-    tonic::include_proto!("quorate.v1");
+    include!("../generated/quorate.v1.rs");
 }
 
 /// The compiled proto file, which nodes serve by gRPC reflection.
-pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/ledger.binpb"));
+pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/ledger.binpb");
 
 pub use convert::{
     Malformed, certificate_from, certificate_to, handover_from, handover_to, header_from, header_to,
