@@ -1,5 +1,5 @@
 //! Sets `QUORATE_COMMIT`, which `quorate version` prints. The value is the current git commit in
-//! release builds and "unknown" in other builds. The script also warns if `RUSTFLAGS` omits the
+//! release builds and "unknown" in other builds. The script also warns if a release build lacks the
 //! compiler flag that speeds up signature verification.
 
 use std::path::Path;
@@ -24,13 +24,14 @@ fn main() {
     println!("cargo:rustc-env=QUORATE_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
     println!("cargo:rerun-if-env-changed=RUSTFLAGS");
     // This variable holds the compiler flags in effect. Cargo takes them from `RUSTFLAGS` if that
-    // is set, and from .cargo/config.toml otherwise.
+    // is set, and from .cargo/config.toml otherwise. `cargo install --git` ignores that file, and so
+    // does a program that depends on this crate.
     let flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     let is_x86_64 = std::env::var("CARGO_CFG_TARGET_ARCH").is_ok_and(|arch| arch == "x86_64");
-    if is_x86_64 && !flags.is_empty() && !flags.contains(CURVE_BACKEND) {
+    if is_release && is_x86_64 && !flags.contains(CURVE_BACKEND) {
         println!(
-            "cargo:warning=RUSTFLAGS replaces the flags of .cargo/config.toml, so verifying signatures is \
-             slower on processors with AVX-512: add --cfg {CURVE_BACKEND}=\"avx512\" to RUSTFLAGS"
+            "cargo:warning=this build verifies signatures more slowly on processors with AVX-512, because a \
+             compiler flag is missing: build with RUSTFLAGS='--cfg {CURVE_BACKEND}=\"avx512\"'"
         );
     }
 }
