@@ -4,9 +4,9 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-cargo build --release --locked --bin quorate >&2
+cargo build --profile dist --locked --bin quorate >&2
 target=${CARGO_TARGET_DIR:-target}
-program=$target/release/quorate
+program=$target/dist/quorate
 version=$("$program" --version | cut -d ' ' -f 2)
 name=quorate-$version-$(uname -m)-$(uname -s | tr '[:upper:]' '[:lower:]')
 

@@ -9,7 +9,7 @@ fn a_release_has_everything_that_a_machine_needs() {
     let place = Place::beside_others(130);
     // Avoid a real release build. Give `release.sh` a fake `cargo` that does nothing, and link the
     // already built `quorate` to the path where the script expects the release binary.
-    let (tools, built) = (place.path("tools"), place.path("target/release"));
+    let (tools, built) = (place.path("tools"), place.path("target/dist"));
     std::fs::create_dir_all(&tools).unwrap();
     std::fs::create_dir_all(&built).unwrap();
     std::os::unix::fs::symlink("/bin/true", tools.join("cargo")).unwrap();
