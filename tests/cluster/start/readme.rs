@@ -25,7 +25,7 @@ impl Drop for Dev {
 
 #[test]
 fn the_session_prints_what_the_readme_shows() {
-    let (place, address) = (Place::beside_others(204), "127.77.204.1");
+    let (place, address) = (Place::new(204), "127.77.204.1");
     let first = pages::blocks(README)[0].split('#').next().unwrap();
     let arguments = first.strip_prefix("cargo run --release --bin quorate -- ").unwrap();
     let mut dev = place.command(&arguments.split_whitespace().collect::<Vec<_>>());

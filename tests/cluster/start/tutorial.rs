@@ -16,7 +16,7 @@ impl Drop for Cleanup<'_> {
 fn the_tutorial_prints_what_its_page_shows() {
     let steps = steps(include_str!("../../../docs/start/tutorial.md"));
     assert!(steps.last().unwrap().command.starts_with("quorate verify"), "{steps:?}");
-    let place = Place::beside_others(206);
+    let place = Place::waiting(206);
     let _cleanup = Cleanup(&place);
     let mut console = Console::new(&place, "127.77.206.1").installed();
     for step in &steps {
