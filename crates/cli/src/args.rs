@@ -15,7 +15,8 @@ pub(crate) use environment::misspelt_variables;
     about = ABOUT,
     long_about = format!(
         "{ABOUT}\n\nEach organisation runs a replica, and every write gets a receipt that anyone can check \
-         offline. Of n = 3f + 1 replicas, up to f may crash, lie or be hacked.\n\nTo try it on this machine:  \
+         offline. The ledger stays correct while fewer than a third of the replicas crash, lie or are \
+         hacked.\n\nTo try it on this machine:  \
          quorate dev"
     ),
     after_help = "No telemetry: the program connects only to the addresses that it is given.",

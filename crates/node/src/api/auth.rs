@@ -21,9 +21,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-/// Routes that need no access token, since they reveal nothing of the ledger's content. Even the
-/// routes that submit transactions reveal nothing: they tell an unregistered sender only that it is
-/// not registered.
+/// Routes that need no access token. The routes that submit transactions tell an unregistered sender
+/// only that it is not registered. However, they return the receipt of a registered sender's
+/// transaction to anyone who resends its signed bytes.
 const PUBLIC_ROUTES: [&str; 12] = [
     "/livez",
     "/readyz",

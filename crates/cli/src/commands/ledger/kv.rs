@@ -283,12 +283,11 @@ async fn get_proven(context: &Context, how: &Write, name: &[u8], freshness: Opti
     let header = &read.state.header;
     let signers = read.state.certificate.signatures.len();
     context.output.note(format!(
-        "state at block {} ({}), proven by {signers} members; {} says that it last heard from a quorum \
-         {} ms ago",
+        "state at block {} ({}), proven by {signers} members; {} says that it {}",
         header.height,
         time(header.time.0),
         read.endpoint,
-        read.silent.as_millis()
+        last_contact(read.silent.as_millis())
     ));
     if let Some(path) = &how.receipt {
         write_proof(&client, &keys[0], &read, path)?;
@@ -301,6 +300,15 @@ async fn get_proven(context: &Context, how: &Write, name: &[u8], freshness: Opti
     Ok(())
 }
 
+/// Describes a replica's claim of how long it has been cut off (X4). A replica that has heard from
+/// no quorum since it started claims the longest time that the API can express.
+fn last_contact(silent_ms: u128) -> String {
+    if silent_ms >= u128::from(u64::MAX) {
+        return "has not heard from a quorum since it started".to_owned();
+    }
+    format!("last heard from a quorum {silent_ms} ms ago")
+}
+
 /// Reads a key from one replica, without proof.
 async fn get_local(context: &Context, name: &[u8]) -> Result {
     let client = context.client(None).await?;
@@ -309,11 +317,11 @@ async fn get_local(context: &Context, name: &[u8]) -> Result {
     let answer = &read.answer;
     context.output.note(format!(
         "local: state of {} at block {} ({}); not proven, and perhaps not current: the replica says that \
-         it last heard from a quorum {} ms ago",
+         it {}",
         read.endpoint,
         answer.height,
         time(answer.block_time_ms),
-        answer.silent_ms
+        last_contact(answer.silent_ms.into())
     ));
     let Some(entry) = answer.entries.first() else {
         return Err(absent(
@@ -427,3 +435,12 @@ pub(super) const DOCUMENTS: &[Document] = &[
         SENDER,
     ),
 ];
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_replica_that_never_heard_from_a_quorum_names_no_time() {
+        assert_eq!(super::last_contact(27), "last heard from a quorum 27 ms ago");
+        assert_eq!(super::last_contact(u64::MAX.into()), "has not heard from a quorum since it started");
+    }
+}

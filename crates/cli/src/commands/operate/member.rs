@@ -229,7 +229,7 @@ async fn rotate(context: &Context, config: &FileConfig) -> Result {
     };
     ready::retry_if_too_old(context.global.timeout, attempt).await?;
     context.output.note(format!(
-        "back up the new keys in {} now: once the node uses them, all copies of the old keys are useless",
+        "back up the new keys in {} now: once the node uses them, it cannot run with the old keys",
         config.node.keys.display()
     ));
     Ok(())
