@@ -1,7 +1,6 @@
 //! `quorate tx bench`: measures throughput and latency, from signing to the *verified* receipt.
 
 mod floor;
-mod measured;
 mod report;
 
 use crate::checks::has_keys;
@@ -10,18 +9,16 @@ use crate::failure::{Failure, Result};
 use crate::options::{duration, size};
 use crate::schema::Document;
 use clap::Args;
-use futures_util::future::join_all;
-use measured::Measured;
-use quorate_client::v1::read_local_request::Query;
-use quorate_client::{Client, ClientError, Freshness, Operation, Operations, Outcome, Session, v1};
+use quorate_client::{Client, Operation, Operations, Session, v1};
 use quorate_crypto::Ed25519Signer;
-use quorate_types::{ErrorCode, RegistryMode, StateKey};
+use quorate_load::{Load, Measured, READ_KEYS, closed_loop, open_loop, read_key};
+use quorate_types::{ErrorCode, RegistryMode};
 use report::Replicas;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Bench {
@@ -65,71 +62,9 @@ pub(crate) struct Bench {
     pub(crate) hdr: Option<PathBuf>,
 }
 
-/// The maximum number of transactions in flight with `--rate`. With more in flight, the benchmark
-/// process itself would become the bottleneck.
-const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
 /// How many clients share one session. The number must stay below 1,024, because a session allows
 /// only that many transactions in flight.
 const CLIENTS_PER_SESSION: usize = 64;
-/// With `--reads`, the number of keys that the clients read.
-const READ_KEYS: u64 = 64;
-
-/// One client of the benchmark. It writes only keys or topics whose names begin with its own
-/// prefix.
-struct Load {
-    client: Client,
-    prefix: String,
-    size: usize,
-    appends: Option<usize>,
-    payload: Option<Vec<u8>>,
-    reads: Option<String>,
-}
-
-fn read_key(number: u64) -> Vec<u8> {
-    format!("bench/read/{}", number % READ_KEYS).into_bytes()
-}
-
-impl Load {
-    async fn one(&self, number: u64) -> Result<(), Option<ErrorCode>> {
-        match &self.reads {
-            Some(consistency) => self.read(consistency, number).await.map_err(|error| Some(error.code())),
-            None => match self.write(number).await {
-                Ok(Outcome::Committed(_)) => Ok(()),
-                Ok(other) => Err(other.code()),
-                Err(error) => Err(Some(error.code())),
-            },
-        }
-    }
-
-    async fn read(&self, consistency: &str, number: u64) -> Result<(), ClientError> {
-        let key = read_key(number);
-        let keys = [StateKey::Kv(&key)];
-        let found = match consistency {
-            "current" => self.client.read_current(&keys).await?.kv(0).is_some(),
-            "proven" => self.client.read_proven(&keys, Freshness::default()).await?.kv(0).is_some(),
-            _ => !self.client.read_local(Query::KvGet(key)).await?.answer.entries.is_empty(),
-        };
-        if found { Ok(()) } else { Err(ClientError::NotFound("a benchmark key has no value".to_owned())) }
-    }
-
-    async fn write(&self, number: u64) -> Result<Outcome, ClientError> {
-        if let Some(payload) = &self.payload {
-            return self.client.execute_payload(&self.client.trust().genesis().app, payload).await;
-        }
-        let value = vec![b'x'; self.size];
-        let operations = match self.appends {
-            None => {
-                let key = format!("{}/{}", self.prefix, number % 64).into_bytes();
-                vec![Operation::Put { key, value }]
-            }
-            Some(count) => {
-                let topic = self.prefix.clone().into_bytes();
-                vec![Operation::Append { topic, entry: value }; count]
-            }
-        };
-        self.client.execute(&Operations(operations)).await
-    }
-}
 
 /// Writes a value to each key that the benchmark's clients will read.
 async fn set_read_keys(client: &Client, size: usize) -> Result {
@@ -185,7 +120,7 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
         options.duration,
         options.warmup,
     ));
-    let measured = Arc::new(Measured::new(options));
+    let measured = Arc::new(Measured::new(options.warmup, options.duration));
     let before = {
         let (client, from) = (client.clone(), measured.from);
         tokio::spawn(async move {
@@ -193,10 +128,12 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
             statuses(&client).await
         })
     };
-    match options.rate {
-        None => closed_loop(loads, &measured).await,
-        Some(rate) => open_loop(loads, rate, &measured).await?,
-    }
+    let running = match options.rate {
+        None => closed_loop(loads, measured.clone()),
+        Some(0) => return Err(Failure::new(ErrorCode::Usage).what("--rate must be at least 1")),
+        Some(rate) => open_loop(loads, Duration::from_nanos(1_000_000_000 / rate), measured.clone()),
+    };
+    running.await.expect("the load generator does not panic");
     let after = statuses(&client).await;
     let before = before.await.unwrap_or_default();
     let replicas = Replicas { limits, quorums: client.trust().members().quorums(), before, after };
@@ -236,53 +173,6 @@ fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load
         reads: options.reads.clone(),
     };
     Ok((0..options.clients).map(load).collect())
-}
-
-/// Runs a closed loop: each client sends its next transaction when its previous one has finished.
-async fn closed_loop(loads: Vec<Load>, measured: &Arc<Measured>) {
-    let clients = loads.into_iter().map(|load| {
-        let measured = measured.clone();
-        tokio::spawn(async move {
-            let mut number = 0;
-            while Instant::now() < measured.until {
-                let start = Instant::now();
-                let outcome = load.one(number).await;
-                measured.record(start, outcome);
-                number += 1;
-            }
-        })
-    });
-    join_all(clients).await;
-}
-
-/// Sends transactions at a fixed rate, without waiting for the outcomes of earlier ones. If too
-/// many transactions are in flight, the next one waits, and its latency includes that wait.
-async fn open_loop(loads: Vec<Load>, rate: u64, measured: &Arc<Measured>) -> Result {
-    let interval = 1_000_000_000u64
-        .checked_div(rate)
-        .map(Duration::from_nanos)
-        .ok_or_else(|| Failure::new(ErrorCode::Usage).what("--rate must be at least 1"))?;
-    let loads: Vec<Arc<Load>> = loads.into_iter().map(Arc::new).collect();
-    let in_flight = Arc::new(tokio::sync::Semaphore::new(OPEN_LOOP_IN_FLIGHT));
-    let mut tasks = tokio::task::JoinSet::new();
-    let mut due = Instant::now();
-    let mut number = 0u64;
-    while due < measured.until {
-        tokio::time::sleep_until(due.into()).await;
-        let Ok(permit) = in_flight.clone().acquire_owned().await else { break };
-        let load = loads[usize::try_from(number).unwrap_or(0) % loads.len()].clone();
-        let measured = measured.clone();
-        tasks.spawn(async move {
-            let outcome = load.one(number).await;
-            measured.record(due, outcome);
-            drop(permit);
-        });
-        while tasks.try_join_next().is_some() {}
-        number += 1;
-        due += interval;
-    }
-    while tasks.join_next().await.is_some() {}
-    Ok(())
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[(

@@ -1,28 +1,28 @@
 //! Collects the latencies and outcomes that the clients of a benchmark measure.
 
-use super::Bench;
 use hdrhistogram::Histogram;
 use quorate_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The measurements of all clients together.
-pub(super) struct Measured {
+#[derive(Debug)]
+pub struct Measured {
     /// Latencies in microseconds. In an open-loop benchmark, which sends at a fixed rate, a latency
     /// is measured from the scheduled send time, even if the transaction was sent late.
-    pub(super) latencies: Mutex<Histogram<u64>>,
-    pub(super) committed: AtomicU64,
-    /// Number of transactions that did not commit, by reason.
-    pub(super) others: Mutex<BTreeMap<Option<ErrorCode>, u64>>,
-    pub(super) from: Instant,
-    pub(super) until: Instant,
+    pub latencies: Mutex<Histogram<u64>>,
+    pub committed: AtomicU64,
+    others: Mutex<BTreeMap<Option<ErrorCode>, u64>>,
+    pub from: Instant,
+    pub until: Instant,
 }
 
 impl Measured {
-    pub(super) fn new(options: &Bench) -> Self {
-        let from = Instant::now() + options.warmup;
+    /// Measures for `duration`, beginning after `warmup`.
+    pub fn new(warmup: Duration, duration: Duration) -> Self {
+        let from = Instant::now() + warmup;
         Self {
             latencies: Mutex::new(
                 Histogram::new_with_bounds(1, 600_000_000, 3)
@@ -31,17 +31,18 @@ impl Measured {
             committed: AtomicU64::new(0),
             others: Mutex::default(),
             from,
-            until: from + options.duration,
+            until: from + duration,
         }
     }
 
-    pub(super) fn others(&self) -> MutexGuard<'_, BTreeMap<Option<ErrorCode>, u64>> {
+    /// Number of transactions that did not commit, by reason.
+    pub fn others(&self) -> MutexGuard<'_, BTreeMap<Option<ErrorCode>, u64>> {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a transaction that was scheduled for `due` and has just finished. Ignores the
     /// transaction if it was due before `self.from` or finished after `self.until`.
-    pub(super) fn record(&self, due: Instant, done: Result<(), Option<ErrorCode>>) {
+    pub(crate) fn record(&self, due: Instant, done: Result<(), Option<ErrorCode>>) {
         let now = Instant::now();
         if due < self.from || now > self.until {
             return;
