@@ -59,6 +59,7 @@ fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec
 
 /// Loads the certificates for connecting to gateways over TLS. Skips a file that cannot be read.
 /// The problem shows up later: TLS connections to gateways fail, and the node logs the reason.
+/// The files can be renewed at any time, so call this for each attempt.
 fn tls(config: &FileConfig) -> Tls {
     let read = |path: &PathBuf| std::fs::read(path).ok();
     Tls {
@@ -146,7 +147,6 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
              membership changes: set peer.gateways-cert and peer.gateways-key to a client certificate"
         );
     }
-    let tls = tls(&config);
     let mut failures = 0;
     let handovers = config.node.dir.join("handovers");
     let mut ended = std::pin::pin!(shared.ended());
@@ -163,7 +163,7 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
         last_asked = Instant::now();
         let gateways = other_gateways(&config, &shared);
         let Some(gateway) = gateways.get(turn % gateways.len().max(1)) else { continue };
-        match ask(gateway, &tls, &shared.trust, &handovers).await {
+        match ask(gateway, &tls(&config), &shared.trust, &handovers).await {
             Ok(false) => failures = 0,
             Ok(true) => {
                 tracing::info!(
@@ -220,15 +220,10 @@ fn follow_stored(keys: &Keys, directory: &Path) -> Result<Option<TrustRoot>, Nod
 
 /// Asks each gateway in turn until one proves that a later epoch has begun. If no gateway answers,
 /// the error holds the first gateway's address and the reason why it failed.
-async fn ask_all(
-    config: &FileConfig,
-    trust: &TrustRoot,
-    tls: &Tls,
-    directory: &Path,
-) -> Result<bool, (String, String)> {
+async fn ask_all(config: &FileConfig, trust: &TrustRoot, directory: &Path) -> Result<bool, (String, String)> {
     let (mut has_answer, mut silent) = (false, None);
     for gateway in gateways(config, trust) {
-        match ask(&gateway, tls, trust, directory).await {
+        match ask(&gateway, &tls(config), trust, directory).await {
             Ok(true) => return Ok(true),
             Ok(false) => has_answer = true,
             Err(why) => {
@@ -248,7 +243,6 @@ async fn ask_all(
 pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
     let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };
-    let tls = tls(config);
     let is_joining = !was_member && store_at(&config.node.dir)?.must_be_named;
     if is_joining {
         tracing::info!(
@@ -258,7 +252,7 @@ pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool)
     }
     let mut was_silent = false;
     loop {
-        match ask_all(config, &trust, &tls, &directory).await {
+        match ask_all(config, &trust, &directory).await {
             Ok(true) => return Ok(true),
             Ok(false) => was_silent = false,
             Err((gateway, why)) => {
