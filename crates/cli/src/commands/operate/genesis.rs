@@ -1,12 +1,13 @@
 //! `quorate genesis`: creates, shows and checks the file that defines a ledger.
 
+mod named_keys;
 mod warnings;
 
 use crate::clock::wall_ms;
 use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
-use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
+use crate::lookalikes;
 use crate::names::{check_new, word};
 use crate::options::NewLedger;
 use crate::schema::{Document, Fields};
@@ -19,7 +20,6 @@ use quorate_types::{
     ErrorCode, Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, PublicKey, RegistryMode, Signature,
 };
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use warnings::{addresses, warnings};
 
@@ -52,12 +52,16 @@ pub(crate) struct NewGenesis {
     /// A member's member.toml file, followed by the address that other members connect to
     #[arg(long = "member", required = true, value_name = "MEMBER.toml@HOST:PORT")]
     pub(crate) members: Vec<String>,
-    /// Public key of a client that may write
-    #[arg(long = "client", value_name = "qpk1...")]
+    /// A client that may write. KEY is a public key (qpk1...), or a file that holds one. Clients
+    /// without a NAME are called client0, client1 and so on
+    #[arg(long = "client", value_name = "[NAME=]KEY")]
     pub(crate) clients: Vec<String>,
-    /// Public key of an operator. Operators approve membership changes
-    #[arg(long = "operator", value_name = "qpk1...")]
+    /// An operator, given like a client. Operators approve changes of the ledger
+    #[arg(long = "operator", value_name = "[NAME=]KEY")]
     pub(crate) operators: Vec<String>,
+    /// Accept two clients, or two operators, whose names are or look the same
+    #[arg(long)]
+    pub(crate) allow_same_name: bool,
     #[command(flatten)]
     pub(crate) ledger: NewLedger,
     /// Write https:// addresses into the genesis, for client APIs that use TLS
@@ -75,7 +79,7 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             let trust = given_or_in_use(context, file.as_deref())?;
             let mut document = document(&trust);
             document["schema"] = json!("quorate.genesis.show.v1");
-            context.output.data(&document, || text(&trust));
+            context.output.data(&document, || whole_text(&trust));
             Ok(())
         }
         Command::Hash { file } => {
@@ -91,7 +95,7 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             document["valid"] = json!(true);
             let warnings = all_warnings(trust.genesis());
             document["warnings"] = json!(warnings);
-            context.output.data(&document, || format!("valid\n{}", text(&trust)));
+            context.output.data(&document, || format!("valid\n{}", whole_text(&trust)));
             note(context, &warnings);
             Ok(())
         }
@@ -103,7 +107,7 @@ fn new(context: &Context, options: NewGenesis) -> Result {
     let members = options.members.iter().map(|text| read_member(text, scheme)).collect::<Result<Vec<_>>>()?;
     let n = u16::try_from(members.len()).unwrap_or(u16::MAX);
     let (clients, operators) =
-        (named_keys("client", &options.clients)?, named_keys("operator", &options.operators)?);
+        (named_keys::read("client", &options.clients)?, named_keys::read("operator", &options.operators)?);
     let genesis = Genesis {
         name: options.name,
         created: LedgerTime(wall_ms()),
@@ -118,6 +122,9 @@ fn new(context: &Context, options: NewGenesis) -> Result {
         registry: options.ledger.registry.into(),
     };
     refuse_slips(&genesis)?;
+    if !options.allow_same_name {
+        refuse_same_names(&genesis)?;
+    }
     create(context, genesis, &options.out)?;
     context.output.note(
         "the ledger begins with version 1 of its rules; once all members run, raise the version: quorate \
@@ -140,21 +147,23 @@ fn refuse_slips(genesis: &Genesis) -> Result {
     }
 }
 
-/// Parses `keys` and names them. Each name is `kind` followed by the key's index, such as
-/// `client0`.
-fn named_keys(kind: &str, keys: &[String]) -> Result<Vec<NamedKey>> {
-    let mut seen = BTreeSet::new();
-    if let Some(twice) = keys.iter().find(|key| !seen.insert(*key)) {
-        return Err(Failure::input(
-            format!("--{kind} {} is given twice", word(twice)),
-            "each key belongs to one owner",
-        )
-        .fix("leave one of them out"));
+fn refuse_same_names(genesis: &Genesis) -> Result {
+    for (kind, keys) in [("client", &genesis.clients), ("operator", &genesis.operators)] {
+        if let Some((first, second)) = lookalikes::pairs(keys).next() {
+            let what = lookalikes::both_called(kind, &first.name, &second.name);
+            let mut failure =
+                Failure::input(what, "commands and histories could not tell them apart by name")
+                    .fix("choose another name, or insist: --allow-same-name");
+            if kind == "operator" {
+                failure = failure.fix(
+                    "each key in a genesis counts as one operator, so add a person's second key later: \
+                     quorate operator add NAME KEY --spare-of OPERATOR",
+                );
+            }
+            return Err(failure);
+        }
     }
-    let named = |(index, text): (usize, &String)| {
-        Ok(NamedKey { name: format!("{kind}{index}"), key: public_key(text)? })
-    };
-    keys.iter().enumerate().map(named).collect()
+    Ok(())
 }
 
 /// Reads the genesis from `file`. If `file` is `None`, returns the genesis of the ledger that the
@@ -168,16 +177,10 @@ fn given_or_in_use(context: &Context, file: Option<&Path>) -> Result<TrustRoot> 
 
 fn public_key(text: &str) -> Result<PublicKey> {
     public_key_from_text(text.trim()).map_err(|error| {
-        let failure = Failure::new(ErrorCode::BadKey).what(error.to_string());
-        if Path::new(text).is_file() {
-            failure
-                .why("it is the name of a file; a genesis needs the public key itself")
-                .fix(format!("print the public key: quorate key show {}", shell_word(text.as_bytes())))
-        } else {
-            failure
-                .why("a letter is missing or wrong")
-                .fix("copy the whole line that quorate key show FILE prints")
-        }
+        Failure::new(ErrorCode::BadKey)
+            .what(error.to_string())
+            .why("a letter is missing or wrong")
+            .fix("use the replica's unchanged member.toml")
     })
 }
 
@@ -272,11 +275,11 @@ fn document(trust: &TrustRoot) -> Value {
             })
         })
         .collect();
-    let operators: Vec<Value> = genesis
-        .operators
-        .iter()
-        .map(|operator| json!({ "name": operator.name, "key": public_key_to_text(&operator.key) }))
-        .collect();
+    let named = |keys: &[NamedKey]| -> Vec<Value> {
+        keys.iter()
+            .map(|named| json!({ "name": named.name, "key": public_key_to_text(&named.key) }))
+            .collect()
+    };
     json!({
         "name": genesis.name,
         "ledger": trust.ledger().to_string(),
@@ -288,7 +291,10 @@ fn document(trust: &TrustRoot) -> Value {
         "arithmetic": quorums.explain(),
         "members": members,
         "clients": genesis.clients.len(),
-        "operators": operators,
+        "client_keys": named(&genesis.clients),
+        "operators": named(&genesis.operators),
+        "app": genesis.app,
+        "parameters": parameters(genesis),
         "approvals": genesis.approvals,
         "registry": genesis.registry.name(),
     })
@@ -332,6 +338,37 @@ fn text(trust: &TrustRoot) -> String {
     lines.join("\n")
 }
 
+/// The section `[params]` of the genesis, with the defaults of the keys that a file leaves out.
+fn parameters(genesis: &Genesis) -> toml::Table {
+    let without_clients = Genesis { clients: Vec::new(), ..genesis.clone() };
+    let mut file: toml::Table = genesis_file::print(&without_clients).parse().expect("a genesis is TOML");
+    let Some(toml::Value::Table(parameters)) = file.remove("params") else {
+        unreachable!("a printed genesis has parameters")
+    };
+    parameters
+}
+
+/// Like [`text`], followed by everything else that the members agree to.
+fn whole_text(trust: &TrustRoot) -> String {
+    let genesis = trust.genesis();
+    let mut lines = vec![text(trust)];
+    for client in &genesis.clients {
+        lines.push(format!("client   {}  {}", word(&client.name), public_key_to_text(&client.key)));
+    }
+    for member in &genesis.members {
+        let (name, api, key) = (word(&member.name), word(&member.api), public_key_to_text(&member.transport));
+        lines.push(format!("gateway  {name}  {api}  transport key {key}"));
+    }
+    lines.push(format!("app      {}", word(&genesis.app)));
+    let defaults = parameters(&Genesis::new("", genesis.created, Vec::new()));
+    for (key, value) in parameters(genesis) {
+        let default = defaults.get(&key).filter(|default| **default != value);
+        let changed = default.map(|default| format!("  (changed; the default is {default})"));
+        lines.push(format!("param    {key} = {value}{}", changed.unwrap_or_default()));
+    }
+    lines.join("\n")
+}
+
 const GENESIS: Fields = &[
     ("name", "string"),
     ("ledger", "hash"),
@@ -343,7 +380,10 @@ const GENESIS: Fields = &[
     ("arithmetic", "string"),
     ("members", "objects"),
     ("clients", "integer"),
+    ("client_keys", "objects"),
     ("operators", "objects"),
+    ("app", "string"),
+    ("parameters", "any"),
     ("approvals", "integer"),
     ("registry", "string"),
 ];
@@ -391,11 +431,37 @@ mod tests {
         assert!(refuse_slips(&genesis).is_ok());
         genesis.members[1].peer = "10.0.0.1".to_owned();
         assert!(refuse_slips(&genesis).unwrap_err().sentence().contains("no port"));
-        let key = public_key_to_text(&genesis.members[0].vote);
-        let twice = named_keys("client", &[key.clone(), key.clone()]).unwrap_err().sentence();
-        assert!(twice.contains(&format!("--client {key} is given twice")), "{twice}");
-        assert!(
-            named_keys("client", &[key[1..].to_owned()]).unwrap_err().sentence().contains("missing or wrong")
-        );
+    }
+
+    #[test]
+    fn a_check_shows_every_key_and_parameter() {
+        let mut genesis = example();
+        let key = Ed25519Signer::from_seed(&[9; 32]).public_key();
+        genesis.clients = vec![NamedKey { name: "shop\n".to_owned(), key }];
+        genesis.parameters.depth = 3;
+        let trust = TrustRoot::from_genesis(genesis.clone()).unwrap();
+        let (text, document) = (whole_text(&trust), document(&trust));
+        for line in [
+            &format!("client   \"shop\\n\"  {}", public_key_to_text(&key)),
+            "app      kv",
+            "param    depth = 3  (changed; the default is 8)",
+            "param    tick = \"500ms\"",
+        ] {
+            assert!(text.lines().any(|shown| shown == line), "{line} in {text}");
+        }
+        assert!(text.contains(&public_key_to_text(&genesis.members[0].transport)), "{text}");
+        assert_eq!(document["client_keys"][0]["key"], public_key_to_text(&key));
+        assert_eq!(document["parameters"]["depth"], 3);
+    }
+
+    #[test]
+    fn a_new_genesis_has_no_name_twice_but_an_old_one_may() {
+        let mut genesis = example();
+        assert!(refuse_same_names(&genesis).is_ok());
+        let key = Ed25519Signer::from_seed(&[9; 32]).public_key();
+        genesis.operators.push(NamedKey { name: "OP".to_owned(), key });
+        assert!(refuse_same_names(&genesis).unwrap_err().sentence().contains("op and OP"));
+        assert!(all_warnings(&genesis).iter().any(|warning| warning.contains("op and OP")));
+        assert!(TrustRoot::from_genesis(genesis).is_ok());
     }
 }

@@ -2,6 +2,7 @@
 //! has started.
 
 use crate::diagnosis::clocks::span;
+use crate::lookalikes;
 use crate::names::word;
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::genesis::check_new_name;
@@ -18,6 +19,10 @@ pub(super) fn warnings(genesis: &Genesis, now_ms: u64, applications: &[String]) 
     // Skip empty names, because an old genesis may contain unnamed keys.
     for name in genesis.names().filter(|name| !name.is_empty()) {
         found.extend(check_new_name(name).err().map(|error| error.to_string()));
+    }
+    for (kind, keys) in [("client", &genesis.clients), ("operator", &genesis.operators)] {
+        let pairs = lookalikes::pairs(keys);
+        found.extend(pairs.map(|(first, second)| lookalikes::both_called(kind, &first.name, &second.name)));
     }
     if !applications.contains(&genesis.app) {
         found.push(format!(
@@ -38,7 +43,7 @@ fn missing_people(genesis: &Genesis) -> Vec<String> {
     let (operators, approvals) = (genesis.operators.len(), genesis.approvals);
     if operators == 0 {
         found.push(
-            "without an operator, the members can never change; name an operator: --operator qpk1..."
+            "without an operator, the members can never change; name an operator: --operator NAME=KEY"
                 .to_owned(),
         );
     } else if usize::from(approvals) > operators {
@@ -49,7 +54,7 @@ fn missing_people(genesis: &Genesis) -> Vec<String> {
     }
     if genesis.clients.is_empty() && genesis.registry != RegistryMode::Open {
         found.push(
-            "no client may send transactions; name a client with --client qpk1..., or accept any key \
+            "no client may send transactions; name a client with --client NAME=KEY, or accept any key \
              with --open"
                 .to_owned(),
         );
