@@ -6,6 +6,7 @@ mod backup;
 pub(crate) mod by_hand;
 mod consortium;
 pub(crate) mod members;
+mod new_disk;
 pub(crate) mod operating;
 pub(crate) mod recording;
 mod rules;

@@ -5,7 +5,7 @@ use quorate_client::ErrorCode;
 use quorate_proof::TrustRoot;
 use quorate_storage::blocks::{Base, read_base};
 use quorate_storage::state::{OpenedState, is_damage, open_state};
-use quorate_storage::{Handovers, RealDisk};
+use quorate_storage::{Handovers, RealDisk, state_file};
 use std::path::{Path, PathBuf};
 
 /// Paths of the files that hold a ledger.
@@ -16,30 +16,68 @@ pub(crate) struct LedgerFiles {
     /// The directory with the state store or the state file.
     pub(crate) data: PathBuf,
     handovers: PathBuf,
+    /// The directory for temporary files.
+    pub(crate) scratch: PathBuf,
+}
+
+/// What is wrong with the files of a ledger.
+#[derive(Clone, Copy)]
+pub(crate) enum Damage {
+    /// A block file is missing, or fails its checksums.
+    Blocks,
+    /// The state or its index fails its checksums.
+    State,
+    Handover,
+    /// The files are intact, but their content is not what the members signed.
+    Content,
 }
 
 impl LedgerFiles {
     /// Finds the ledger files in `path`. `path` may be a node's directory, a data directory, or a
     /// directory that holds only block files.
     pub(crate) fn find(path: &Path) -> Result<Self> {
+        let found = |blocks, data: PathBuf| {
+            let (handovers, scratch) = (data.join("handovers"), std::env::temp_dir());
+            Ok(Self { named: path.to_owned(), blocks, data, handovers, scratch })
+        };
         for data in [path.join("data"), path.to_owned()] {
             if data.join("blocks").is_dir() {
-                let blocks = data.join("blocks");
-                let handovers = data.join("handovers");
-                return Ok(Self { named: path.to_owned(), blocks, data, handovers });
+                return found(data.join("blocks"), data);
             }
         }
         let is_block_file = |entry: std::io::Result<std::fs::DirEntry>| {
             entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "blk"))
         };
         let mut files = std::fs::read_dir(path).map_err(|error| Failure::io(path, &error))?;
-        if files.any(is_block_file) {
-            let (blocks, data) = (path.to_owned(), path.to_owned());
-            return Ok(Self { named: path.to_owned(), blocks, data, handovers: path.join("handovers") });
+        // The backup of a ledger without blocks may have lost its empty folders.
+        if files.any(is_block_file) || path.join(state_file::NAME).is_file() {
+            return found(path.to_owned(), path.to_owned());
         }
         let what = format!("{} holds no ledger", path.display());
         let why = "it contains no blocks/ directory, no data/blocks/ directory and no *.blk files";
         Err(Failure::input(what, why).fix("name the directory of a node, or its data directory"))
+    }
+
+    /// What to do about `damage`. A node mends most damage by itself, but nobody mends a backup.
+    pub(crate) fn advice(&self, damage: Damage) -> &'static str {
+        if !quorate_node::is_initialised(&self.data) {
+            return "use another copy, or make a new one in another directory: quorate backup create";
+        }
+        match damage {
+            Damage::Blocks => {
+                "start the node, or let it run: it fetches these blocks from its peers by itself, and \
+                 quorate status shows a gap until then"
+            }
+            Damage::State => "start or restart the node: it rebuilds its state and index by itself",
+            Damage::Handover => {
+                "a running node writes this file again by itself; for a stopped node, copy the file from \
+                 another replica"
+            }
+            Damage::Content => {
+                "check that the genesis is this ledger's. If it is, treat the disk as lost: stop the node, \
+                 run quorate node set-aside, then: quorate node recover"
+            }
+        }
     }
 
     /// Adds the members of later epochs to `trust`, by applying the stored handovers. A handover
@@ -53,6 +91,7 @@ impl LedgerFiles {
                 Failure::new(ErrorCode::LedgerInvalid)
                     .what(format!("the handover of epoch {epoch} in {} is not valid", self.named.display()))
                     .why(why)
+                    .fix(self.advice(Damage::Handover))
             };
             let found = handovers.get(epoch).map_err(|error| invalid(error.to_string()))?;
             let Some(handover) = found else { return Ok(trust) };
@@ -69,7 +108,17 @@ impl LedgerFiles {
     /// The header and certificate of the last pruned block, if blocks were pruned.
     pub(crate) fn base(&self, trust: &TrustRoot) -> Result<Option<Base>> {
         let disk = RealDisk::open(&self.blocks).map_err(|error| Failure::io(&self.blocks, &error))?;
-        read_base(&disk, trust.ledger()).map_err(|error| Failure::io(&self.blocks, &error))
+        read_base(&disk, trust.ledger()).map_err(|error| self.unreadable_blocks(&error))
+    }
+
+    pub(crate) fn unreadable_blocks(&self, error: &std::io::Error) -> Failure {
+        let failure = Failure::io(&self.blocks, error);
+        match error.kind() {
+            std::io::ErrorKind::InvalidData => {
+                failure.why("a file is damaged").fix(self.advice(Damage::Blocks))
+            }
+            _ => failure,
+        }
     }
 
     /// Opens the state without reading all of it.
@@ -87,5 +136,6 @@ impl LedgerFiles {
         Failure::new(ErrorCode::LedgerInvalid)
             .what(format!("the state in {} cannot be read", self.data.display()))
             .why(error.to_string())
+            .fix(self.advice(Damage::State))
     }
 }

@@ -2,6 +2,7 @@
 //! one process at a time can use it (D5).
 
 mod marks;
+mod replacing;
 
 use crate::disk::{Disk, RealDisk, replace_file};
 use quorate_ledger::UnknownRules;
@@ -13,8 +14,10 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 pub use marks::{RulesMark, newest_known};
+pub use replacing::{check_vacant, has_unfinished_restore, set_aside};
 
 const META: &str = "META.toml";
+const LOCK: &str = "LOCK";
 /// The name of the folder of the state store.
 pub(crate) const STATE_FOLDER: &str = "state";
 
@@ -66,7 +69,7 @@ impl Meta {
         let text = toml::to_string(self).map_err(|error| io(io::Error::other(error)))?;
         let write = || -> io::Result<()> {
             replace_file(&mut RealDisk::open(path)?, META, text.as_bytes())?;
-            sync_folder(parent_of(path))
+            sync_parent(path)
         };
         write().map_err(io)
     }
@@ -89,6 +92,16 @@ fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
+/// Syncs the folder that contains `path`, if it can be synced. That folder may belong to another
+/// user, or to a read-only file system. This program has then not created `path` in it.
+fn sync_parent(path: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
+    match sync_folder(parent_of(path)) {
+        Err(error) if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => Ok(()),
+        synced => synced,
+    }
+}
+
 /// Creates a folder that only its owner may enter, whatever the umask is. Also creates the missing
 /// parents. Syncs the parent of each new folder, so that the new folders survive a crash.
 pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
@@ -100,6 +113,11 @@ fn create_with_mode(path: &Path, mode: u32) -> io::Result<()> {
     const PARENT_MODE: u32 = 0o777;
     if path.is_dir() {
         return Ok(());
+    }
+    if let Ok(target) = path.read_link() {
+        let why =
+            format!("a link to {}, which is no directory: mount the disk, or create it", target.display());
+        return Err(io::Error::new(io::ErrorKind::NotFound, why));
     }
     let parent = parent_of(path);
     create_with_mode(parent, PARENT_MODE)?;
@@ -239,36 +257,6 @@ impl DataDirectory {
         Self::make(path, node, identity, true)
     }
 
-    /// Like [`DataDirectory::recover`], but `fill` puts files into the new directory first. If
-    /// `fill` fails or the process ends early, nothing is created at `path`.
-    ///
-    /// # Errors
-    /// As [`DataDirectory::init`]. Also if `fill` returns an error.
-    pub fn recover_with<T, E: From<DirectoryError>>(
-        path: &Path,
-        node: &str,
-        identity: &Identity,
-        fill: impl FnOnce(&Path) -> Result<T, E>,
-    ) -> Result<(StoreId, T), E> {
-        let io = |error| DirectoryError::Io(path.to_owned(), error);
-        let taken = std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some());
-        if taken {
-            return Err(DirectoryError::AlreadyInitialised(path.to_owned()).into());
-        }
-        let mut draft = path.as_os_str().to_owned();
-        draft.push(".restoring");
-        let draft = PathBuf::from(draft);
-        if draft.exists() {
-            // An earlier attempt was interrupted, and has left this unfinished directory.
-            std::fs::remove_dir_all(&draft).map_err(io)?;
-        }
-        let store = Self::make(&draft, node, identity, true)?;
-        let filled = fill(&draft)?;
-        sync_folder(&draft).and_then(|()| std::fs::rename(&draft, path)).map_err(io)?;
-        sync_folder(parent_of(path)).map_err(io)?;
-        Ok((store, filled))
-    }
-
     fn make(
         path: &Path,
         node: &str,
@@ -276,7 +264,22 @@ impl DataDirectory {
         recovered: bool,
     ) -> Result<StoreId, DirectoryError> {
         let io = |error| DirectoryError::Io(path.to_owned(), error);
-        if path.join(META).exists() || path.join("wal").exists() {
+        if has_unfinished_restore(path) {
+            // Only a member that has voted before is restored, so it needs a recovered directory.
+            if !recovered {
+                return Err(DirectoryError::AlreadyInitialised(path.to_owned()));
+            }
+            let _lock = Self::lock(path)?;
+            replacing::remove_draft(path).map_err(io)?;
+        }
+        // An interrupted call leaves only empty folders.
+        let is_used = |name| {
+            let folder = path.join(name);
+            folder.exists() && !folder.read_dir().is_ok_and(|mut files| files.next().is_none())
+        };
+        if path.join(META).exists()
+            || (path.join("wal").exists() && ["wal", "blocks"].into_iter().any(is_used))
+        {
             return Err(DirectoryError::AlreadyInitialised(path.to_owned()));
         }
         for directory in [path.to_owned(), path.join("wal"), path.join("blocks")] {
@@ -313,12 +316,7 @@ impl DataDirectory {
         }
         let lock = Self::lock(path)?;
         let text = RealDisk::open(path).and_then(|mut disk| read_meta(&mut disk)).map_err(io)?;
-        match sync_folder(parent_of(path)) {
-            // The parent folder may belong to another user, so the node may lack the permission to
-            // read it. The node then starts without syncing the parent.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-            synced => synced.map_err(io)?,
-        }
+        sync_parent(path).map_err(io)?;
         let meta = Self::check(path, &text, identities)?;
         let damaged = |_| {
             DirectoryError::Damaged(
@@ -338,7 +336,7 @@ impl DataDirectory {
 
     fn lock(path: &Path) -> Result<File, DirectoryError> {
         let io = |error| DirectoryError::Io(path.to_owned(), error);
-        let name = path.join("LOCK");
+        let name = path.join(LOCK);
         let mut file =
             OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&name).map_err(io)?;
         match file.try_lock() {

@@ -29,6 +29,8 @@
 //!   instead of `state`. So do older data directories, until their [`migration`].
 //! - `*.damaged`: the blocks and the state that a node last set aside because it could not start
 //!   from them. No program reads them.
+//! - `set-aside-*`: former contents of the directory; see [`directory::set_aside`].
+//! - `restore.unfinished`: the files of a restore, until they are complete.
 
 pub mod backup;
 pub mod blocks;

@@ -14,7 +14,7 @@ use crate::disk::{Disk, RealDisk, SharedDisk};
 use crate::index::stored_entries;
 use crate::log::{LogError, SegmentedLog};
 use crate::state::folder::damaged;
-use crate::state::{OpenedState, StateStore, is_damage, open_state};
+use crate::state::{OpenedState, StateReader, StateStore, is_damage, open_state};
 use crate::state_file::{self, FileReader, StateFile};
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Changes, StateProof, StoredState};
@@ -255,8 +255,18 @@ fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
     let file = StateFile::open(&path)?;
     let OpenedState::Open(state) = open_state(directory.path(), ledger)? else { return Ok(()) };
     check_root(state.root(directory.path())?, state.proof())?;
+    fill_state_file(&file, &state, &blocks, ledger)
+}
+
+/// Writes `state` into the empty `file`, with the index of the `blocks` that lead to it.
+pub(crate) fn fill_state_file(
+    file: &StateFile,
+    state: &StateReader,
+    blocks: &RealDisk,
+    ledger: LedgerId,
+) -> io::Result<()> {
     let (height, mut entries, mut written) = (state.position().0, Vec::new(), Ok(()));
-    let read = read_entries(&blocks, ledger, |entry, _| {
+    let read = read_entries(blocks, ledger, |entry, _| {
         let Entry::Block(stored) = entry else { return true };
         if stored.block.header.height <= height {
             entries.extend(stored_entries(&stored));

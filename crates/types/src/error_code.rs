@@ -93,7 +93,7 @@ error_codes! {
     // Q06: verification
     ReceiptInvalid = "Q0601", exit 6, "the receipt is invalid", "a signature, hash or path fails verification against the genesis", "do not trust it; get the receipt from another replica";
     AnswerInvalid = "Q0602", exit 6, "a replica's answer is invalid", "its certificate or proof fails verification against the genesis", "use another replica, and tell this one's operator";
-    LedgerInvalid = "Q0603", exit 6, "the stored ledger is not what the members signed", "a stored block or certificate fails verification against the genesis", "restore the data from another replica";
+    LedgerInvalid = "Q0603", exit 6, "the stored ledger is not what the members signed", "a stored block or certificate fails verification against the genesis", "a node mends damaged blocks and state by itself; replace a damaged backup: quorate backup create";
     ReplayDiffers = "Q0604", exit 6, "the replay differs from the recording", "the same inputs gave a different result, because of another program version, a changed file or a bug", "replay with the version that made the recording; if this is that version, send the recording to the developers";
     ProofUnreadable = "Q0605", exit 6, "the file does not have the form of a proof", "the file is not a proof, or it was damaged in transit", "get the file again from its sender, or write it again: quorate tx status TXID --receipt FILE";
     // Q07: members
@@ -101,12 +101,12 @@ error_codes! {
     RulesNotRaised = "Q0702", exit 4, "the rules were not raised", "every member must run a program that knows the new version, and enough operators must approve", "nothing has changed, so try again; to see what is missing: quorate rules show";
     // Q08: data directories
     NotInitialised = "Q0801", exit 9, "the data directory is not initialised", "quorate node run never creates a data directory: the old one may be lost, and without its log the member could contradict its earlier votes", "for a new member: quorate node init; after a disk loss: quorate node recover";
-    AlreadyInitialised = "Q0802", exit 9, "the data directory exists already", "no command overwrites a data directory", "choose another directory, or remove this one by hand";
+    AlreadyInitialised = "Q0802", exit 9, "the data directory exists already", "no command overwrites a data directory", "choose another directory; or, if its files are damaged or outdated: quorate node set-aside";
     StoreOfAnother = "Q0803", exit 9, "the data directory belongs to another node", "its ledger id or member keys differ from this node's", "use the directory of this node";
     StoreLocked = "Q0804", exit 9, "the data directory is in use", "another process holds its lock", "stop that process first";
     StoreTooNew = "Q0805", exit 9, "the data directory has a newer format", "it was written by a newer version", "use that version";
-    StoreCorrupt = "Q0806", exit 74, "the store is damaged", "durable data has become unreadable, so this member may have lost votes", "treat the disk as lost: move the data directory away, run quorate backup restore if there is a backup, then: quorate node recover";
-    Amnesia = "Q0807", exit 9, "this node has lost votes", "peers hold votes of this node that are missing from its log, so its data directory is outdated", "it continues as a learner, without voting; restore the right disk, or move the data directory away, then: quorate node recover";
+    StoreCorrupt = "Q0806", exit 74, "the store is damaged", "durable data has become unreadable, so this member may have lost votes", "treat the disk as lost: run quorate node set-aside, then quorate backup restore if there is a backup, then: quorate node recover";
+    Amnesia = "Q0807", exit 9, "this node has lost votes", "peers hold votes of this node that are missing from its log, so its data directory is outdated", "it continues as a learner, without voting; restore the right disk, or stop the node and run quorate node set-aside, then: quorate node recover";
     ProgramTooOld = "Q0808", exit 9, "this program is too old for the ledger", "the ledger follows rules that only a newer version of the program knows", "start the node with the version that the other members run; its data directory is sound";
 }
 

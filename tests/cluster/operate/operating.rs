@@ -182,7 +182,7 @@ fn one_organisation(blocks: &Blocks) {
     alice.run(blocks.take(BACKUP, "quorate backup create /backups/trade"));
     alice.run("quorate kv put hello backup");
     alice.stop_node();
-    alice.run(blocks.take(BACKUP, "mv alice/data alice/data.lost"));
+    alice.run(blocks.take(BACKUP, "quorate node set-aside"));
     alice.until(blocks.take(BACKUP, "quorate node recover"));
     alice.until(&admitted("alice"));
     alice.until(ALL_VOTE);

@@ -159,8 +159,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.insert("lease show".to_owned());
     // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.
     run.extend(["operator approve", "operator withdraw"].map(str::to_owned));
-    // The tests in backup.rs cover the `backup` commands.
-    run.extend(["backup create", "backup restore", "backup verify"].map(str::to_owned));
+    // The tests in backup.rs cover the `backup` commands, and those in new_disk.rs `node set-aside`.
+    run.extend(["backup create", "backup restore", "backup verify", "node set-aside"].map(str::to_owned));
     assert_eq!(run, commands(&place), "every command is run, and no other");
 }
 

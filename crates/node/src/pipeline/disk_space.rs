@@ -94,7 +94,12 @@ fn bytes_below(path: &Path) -> io::Result<u64> {
         return Ok(found.len().min(std::os::unix::fs::MetadataExt::blocks(&found).saturating_mul(512)));
     }
     let mut bytes = 0;
-    for entry in std::fs::read_dir(path)? {
+    let entries = match std::fs::read_dir(path) {
+        // Such a folder is not the node's. On a disk of its own, only root may read `lost+found`.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(0),
+        entries => entries?,
+    };
+    for entry in entries {
         bytes += bytes_below(&entry?.path())?;
     }
     Ok(bytes)

@@ -3,17 +3,23 @@
 use super::{BackupError, STATE_FILE, at, lock_for_reading};
 use crate::blocks::audit::{newest_certificate, read_entries};
 use crate::blocks::{BlockStore, Entry, read_base};
-use crate::directory::create_folder;
+use crate::directory::{create_folder, has_state_store};
 use crate::disk::RealDisk;
 use crate::handovers::Handovers;
 use crate::log::SegmentedLog;
+use crate::migration::fill_state_file;
 use crate::state::{OpenedState, open_state};
+use crate::state_file::StateFile;
 use quorate_ledger::StateProof;
 use quorate_types::{BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View};
-use std::fs::File;
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
+///
+/// The backup may have passed through other storage, which drops empty folders, changes modes and
+/// adds files of its own. It may also be a copy of a node's data directory.
 ///
 /// The restored node re-executes the blocks above the last checkpoint when it starts. This function
 /// copies at most `window` such blocks, because a running node never gets further ahead of the
@@ -25,23 +31,31 @@ use std::path::Path;
 /// fails.
 pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) -> Result<Seq, BackupError> {
     let _lock = lock_for_reading(backup)?;
-    let checkpoint = match at(backup, open_state(backup, ledger))? {
-        OpenedState::Open(state) => match (state.position().0, state.proof().cloned()) {
-            (Seq::ZERO, None) => None,
-            (height, Some(StateProof { certificate, .. }))
-                if certificate.kind == CertificateKind::Checkpoint && certificate.height == height =>
-            {
-                Some(certificate)
-            }
-            _ => return Err(BackupError::NoCheckpoint),
-        },
+    let state = match at(backup, open_state(backup, ledger))? {
+        OpenedState::Open(state) => state,
         OpenedState::InUse => return Err(BackupError::InUse(backup.to_owned())),
         OpenedState::Empty | OpenedState::NotClosed => return Err(BackupError::NoCheckpoint),
     };
-    copy_file(&backup.join(STATE_FILE), &data.join(STATE_FILE))?;
-    copy_directory(&backup.join("handovers"), &data.join("handovers"))?;
-    let blocks = backup.join("blocks");
+    let checkpoint = match (state.position().0, state.proof().cloned()) {
+        (Seq::ZERO, None) => None,
+        (height, Some(StateProof { certificate, .. }))
+            if certificate.kind == CertificateKind::Checkpoint && certificate.height == height =>
+        {
+            Some(certificate)
+        }
+        _ => return Err(BackupError::NoCheckpoint),
+    };
+    // Without a folder of their own, the block files are beside the state, if there are any.
+    let blocks =
+        Some(backup.join("blocks")).filter(|path| path.is_dir()).unwrap_or_else(|| backup.to_owned());
     let source = at(&blocks, RealDisk::open(&blocks))?;
+    let (from, to) = (backup.join(STATE_FILE), data.join(STATE_FILE));
+    if from.exists() && !has_state_store(backup) {
+        copy_file(&from, &to)?;
+    } else {
+        at(&to, fill_state_file(&StateFile::open(&to)?, &state, &source, ledger))?;
+    }
+    copy_handovers(&backup.join("handovers"), &data.join("handovers"), ledger)?;
     let newest = at(&blocks, newest_certificate(&source, ledger))?;
     let (epoch, proof) = log_begin(checkpoint, newest.as_ref(), &data.join("handovers"), ledger)?;
     let newest = newest.map_or(Seq::ZERO, |newest| newest.height);
@@ -103,16 +117,18 @@ fn copy_blocks_upto(from: &Path, to: &Path, ledger: LedgerId, upto: Seq) -> Resu
     at(to, written.and_then(|()| blocks.sync()))
 }
 
-fn copy_directory(from: &Path, to: &Path) -> Result<(), BackupError> {
-    at(to, create_folder(to))?;
-    for entry in at(from, std::fs::read_dir(from))? {
-        let entry = at(from, entry)?;
-        copy_file(&entry.path(), &to.join(entry.file_name()))?;
-    }
-    at(to, File::open(to).and_then(|directory| directory.sync_all()))
+/// Copies the handovers that follow from the genesis. A missing folder has none.
+fn copy_handovers(from: &Path, to: &Path, ledger: LedgerId) -> Result<(), BackupError> {
+    let mut copies = Handovers::new(at(to, create_folder(to).and_then(|()| RealDisk::open(to)))?, ledger);
+    let Ok(source) = RealDisk::open(from) else { return Ok(()) };
+    let handovers = at(from, Handovers::new(source, ledger).from(Epoch::ZERO, usize::MAX))?;
+    at(to, handovers.iter().try_for_each(|handover| copies.keep(handover)))
 }
 
+/// Copies a file without its mode: the node must be able to write the copy, and nobody else may
+/// read it.
 fn copy_file(from: &Path, to: &Path) -> Result<(), BackupError> {
-    at(from, std::fs::copy(from, to).map(|_| ()))?;
-    at(to, File::open(to).and_then(|file| file.sync_all()))
+    let mut source = at(from, File::open(from))?;
+    let mut copy = at(to, OpenOptions::new().write(true).create_new(true).mode(0o600).open(to))?;
+    at(to, std::io::copy(&mut source, &mut copy).and_then(|_| copy.sync_all()))
 }

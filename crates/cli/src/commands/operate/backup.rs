@@ -13,12 +13,13 @@ use clap::Subcommand;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
 use quorate_ledger::genesis_header;
+use quorate_node::NodeError;
 use quorate_proof::TrustRoot;
 use quorate_storage::RealDisk;
 use quorate_storage::backup::{Backup, BackupError, lock_for_reading, newest_certificate, newest_height};
-use quorate_storage::directory::has_running_node;
+use quorate_storage::directory::{self, has_running_node};
 use quorate_storage::state::{OpenedState, open_state};
-use quorate_types::{Header, LedgerId, Seq};
+use quorate_types::{CertificateKind, Header, LedgerId, Seq};
 use serde_json::json;
 use state::{ProvenState, Unproven};
 use std::path::{Path, PathBuf};
@@ -44,6 +45,9 @@ pub(crate) enum Command {
         replay: bool,
     },
     /// Create the data directory of a node from a backup
+    ///
+    /// The directory may exist, for example as a mount point or a link, if it has no files of a node.
+    /// An interrupted restore can be repeated.
     #[command(
         after_help = "The node then follows the ledger without voting, since a backup does not contain \
                       the votes that the node has cast. To let the node vote, run this once it has \
@@ -259,7 +263,7 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
         OpenedState::Empty => return Err(BackupError::NoCheckpoint.into()),
     };
     match state.proof() {
-        Some(proof) => {
+        Some(proof) if proof.certificate.kind == CertificateKind::Checkpoint => {
             let signed = trust.check_certificate(&proof.certificate);
             signed
                 .map_err(|error| invalid("the certificate of the state is not valid", error.to_string()))?;
@@ -267,17 +271,22 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
         // A backup that was made before the ledger's first checkpoint holds the genesis state. That
         // state needs no proof.
         None if state.position().0 == Seq::ZERO => {}
-        None => return Err(BackupError::NoCheckpoint.into()),
+        _ => return Err(BackupError::NoCheckpoint.into()),
     }
     Ok((files, trust))
 }
 
 pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Result {
     let config = load_config(file)?;
+    directory::check_vacant(&config.node.dir).map_err(NodeError::from)?;
     let _lock = lock_for_reading(backup)?;
-    let (files, trust) = check_state(backup, read_genesis(&config.node.genesis)?)?;
+    let (mut files, trust) = check_state(backup, read_genesis(&config.node.genesis)?)?;
+    // The node's own disk may be the only one that is writable and has room.
+    if config.node.dir.is_dir() {
+        files.scratch.clone_from(&config.node.dir);
+    }
     verify::audit(context, &trust, &files, (false, None))?;
-    let (store, height) = quorate_node::init_from_backup(&config, backup)?;
+    let (store, height) = quorate_node::init_from_backup(&config, &files.data)?;
     let dir = config.node.dir.display().to_string();
     let document = json!({
         "schema": "quorate.backup.restore.v1",
@@ -293,7 +302,36 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
     Ok(())
 }
 
+/// `quorate node set-aside`: makes room for a restore or a recovery.
+pub(crate) fn set_aside(context: &Context, file: &NodeFile) -> Result {
+    let config = load_config(file)?;
+    let folder = directory::set_aside(&config.node.dir).map_err(NodeError::from)?;
+    let (dir, folder) =
+        (config.node.dir.display().to_string(), folder.map(|path| path.display().to_string()));
+    let document = json!({ "schema": "quorate.node.set-aside.v1", "dir": dir, "folder": folder });
+    context.output.data(&document, || match &folder {
+        Some(folder) => {
+            format!("moved the node's files to {folder}; delete that folder once the node votes again")
+        }
+        None => format!("{dir} has no files of a node"),
+    });
+    Ok(())
+}
+
+/// Says why no node can run in `dir`, which is not a data directory.
+pub(super) fn not_initialised(dir: &Path) -> Failure {
+    let failure =
+        Failure::new(ErrorCode::NotInitialised).what(format!("{} is not initialised", dir.display()));
+    match directory::has_unfinished_restore(dir) {
+        true => failure
+            .why("a restore into it still runs, or was interrupted")
+            .fix("wait for it, or run it again: quorate backup restore"),
+        false => failure,
+    }
+}
+
 pub(super) const DOCUMENTS: &[Document] = &[
+    ("node.set-aside", &[("dir", "string"), ("folder", "any")], &[]),
     (
         "backup.create",
         &[

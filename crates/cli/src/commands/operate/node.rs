@@ -57,6 +57,14 @@ pub(crate) enum Node {
         #[command(flatten)]
         file: NodeFile,
     },
+    /// Empty the data directory of a stopped node, so that it can be restored or recovered
+    ///
+    /// The files move into a folder inside the data directory, which may be a mount point or a link.
+    /// Nothing is deleted.
+    SetAside {
+        #[command(flatten)]
+        file: NodeFile,
+    },
     /// Show the state of one node
     Status {
         #[command(flatten)]
@@ -161,8 +169,7 @@ pub(crate) fn run(
             .fix("correct log.level in the configuration file, or QUORATE_LOG__LEVEL")
     })?;
     if !quorate_node::is_initialised(&config.node.dir) {
-        return Err(Failure::new(ErrorCode::NotInitialised)
-            .what(format!("{} is not initialised", config.node.dir.display())));
+        return Err(super::backup::not_initialised(&config.node.dir));
     }
     crate::panics::report_to(&config.node.dir);
     if config.storage.cache_mib < FileConfig::default().storage.cache_mib {

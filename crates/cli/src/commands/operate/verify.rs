@@ -9,7 +9,7 @@ mod state;
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::ledger_files::LedgerFiles;
+use crate::ledger_files::{Damage, LedgerFiles};
 use crate::progress::Progress;
 use crate::schema::Document;
 use clap::{Args, Subcommand};
@@ -117,16 +117,26 @@ enum Invalid {
     /// The blocks are valid up to the given height, but they disagree with the stored state or with
     /// the results of `--replay`. The string describes the mismatch.
     Beside(Seq, String),
+    /// The blocks end before the given height, which is that of the stored state.
+    Short(Seq),
 }
 
 impl Invalid {
     fn failure(self, files: &LedgerFiles, chain: &Chain) -> Failure {
+        let damage = match &self {
+            Self::File(_) | Self::Short(_) => Damage::Blocks,
+            _ => Damage::Content,
+        };
         let (good, why) = match self {
-            Self::File(AuditError::Io(error)) => return Failure::io(&files.blocks, &error),
+            Self::File(AuditError::Io(error)) => return files.unreadable_blocks(&error),
             Self::Temporary(error) => return replay::failure(&error),
             Self::File(error) => (chain.height(), format!("{error}, after block {}", chain.height())),
             Self::Chain(error) => (error.height.previous(), error.to_string()),
             Self::Beside(height, why) => (height, why),
+            Self::Short(state) => (
+                chain.height(),
+                format!("the blocks end at {}, but the state is from block {state}", chain.height()),
+            ),
             Self::Rules(unknown) => {
                 return Failure::new(ErrorCode::ProgramTooOld)
                     .why(unknown.to_string())
@@ -137,10 +147,7 @@ impl Invalid {
         Failure::new(ErrorCode::LedgerInvalid)
             .what(format!("the ledger in {} is not what the members signed", files.named.display()))
             .why(format!("{why}; the blocks up to {good} are good"))
-            .fix(
-                "a running node mends damaged block files from its peers. Otherwise verify the files of \
-                 another replica, and restore this ledger from a replica whose files are valid",
-            )
+            .fix(files.advice(damage))
     }
 }
 
@@ -242,7 +249,8 @@ impl<'t> Verification<'t> {
         let state_height = state.summary.as_ref().map(|state| state.height);
         let start = base.map_or(genesis, |base| base.header);
         let state_header = Some(start).filter(|header| state_height == Some(header.height));
-        Ok(Self { trust, chain, old_hashes: OldHashes::default(), replay, state_header, state_height })
+        let old_hashes = OldHashes::new(files.scratch.clone());
+        Ok(Self { trust, chain, old_hashes, replay, state_header, state_height })
     }
 
     /// Checks all block files. One thread reads the files, the workers check the entries, and the
@@ -307,12 +315,7 @@ impl<'t> Verification<'t> {
         let Some(state) = &state.summary else { return Ok(()) };
         let height = self.chain.height();
         let wrong = |why| Err(Invalid::Beside(height, why));
-        let Some(header) = &self.state_header else {
-            return wrong(format!(
-                "the blocks end at {height}, but the state is from block {}",
-                state.height
-            ));
-        };
+        let Some(header) = &self.state_header else { return Err(Invalid::Short(state.height)) };
         if !state.matches(header) {
             return wrong(LedgerError::StateMismatch { height: state.height }.to_string());
         }

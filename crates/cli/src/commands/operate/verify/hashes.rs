@@ -7,17 +7,23 @@ use quorate_types::{Digest, Seq};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 
 /// How many hashes to collect in memory before writing them to the file.
 const HASHES_PER_WRITE: u64 = 8_192;
 
-#[derive(Default)]
 pub(super) struct OldHashes {
+    folder: PathBuf,
     file: Option<File>,
     count: u64,
 }
 
 impl OldHashes {
+    /// The temporary file will be in `folder`.
+    pub(super) fn new(folder: PathBuf) -> Self {
+        Self { folder, file: None, count: 0 }
+    }
+
     /// Moves old hashes from `chain` to the file, once `HASHES_PER_WRITE` of them have accumulated.
     pub(super) fn take_from(&mut self, chain: &mut Chain) -> io::Result<()> {
         if chain.certified() < chain.start().plus(self.count + HASHES_PER_WRITE) {
@@ -29,7 +35,7 @@ impl OldHashes {
     fn append(&mut self, hashes: &[Digest]) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(tempfile::tempfile()?),
+            none => none.insert(tempfile::tempfile_in(&self.folder)?),
         };
         self.count += hashes.len() as u64;
         file.write_all(&hashes.iter().flat_map(|hash| hash.0).collect::<Vec<_>>())
@@ -52,7 +58,7 @@ mod tests {
 
     #[test]
     fn hashes_are_found_by_height() {
-        let mut hashes = OldHashes::default();
+        let mut hashes = OldHashes::new(std::env::temp_dir());
         hashes.append(&[Digest([5; 32]), Digest([6; 32])]).unwrap();
         hashes.append(&[Digest([7; 32])]).unwrap();
         let first_byte = |height| hashes.get(Seq::new(5), Seq::new(height)).unwrap().map(|hash| hash.0[0]);

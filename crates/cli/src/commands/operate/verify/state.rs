@@ -7,6 +7,7 @@ use quorate_crypto::header_hash;
 use quorate_proof::TrustRoot;
 use quorate_storage::state::{OpenedState, StateReader};
 use quorate_types::{Digest, Header, Seq};
+use std::path::Path;
 
 /// The result of reading a state file.
 pub(crate) struct FoundState {
@@ -32,7 +33,7 @@ impl FoundState {
         let opened = files.open_state(trust)?;
         let summary = match &opened {
             OpenedState::Open(state) => {
-                Some(Summary::of(state).map_err(|error| files.unreadable_state(&error))?)
+                Some(Summary::of(state, &files.scratch).map_err(|error| files.unreadable_state(&error))?)
             }
             _ => None,
         };
@@ -41,10 +42,10 @@ impl FoundState {
 }
 
 impl Summary {
-    fn of(state: &StateReader) -> std::io::Result<Self> {
+    fn of(state: &StateReader, scratch: &Path) -> std::io::Result<Self> {
         let (height, header_hash) = state.position();
         state.check_index()?;
-        let root = state.root(&std::env::temp_dir())?;
+        let root = state.root(scratch)?;
         Ok(Self { height, header_hash, root, removed: removed::in_file(state)? })
     }
 
