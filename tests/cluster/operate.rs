@@ -9,6 +9,7 @@ pub(crate) mod members;
 mod new_disk;
 pub(crate) mod operating;
 pub(crate) mod recording;
+mod requests;
 mod rules;
 mod saved_files;
 mod tls;

@@ -187,7 +187,7 @@ impl Context {
 
     /// Configures TLS on `builder`. Files given in options take precedence over the local node's
     /// files.
-    fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
+    pub(crate) fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
         let node = &self.global.node_tls;
         let refused = |path: &Path, error, needed| match error {
             // Use `Failure::io`, which reports a permission error under its own error code.

@@ -52,6 +52,14 @@ impl Failure {
         self
     }
 
+    /// Replaces all earlier advice. Use it where the caller knows better than the code that failed,
+    /// because the two could contradict each other.
+    #[must_use]
+    pub(crate) fn only_fix(mut self, fix: impl Into<String>) -> Self {
+        self.fix = vec![fix.into()];
+        self
+    }
+
     #[must_use]
     pub(crate) fn txid(mut self, txid: impl ToString) -> Self {
         self.txid = Some(txid.to_string());

@@ -18,6 +18,8 @@ use std::time::Duration;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_VALIDITY: Duration = Duration::from_secs(60);
+/// How long a node may take to send a READY. A node that waits to join first asks the members.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a gateway may take to send the genesis, which can be as large as 16 MiB.
 const GENESIS_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -270,6 +272,18 @@ impl Builder {
             self.timeout.unwrap_or(DEFAULT_TIMEOUT),
             self.valid_for.unwrap_or(DEFAULT_VALIDITY),
         ))
+    }
+
+    /// Asks the node at `address` for its READY (G3), with the TLS settings of this builder. The node
+    /// may be one that waits to join, so the request carries no access token.
+    ///
+    /// # Errors
+    /// Says why the node gave none.
+    pub async fn ready_of(&self, address: &str) -> Result<v1::Ready, String> {
+        let node =
+            Gateway::new(address, &self.tls, &Credentials::default()).map_err(|error| error.to_string())?;
+        let ask = |mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await };
+        node.ask(READY_TIMEOUT, ask).await
     }
 
     /// Returns the configured genesis. If only its hash is configured, fetches the genesis from a

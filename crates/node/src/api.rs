@@ -30,3 +30,4 @@ pub(crate) mod status;
 pub(crate) mod submit;
 pub(crate) mod tls;
 pub(crate) mod topics;
+pub(crate) mod waiting;

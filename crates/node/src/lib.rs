@@ -27,6 +27,7 @@ mod startup;
 
 pub use api::certificate::certificate_warning;
 pub use api::status::VOTES_FROM;
+pub use api::waiting::{WAITS_TO_JOIN, waiting_at};
 pub use config::FileConfig;
 pub use diagnostics::logging::init_logging;
 pub use diagnostics::slow_disk::SLOW_DISK;
@@ -39,6 +40,6 @@ pub use pipeline::history::{BLOCK_DAMAGED, HISTORY_GAP};
 pub use quorate_storage::directory::{StoreAt, store_at};
 pub use signals::stop_signal;
 pub use startup::epochs::gateways;
-pub use startup::identity::{Keys, LocalMember, load_member, make_next_keys};
+pub use startup::identity::{Keys, LocalMember, MEMBER_FILES, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
 pub use startup::migration::{Downgrade, downgrade, downgrade_log};

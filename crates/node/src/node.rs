@@ -5,6 +5,7 @@ use crate::api::certificate::{self, RenewedTls};
 use crate::api::members::Readiness;
 use crate::api::server;
 use crate::api::service::Service;
+use crate::api::waiting::{self, Announcement, Waiting};
 use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::pipeline::channel::post;
@@ -21,6 +22,7 @@ use crate::startup::{epochs, peer_names};
 use quorate_codec::Caps;
 use quorate_ledger::SharedState;
 use quorate_network::{Addresses, Network};
+use quorate_storage::directory::store_at;
 use quorate_types::{Seat, limits};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -102,9 +104,11 @@ pub async fn run_with(
     loop {
         let keys = Keys::load_again(&config, known_keys.as_ref())?;
         let keys = &*known_keys.insert(keys);
-        let listener = listener.try_clone().map_err(|error| NodeError::Listen(listen, error))?;
-        let socket = ApiSocket { listener, tls: tls.clone(), log: log.clone() };
-        let started = start(&config, keys, &mut previous, socket, outgoing.clone());
+        let socket = || {
+            let listener = listener.try_clone().map_err(|error| NodeError::Listen(listen, error))?;
+            Ok::<_, NodeError>(ApiSocket { listener, tls: tls.clone(), log: log.clone() })
+        };
+        let started = start(&config, keys, &mut previous, socket()?, outgoing.clone());
         if let Err(NodeError::Recovery(error)) = &started
             && std::mem::take(&mut previous.was_taken_over)
             && error.is_damage()
@@ -115,7 +119,7 @@ pub async fn run_with(
         if let Err(NodeError::NotAMember { .. }) = &started {
             notify_started();
             let has_caught_up = tokio::select! {
-                caught_up = epochs::catch_up(&config, keys, ready.is_none()) => caught_up?,
+                caught_up = outside(&config, keys, socket()?, ready.is_none()) => caught_up?,
                 () = &mut stop => return Ok(()),
             };
             if has_caught_up {
@@ -181,6 +185,37 @@ pub async fn run_with(
         previous.stores = kept;
         is_repair_left = matches!(end, End::Epoch) && shared.needs_repair();
     }
+}
+
+/// Runs a node that is no member of the newest epoch that it knows. Returns whether a later epoch has
+/// begun. A node whose data directory needs admitting waits for one, and meanwhile tells operators
+/// whether it is ready. `was_member` is true if this process ran as a member and was then removed. A
+/// removed node does not wait to join again.
+async fn outside(
+    config: &FileConfig,
+    keys: &Keys,
+    socket: ApiSocket,
+    was_member: bool,
+) -> Result<bool, NodeError> {
+    let Some(trust) = epochs::newest_stored(config, keys)? else { return Ok(false) };
+    let store = store_at(&config.node.dir)?;
+    if was_member || !store.must_be_named {
+        return epochs::catch_up(config, &trust, false).await;
+    }
+    let failed = |error| NodeError::Listen(config.api.listen, error);
+    let listener = accepting(socket.listener).map_err(failed)?;
+    let _announced = Announcement::new(&config.node.dir, listener.local_addr().map_err(failed)?);
+    let routes = waiting::routes(Waiting::new(config.clone(), trust.clone(), store.id, keys.vote_keys()));
+    // The server ends when `_serving` is dropped.
+    let (_serving, dropped) = tokio::sync::oneshot::channel::<()>();
+    let ended = async { drop(dropped.await) };
+    server::start_with(listener, routes, socket.tls, socket.log, ended).map_err(failed)?;
+    epochs::catch_up(config, &trust, true).await
+}
+
+fn accepting(listener: std::net::TcpListener) -> std::io::Result<tokio::net::TcpListener> {
+    listener.set_nonblocking(true)?;
+    tokio::net::TcpListener::from_std(listener)
 }
 
 /// The operator has stopped the node.
@@ -281,10 +316,7 @@ fn start(
         tracing::warn!(event = "crash_only", "crash-only cluster: {}", members.quorums().explain());
     }
     let ApiSocket { listener, tls, log } = socket;
-    let listener = listener
-        .set_nonblocking(true)
-        .and_then(|()| tokio::net::TcpListener::from_std(listener))
-        .map_err(|error| NodeError::Listen(config.api.listen, error))?;
+    let listener = accepting(listener).map_err(|error| NodeError::Listen(config.api.listen, error))?;
     let api = listener.local_addr().map_err(|error| NodeError::Listen(config.api.listen, error))?;
     if tls.is_none() && !api.ip().is_loopback() {
         tracing::warn!(event = "plain_api", "the client API listens on {api} without TLS");

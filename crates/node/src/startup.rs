@@ -1,6 +1,7 @@
 //! Starts a node: reads its files, opens its stores and starts its threads.
 
 pub(crate) mod epochs;
+pub(crate) mod following;
 pub(crate) mod identity;
 pub(crate) mod init;
 pub(crate) mod load;

@@ -146,6 +146,7 @@ fn every_command_runs_against_a_live_testnet() {
         "member approve",
         "member ready",
         "member remove",
+        "member request",
         "member rotate",
         "member withdraw",
         "node recover",

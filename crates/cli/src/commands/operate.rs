@@ -105,7 +105,7 @@ impl Command {
         match self {
             Self::Status | Self::Health { deep: false } | Self::Node(Node::Status { .. }) => KeyUse::Nothing,
             Self::Why
-            | Self::Member(member::Command::List)
+            | Self::Member(member::Command::List | member::Command::Request { .. })
             | Self::Client(Access::List { .. } | Access::Show { .. })
             | Self::Operator(Operators::List)
             | Self::Rules(rules::Command::Show) => KeyUse::Reads,

@@ -95,11 +95,15 @@ impl Net {
         self.dir.path().join(name)
     }
 
-    fn run(&self, line: &str) -> Output {
+    fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command.args(line.split_whitespace()).current_dir(self.dir.path()).stdin(Stdio::null()).env_clear();
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("HOME", self.path("home"));
-        command.output().unwrap()
+        command
+    }
+
+    fn run(&self, line: &str) -> Output {
+        self.command(line).output().unwrap()
     }
 
     fn local(&self, line: &str) -> String {
@@ -355,8 +359,22 @@ fn members(net: &Net) {
     net.agree(&format!("member address node1 --api http://{}", net.honest[1]));
 
     net.local("key new --role replica --name eve --out eve");
-    std::fs::write(net.path("eve/quorate.toml"), "[node]\ngenesis = \"../net/genesis.toml\"\n").unwrap();
+    let gateways = net.with_liar().replace(',', "\", \"");
+    let config = format!(
+        "[node]\ngenesis = \"../net/genesis.toml\"\n[api]\nlisten = \"127.77.239.2:0\"\n[peer]\ngateways = [\"{gateways}\"]\n"
+    );
+    std::fs::write(net.path("eve/quorate.toml"), config).unwrap();
     net.local("node init --dir eve --join");
+    let parent = std::process::id();
+    let mut eve = net
+        .command(&format!("node run --dir eve --with-parent {parent}"))
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    until("all replicas have the same blocks", || {
+        let nodes = net.truth("status")["nodes"].take();
+        (1..4).all(|node| nodes[node]["executed"] == nodes[0]["executed"])
+    });
     let height = net.truth("member list")["height"].as_u64();
     let ready = net.json("member ready --dir eve")["height"].as_u64();
     assert!(height <= ready && ready <= net.truth("member list")["height"].as_u64());
@@ -365,12 +383,16 @@ fn members(net: &Net) {
     let (listed, vote) = (net.said("member list -q"), net.local("key show eve/vote.pem"));
     assert!(["eve joins", &vote, "127.77.239.2:7238"].iter().all(|part| listed.contains(part)), "{listed}");
     net.said(&format!("member withdraw {} {FIRST}", text(&added["proposal"])));
+    eve.kill().unwrap();
+    eve.wait().unwrap();
 }
 
 fn rotation(net: &Net) {
     // G3: a healthy member signs nothing that a stranger could send in a RECOVER.
     assert_eq!(net.ready_of(3).of, []);
-    let proposed = net.json(&format!("member rotate --dir net/node3 {FIRST}"));
+    let request = net.json("member request --dir net/node3 --rotate");
+    std::fs::write(net.path("request.toml"), text(&request["request"])).unwrap();
+    let proposed = net.json(&format!("member rotate request.toml {FIRST}"));
     let (next, ready) = (net.local("key show net/node3/vote.next.pem"), net.ready_of(3));
     assert_eq!(Vec::from_iter(ready.of.iter().map(|of| of.vote.clone())), [bytes_of(&next)]);
     net.plot.lock().unwrap().ready = ready;

@@ -24,7 +24,7 @@ use std::time::Duration;
 /// Routes that need no access token. The routes that submit transactions tell an unregistered sender
 /// only that it is not registered. However, they return the receipt of a registered sender's
 /// transaction to anyone who resends its signed bytes.
-const PUBLIC_ROUTES: [&str; 12] = [
+const PUBLIC_ROUTES: [&str; 13] = [
     "/livez",
     "/readyz",
     "/metrics",
@@ -37,6 +37,7 @@ const PUBLIC_ROUTES: [&str; 12] = [
     "/quorate.v1.Ledger/GetStatus",
     "/quorate.v1.Ledger/GetHandovers",
     "/quorate.v1.Ledger/GetMembers",
+    "/quorate.v1.Ledger/GetReady",
 ];
 /// How often a node checks that the client of a waiting call or a stream may still read the ledger.
 const REGISTRY_CHECK: Duration = Duration::from_millis(500);

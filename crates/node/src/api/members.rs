@@ -8,7 +8,7 @@ use crate::startup::identity::{has_next_vote_key, vote_keys};
 use quorate_api::{handover_to, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{Nonce, ReadMark};
-use quorate_types::{Epoch, PublicKey, Ready, Seq, Signature, StoreId};
+use quorate_types::{Epoch, LedgerId, PublicKey, Ready, Seq, Signature, StoreId};
 use std::sync::Mutex;
 use tonic::Status;
 
@@ -117,16 +117,23 @@ impl Service {
         let is_listed = member.is_some_and(|member| member.store == Some(store));
         let is_original = self.shared.directory.with(|directory| directory.may_vote(None)).unwrap_or(true);
         let may_sign = |key: &&Ed25519Signer| is_listed || !is_original || Some(key.public_key()) != seated;
-        let of = |key: &Ed25519Signer| {
-            let vote = key.public_key();
-            let ready = Ready { vote, store, height, signature: Signature([0; 64]) };
-            let signature = key.sign(&ready.signed_bytes(&self.shared.trust.ledger()));
-            v1::ReadyOf { vote: vote.0.to_vec(), signature: signature.0.to_vec() }
-        };
-        v1::Ready {
-            store: store.0.to_vec(),
-            height: height.get(),
-            of: self.readiness.keys(seated).iter().filter(may_sign).map(of).collect(),
-        }
+        let keys = self.readiness.keys(seated);
+        signed_ready(&self.shared.trust.ledger(), store, height, keys.iter().filter(may_sign))
     }
+}
+
+/// Signs a READY with each of `keys`.
+pub(crate) fn signed_ready<'k>(
+    ledger: &LedgerId,
+    store: StoreId,
+    height: Seq,
+    keys: impl IntoIterator<Item = &'k Ed25519Signer>,
+) -> v1::Ready {
+    let of = |key: &Ed25519Signer| {
+        let vote = key.public_key();
+        let ready = Ready { vote, store, height, signature: Signature([0; 64]) };
+        let signature = key.sign(&ready.signed_bytes(ledger));
+        v1::ReadyOf { vote: vote.0.to_vec(), signature: signature.0.to_vec() }
+    };
+    v1::Ready { store: store.0.to_vec(), height: height.get(), of: keys.into_iter().map(of).collect() }
 }

@@ -2,6 +2,7 @@
 //! server includes the standard health and reflection services.
 
 use crate::api::access_log::AccessLog;
+use crate::api::certificate::RenewedTls;
 use crate::api::connections::{Limited, max_connections, set_options};
 use crate::api::service::Service;
 use crate::api::serving::serve;
@@ -11,6 +12,7 @@ use axum::serve::ListenerExt;
 use quorate_api::v1::ledger_server::LedgerServer;
 use quorate_network::Statistics;
 use std::io;
+use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
@@ -24,7 +26,17 @@ pub(crate) fn start(
 ) -> io::Result<JoinHandle<()>> {
     let (local, ended) = (listener.local_addr()?.ip().is_loopback(), service.shared.ended());
     let tls = service.tls.clone();
-    let app = routes(service, local, network);
+    start_with(listener, routes(service, local, network), tls, log, ended)
+}
+
+/// Spawns and returns a task that serves `app` until `ended` resolves.
+pub(crate) fn start_with(
+    listener: TcpListener,
+    app: axum::Router,
+    tls: Option<Arc<RenewedTls>>,
+    log: Option<AccessLog>,
+    ended: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<JoinHandle<()>> {
     let limit = max_connections();
     Ok(match tls {
         None => {

@@ -14,7 +14,6 @@ use crate::startup::identity::Keys;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{Tls, causes, endpoint, handover_from, v1};
 use quorate_proof::TrustRoot;
-use quorate_storage::directory::store_at;
 use quorate_storage::{Handovers, RealDisk};
 use quorate_types::{Handover, MemberSet};
 use rustls::RootCertStore;
@@ -60,7 +59,7 @@ fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec
 /// Loads the certificates for connecting to gateways over TLS. Skips a file that cannot be read.
 /// The problem shows up later: TLS connections to gateways fail, and the node logs the reason.
 /// The files can be renewed at any time, so call this for each attempt.
-fn tls(config: &FileConfig) -> Tls {
+pub(super) fn tls(config: &FileConfig) -> Tls {
     let read = |path: &PathBuf| std::fs::read(path).ok();
     Tls {
         trusted: config.peer.gateways_trust.as_ref().and_then(read),
@@ -218,6 +217,11 @@ fn follow_stored(keys: &Keys, directory: &Path) -> Result<Option<TrustRoot>, Nod
     Ok(Some(trust))
 }
 
+/// The newest epoch that the stored handovers prove. Returns `None` if a handover is invalid.
+pub(crate) fn newest_stored(config: &FileConfig, keys: &Keys) -> Result<Option<TrustRoot>, NodeError> {
+    follow_stored(keys, &handovers_at(config)?)
+}
+
 /// Asks each gateway in turn until one proves that a later epoch has begun. If no gateway answers,
 /// the error holds the first gateway's address and the reason why it failed.
 async fn ask_all(config: &FileConfig, trust: &TrustRoot, directory: &Path) -> Result<bool, (String, String)> {
@@ -238,12 +242,12 @@ async fn ask_all(config: &FileConfig, trust: &TrustRoot, directory: &Path) -> Re
 /// Asks the gateways whether a later epoch has begun, and returns `true` if so. A node calls this
 /// function when it is not a member of the newest epoch that it knows. A node that is waiting to
 /// join keeps asking until a later epoch begins. Any other node asks each gateway only once.
-/// `was_member` is true if this process ran as a member and was then removed. A removed node does
-/// not wait to join again.
-pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool) -> Result<bool, NodeError> {
+pub(crate) async fn catch_up(
+    config: &FileConfig,
+    trust: &TrustRoot,
+    is_joining: bool,
+) -> Result<bool, NodeError> {
     let directory = handovers_at(config)?;
-    let Some(trust) = follow_stored(keys, &directory)? else { return Ok(false) };
-    let is_joining = !was_member && store_at(&config.node.dir)?.must_be_named;
     if is_joining {
         tracing::info!(
             event = "waiting_to_join",
@@ -252,7 +256,7 @@ pub(crate) async fn catch_up(config: &FileConfig, keys: &Keys, was_member: bool)
     }
     let mut was_silent = false;
     loop {
-        match ask_all(config, &trust, &directory).await {
+        match ask_all(config, trust, &directory).await {
             Ok(true) => return Ok(true),
             Ok(false) => was_silent = false,
             Err((gateway, why)) => {

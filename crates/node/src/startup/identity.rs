@@ -15,6 +15,8 @@ use std::sync::Arc;
 /// member set contains the new key, `vote.next.pem` replaces `vote.pem` (G4).
 const VOTE: [&str; 2] = ["vote.pem", "vote.next.pem"];
 const TRANSPORT: [&str; 2] = ["transport.pem", "transport.next.pem"];
+/// The file with the member's name and public keys, and its successor during a key rotation.
+pub const MEMBER_FILES: [&str; 2] = ["member.toml", "member.next.toml"];
 
 /// A member of an epoch, with its private keys.
 pub struct LocalMember {
@@ -103,9 +105,20 @@ impl Keys {
         (&self.vote[0], &self.transport[0])
     }
 
-    /// The name of the directory that holds the keys. A node that is not a member yet uses it as
-    /// the node's name.
-    pub(crate) fn directory_name(&self) -> String {
+    /// The name that `quorate key new` wrote into member.toml, beside the keys.
+    pub fn name_in_file(&self) -> Option<String> {
+        let text = text_file::read(&self.directory.join(MEMBER_FILES[0]), text_file::MAX_BYTES).ok()?;
+        Some(text.parse::<toml::Table>().ok()?.get("name")?.as_str()?.to_owned())
+    }
+
+    /// The node's name in the genesis. If the genesis does not list its keys, the name in member.toml,
+    /// or else that of the directory that holds the keys.
+    pub(crate) fn name(&self) -> String {
+        let in_genesis = self.seat(self.trust.clone()).ok().map(|member| member.name());
+        in_genesis.or_else(|| self.name_in_file()).unwrap_or_else(|| self.directory_name())
+    }
+
+    fn directory_name(&self) -> String {
         let path = std::path::absolute(&self.directory).unwrap_or_else(|_| self.directory.clone());
         path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
     }
@@ -138,6 +151,11 @@ impl Keys {
     /// # Errors
     /// If a file cannot be replaced.
     pub(crate) fn promote(&self, member: &LocalMember) -> Result<(), NodeError> {
+        if self.vote[0].public_key() != member.vote.public_key() {
+            // The node runs without this file, and an older program has not written it.
+            let [current, next] = MEMBER_FILES.map(|name| self.directory.join(name));
+            let _ = std::fs::rename(next, current);
+        }
         let used = [(VOTE, &self.vote, &member.vote), (TRANSPORT, &self.transport, &member.transport)];
         for ([current, next], keys, used) in used {
             if keys[0].public_key() != used.public_key() {

@@ -27,10 +27,8 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
 /// # Errors
 /// Fails in the same cases as [`init`].
 pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
-    // A member that joins in a later epoch is not in the genesis. If the genesis does not list the
-    // node's keys, name the node after its key directory.
     let keys = Keys::load(config)?;
-    let name = keys.seat(keys.trust().clone()).map_or_else(|_| keys.directory_name(), |member| member.name());
+    let name = keys.name();
     Ok(DataDirectory::recover(&config.node.dir, &name, &keys.identities()[0])?)
 }
 
@@ -45,7 +43,7 @@ pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
 /// If the directory exists already, the backup has no state with a proof, or the disk fails.
 pub fn init_from_backup(config: &FileConfig, backup: &Path) -> Result<(StoreId, Seq), NodeError> {
     let keys = Keys::load(config)?;
-    let name = keys.seat(keys.trust().clone()).map_or_else(|_| keys.directory_name(), |member| member.name());
+    let name = keys.name();
     let (target, identity) = (&config.node.dir, &keys.identities()[0]);
     let genesis = keys.trust().genesis();
     let (application, window) = (&genesis.app, genesis.parameters.window);

@@ -60,6 +60,28 @@ pub(crate) struct MemberFile {
 }
 
 impl MemberFile {
+    /// Signs the file with both keys, and writes it to `path`.
+    pub(crate) fn write(
+        path: &Path,
+        name: &str,
+        vote: &Ed25519Signer,
+        transport: &Ed25519Signer,
+    ) -> Result<Self> {
+        let mut member = Self {
+            format: 1,
+            name: name.to_owned(),
+            vote: public_key_to_text(&vote.public_key()),
+            transport: public_key_to_text(&transport.public_key()),
+            vote_proof: String::new(),
+            transport_proof: String::new(),
+        };
+        member.vote_proof = vote.sign(&member.signed_bytes()).to_string();
+        member.transport_proof = transport.sign(&member.signed_bytes()).to_string();
+        let text = toml::to_string(&member).expect("a member must have a TOML form");
+        std::fs::write(path, text).map_err(|error| Failure::io(path, &error))?;
+        Ok(member)
+    }
+
     /// Encodes the name and the two public keys. The vote key and the transport key each sign the
     /// result.
     pub(crate) fn signed_bytes(&self) -> Vec<u8> {
@@ -142,25 +164,14 @@ fn new_replica(context: &Context, dir: &Path, name: Option<&str>) -> Result {
         return Err(KeyError::Exists(taken.display().to_string()).into());
     }
     let (vote, transport) = (new_key(context, &files[0])?, new_key(context, &files[1])?);
-    let mut member = MemberFile {
-        format: 1,
-        name,
-        vote: public_key_to_text(&vote.public_key()),
-        transport: public_key_to_text(&transport.public_key()),
-        vote_proof: String::new(),
-        transport_proof: String::new(),
-    };
-    member.vote_proof = vote.sign(&member.signed_bytes()).to_string();
-    member.transport_proof = transport.sign(&member.signed_bytes()).to_string();
-    let text = toml::to_string(&member).expect("a member must have a TOML form");
-    std::fs::write(&files[2], text).map_err(|error| Failure::io(&files[2], &error))?;
+    let member = MemberFile::write(&files[2], &name, &vote, &transport)?;
     let document = json!({
         "schema": "quorate.key.new.v1", "role": "replica", "public": member.vote,
         "files": files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>(),
     });
     context.output.data(&document, || member.vote.clone());
     context.output.note(format!(
-        "next: give {} to the person who creates the genesis; keep the .pem files secret",
+        "next: give {} to the person who creates the genesis, or join a ledger with quorate member request; keep the .pem files secret",
         files[2].display()
     ));
     Ok(())

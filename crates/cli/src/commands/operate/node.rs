@@ -9,6 +9,7 @@ use crate::parent::die_with;
 use crate::schema::Document;
 use clap::Subcommand;
 use quorate_node::{Downgrade, FileConfig};
+use quorate_storage::directory::has_running_node;
 use quorate_types::ErrorCode;
 use serde_json::json;
 use std::io::IsTerminal;
@@ -20,8 +21,8 @@ pub(crate) enum Node {
     Init {
         #[command(flatten)]
         file: NodeFile,
-        /// Prepare a node that is not listed in the genesis; `member add` makes the node a member
-        /// later
+        /// Prepare a node that is not listed in the genesis; `member request` then asks the operators
+        /// to admit it
         #[arg(long)]
         join: bool,
     },
@@ -136,7 +137,7 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
         );
         return Ok(());
     }
-    member::recover(&context.near(&config, true)?, &config).await
+    member::recovery::recover(&context.near(&config, true)?, &config).await
 }
 
 /// Turns transparent huge pages off for this process. Huge pages speed up access to a large cache,
@@ -211,6 +212,9 @@ fn damaged_store_exit() -> Result<Option<u8>> {
 /// Shows the status of the node that `file` configures.
 pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
+    if quorate_node::waiting_at(&config.node.dir).is_some() && has_running_node(&config.node.dir) {
+        return Err(member::ready::why_waiting(context, &config).await);
+    }
     let mut context = context.clone();
     context.global.ask_node(&config);
     context.global.genesis = Some(config.node.genesis.display().to_string());

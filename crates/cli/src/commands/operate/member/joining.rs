@@ -1,0 +1,208 @@
+//! How a node becomes a member. Its organisation signs a request, and an operator proposes that
+//! request from any machine. If one person holds all keys, `member add --dir` does both steps.
+
+use super::request::{self, Request};
+use super::{addresses, bad_address, client, propose, ready, store};
+use crate::context::{Context, load_config};
+use crate::failure::{Failure, Result};
+use crate::governance::recent;
+use crate::names::{check_new, word};
+use crate::options::NodeFile;
+use clap::Args;
+use quorate_client::{Client, Membership};
+use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
+use quorate_node::{FileConfig, Keys};
+use quorate_types::genesis::address::{api_fault, peer_fault};
+use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Signature, StoreId, rules};
+use serde_json::json;
+use std::path::PathBuf;
+
+/// The options that describe the node of a new member.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct NewNode {
+    #[command(flatten)]
+    pub(super) file: NodeFile,
+    /// Address at which the other members reach the node
+    #[arg(long, value_name = "HOST:PORT", required_unless_present = "instead")]
+    peer: Option<String>,
+    /// URL of the node's client API; by default the address of --peer, with https:// if the node
+    /// uses TLS
+    #[arg(long, value_name = "URL", requires = "peer")]
+    api: Option<String>,
+    /// Name of the member; by default the name in the node's member.toml
+    #[arg(long, requires = "peer")]
+    name: Option<String>,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Add {
+    /// File that `member request` wrote on the new member's machine
+    #[arg(id = "instead", value_name = "REQUEST", conflicts_with_all = ["peer", "api", "name", "dir"])]
+    request: Option<PathBuf>,
+    #[command(flatten)]
+    node: NewNode,
+    /// Existing member that the new node replaces
+    #[arg(long, value_name = "NAME")]
+    replace: Option<String>,
+    /// Number of faulty members to tolerate after the change; unchanged by default
+    #[arg(long)]
+    faults: Option<u16>,
+    /// Statement that `member ready` printed on the new member's machine. By default, the command
+    /// fetches the statement from the new member's client API
+    #[arg(long, value_name = "TEXT")]
+    ready: Option<String>,
+}
+
+/// Builds the description of a joining member, signed with `vote` and `transport`. The signatures
+/// prove that the member's node owns both keys (G5).
+pub(super) fn joiner(
+    ledger: &LedgerId,
+    (name, store): (String, StoreId),
+    (vote, transport): (&Ed25519Signer, &Ed25519Signer),
+    (peer, api): (String, String),
+) -> Joiner {
+    let unsigned = Signature([0; 64]);
+    let (vote_key, transport_key) = (vote.public_key(), transport.public_key());
+    let mut joiner = Joiner {
+        name,
+        vote: vote_key,
+        transport: transport_key,
+        store,
+        peer,
+        api,
+        vote_proof: unsigned,
+        transport_proof: unsigned,
+    };
+    let bytes = joiner.signed_bytes(ledger);
+    (joiner.vote_proof, joiner.transport_proof) = (vote.sign(&bytes), transport.sign(&bytes));
+    joiner
+}
+
+impl NewNode {
+    /// Describes the node, and signs the description with the node's keys.
+    fn describe(&self, config: &FileConfig, keys: &Keys) -> Result<Joiner> {
+        let peer = self.peer.clone().unwrap_or_default();
+        let scheme = if config.api.tls_cert.is_some() { "https" } else { "http" };
+        let api = self.api.clone().unwrap_or_else(|| format!("{scheme}://{peer}"));
+        let store = store(&config.node.dir)?;
+        let name = self.name.clone().or_else(|| keys.name_in_file()).unwrap_or(store.node);
+        check_fields(&name, &peer, &api)?;
+        if !store.must_be_named {
+            return Err(Failure::new(ErrorCode::AlreadyInitialised)
+                .what(format!(
+                    "the data directory {} belongs to a member that the genesis names",
+                    config.node.dir.display()
+                ))
+                .why(
+                    "a joining node needs a data directory created with --join, so that it does not vote \
+                     until the members admit the node",
+                )
+                .fix("create a new data directory: quorate node init --dir DIR --join"));
+        }
+        Ok(joiner(&keys.trust().ledger(), (name, store.id), keys.in_use(), (peer, api)))
+    }
+}
+
+/// Fails if others could not type the name of a member, or could not connect to its addresses.
+pub(super) fn check_fields(name: &str, peer: &str, api: &str) -> Result {
+    check_new(name)?;
+    let most = rules::newest().max_address_bytes;
+    for (option, address, fault) in [("--peer", peer, peer_fault(peer)), ("--api", api, api_fault(api))] {
+        let too_long = (address.len() > most).then(|| format!("it has more than {most} bytes"));
+        if let Some(fault) = fault.or(too_long) {
+            return Err(bad_address(option, address, fault));
+        }
+    }
+    Ok(())
+}
+
+/// `member request`, for a new member.
+pub(super) fn request(context: &Context, node: &NewNode) -> Result {
+    let config = load_config(&node.file)?;
+    let keys = Keys::load(&config)?;
+    print_request(context, &keys.trust().ledger(), &node.describe(&config, &keys)?, keys.in_use().0);
+    Ok(())
+}
+
+/// Prints the request for `joiner`, signed with `signer`.
+pub(super) fn print_request(context: &Context, ledger: &LedgerId, joiner: &Joiner, signer: &Ed25519Signer) {
+    let (text, vote) = (request::to_text(ledger, joiner, signer), public_key_to_text(&joiner.vote));
+    let document =
+        json!({ "schema": "quorate.member.request.v1", "request": text, "name": joiner.name, "vote": vote });
+    context.output.data(&document, || text.clone());
+    context.output.note(format!(
+        "next: keep the node running, and send this request to an operator. Tell each operator the vote key \
+         that they will see: {vote}"
+    ));
+}
+
+/// `member add`.
+pub(super) async fn add(context: &Context, add: Add) -> Result {
+    let given = add.ready.as_deref().map(ready::from_text).transpose()?;
+    let config = add.request.is_none().then(|| load_config(&add.node.file)).transpose()?;
+    let context =
+        &config.as_ref().map_or_else(|| Ok(context.clone()), |config| context.near(config, false))?;
+    let joiner = match (&add.request, &config) {
+        (Some(path), _) => newcomer_in(request::read(path, &context.ledger()?)?)?,
+        (None, config) => {
+            let config = config.as_ref().expect("without a request, the configuration was loaded");
+            add.node.describe(config, &Keys::load(config)?)?
+        }
+    };
+    let client = client(context).await?;
+    let known = recent::current(context, &client).await?.membership().await?;
+    check_place(&client, &known, &joiner, add.replace.as_deref())?;
+    let faults = add.faults.unwrap_or(known.set.faults);
+    let change = Change { remove: add.replace, add: Some(joiner.clone()), faults };
+    let attempt = async || {
+        let ready = match (given, &config) {
+            (Some(ready), _) => ready::checked(ready, &client.trust().ledger(), &joiner)?,
+            (None, Some(config)) => ready::of_local_node(context, config).await?,
+            (None, None) => ready::of_joiner(context, &client, &change).await?,
+        };
+        propose(context, &client, &known, change.clone(), Some(ready)).await
+    };
+    let wait = if given.is_some() { std::time::Duration::ZERO } else { context.global.timeout };
+    ready::retry_if_too_old(wait, attempt).await
+}
+
+fn newcomer_in(request: Request) -> Result<Joiner> {
+    let Request { joiner, replaces } = request;
+    if replaces.is_some() {
+        return Err(Failure::input(
+            "this request is not a new member's",
+            format!("{} asks to replace its keys", word(&joiner.name)),
+        )
+        .fix("propose that: quorate member rotate REQUEST"));
+    }
+    check_fields(&joiner.name, &joiner.peer, &joiner.api)?;
+    Ok(joiner)
+}
+
+/// Fails if a member that stays has the name or the peer address of `joiner`.
+fn check_place(client: &Client, known: &Membership, joiner: &Joiner, replace: Option<&str>) -> Result {
+    let instead = "or, if the new node replaces that member, add: --replace NAME";
+    for seat in known.set.seats.iter().filter(|seat| Some(seat.member.name.as_str()) != replace) {
+        let other = word(&seat.member.name);
+        if seat.member.vote == joiner.vote {
+            return Err(Failure::new(ErrorCode::ChangeRefused)
+                .what(format!("this node is a member already, as {other}"))
+                .why("a member has its vote key")
+                .fix("to see the members: quorate member list"));
+        }
+        if addresses(client, seat).0 == joiner.peer {
+            return Err(Failure::input(
+                format!("--peer {} is the address of another member", word(&joiner.peer)),
+                format!("{other} has this address"),
+            )
+            .fix(format!("give the new node's own address; {instead}")));
+        }
+        if seat.member.name.to_lowercase() == joiner.name.to_lowercase() {
+            return Err(Failure::new(ErrorCode::ChangeRefused)
+                .what(format!("the name {} is taken", word(&joiner.name)))
+                .why(format!("the ledger has a member {other}, with other keys"))
+                .fix(format!("on the new node's machine, choose another name with --name; {instead}")));
+        }
+    }
+    Ok(())
+}

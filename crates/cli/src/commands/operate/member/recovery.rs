@@ -1,0 +1,66 @@
+//! The second step of `quorate node recover`, in which the members admit a new data directory (L2).
+
+use super::{client, own_seat, ready, store, submit};
+use crate::context::Context;
+use crate::failure::Result;
+use crate::governance::recent;
+use crate::names::word;
+use quorate_crypto::Signer;
+use quorate_node::{FileConfig, StoreAt};
+use quorate_types::{ErrorCode, Governance, MemberSet, Seq};
+use serde_json::json;
+
+/// Asks the members to admit the new data directory of a member that lost its disk (L2). The node
+/// must be running on the new directory and following the ledger.
+pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
+    let client = client(context).await?;
+    let known = recent::newest(&client).await?.membership().await?;
+    let own = own_seat(config, &known)?;
+    let StoreAt { id: store, must_be_named, .. } = store(&config.node.dir)?;
+    if own.member.store == Some(store) {
+        let document = json!({
+            "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(), "epoch": known.epoch,
+        });
+        context.output.data(&document, || {
+            format!("the members have admitted this data directory (epoch {})", known.epoch)
+        });
+        return Ok(());
+    }
+    let report = |height: u64, from: Seq| {
+        let document = json!({
+            "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(),
+            "height": height, "effective_from": from.get(),
+        });
+        context.output.data(&document, || {
+            format!("{} votes with this data directory from block {from} on", word(&own.member.name))
+        });
+    };
+    let admits = |next: &&MemberSet| next.seats.iter().any(|seat| seat.member.store == Some(store));
+    if let Some(next) = known.next.as_ref().filter(admits) {
+        report(known.height.get(), next.after.next());
+        return Ok(());
+    }
+    let vote = own.member.vote;
+    let keys = quorate_node::Keys::load(config)?.vote_keys();
+    let key = keys
+        .into_iter()
+        .find(|key| key.public_key() == vote)
+        .expect("one of these keys belongs to the member");
+    // A node on its original directory signs nothing that could serve in a RECOVER (G3).
+    let node = ready::Node { store, keys: Vec::from_iter(must_be_named.then_some(vote)) };
+    let attempt = async || {
+        let ready = ready::at_height_of_node(&client, &key, &node, context.global.timeout).await?;
+        submit(context, &client, &Governance::Recover { ready }).await
+    };
+    let submitted = ready::retry_if_too_old(context.global.timeout, attempt).await;
+    let done = submitted.map_err(|failure| match failure.code {
+        ErrorCode::Unknown => failure.only_fix(
+            "run this command again. Do not put the former data directory back: the members may still \
+             admit the new directory, and the node could then no longer vote with the former directory",
+        ),
+        _ => failure,
+    })?;
+    let after = client.access().since(done.verified.height.get()).membership().await?;
+    report(done.verified.height.get(), after.next.as_ref().map_or(after.set.after, |next| next.after).next());
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! How a member gets new keys. Its present vote key signs the request, so an operator on another
+//! machine can tell the member's own wish from a takeover of its seat.
+
+use super::joining::{check_fields, joiner, print_request};
+use super::request::{self, Request};
+use super::{addresses, client, own_seat, propose, ready, store};
+use crate::commands::operate::key::MemberFile;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::governance::recent;
+use crate::names::word;
+use quorate_client::{Client, Membership};
+use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_node::{FileConfig, Keys};
+use quorate_types::{Change, Joiner, PublicKey, Seat};
+use std::path::Path;
+
+/// Creates the next keys of the member in `seat`, unless they exist. Returns the member as it will be,
+/// and its next vote key.
+fn prepare(client: &Client, config: &FileConfig, seat: &Seat) -> Result<(Joiner, Ed25519Signer)> {
+    let (name, store) = (seat.member.name.clone(), store(&config.node.dir)?);
+    let (vote, transport) = quorate_node::make_next_keys(config)?;
+    MemberFile::write(&config.node.keys.join(quorate_node::MEMBER_FILES[1]), &name, &vote, &transport)?;
+    let addresses = addresses(client, seat);
+    Ok((joiner(&client.trust().ledger(), (name, store.id), (&vote, &transport), addresses), vote))
+}
+
+fn advise_backup(context: &Context, config: &FileConfig) {
+    context.output.note(format!(
+        "back up the new keys in {} now: once the node uses them, it cannot run with the old keys",
+        config.node.keys.components().as_path().display()
+    ));
+}
+
+fn change_to(joiner: Joiner, known: &Membership) -> Change {
+    Change { remove: Some(joiner.name.clone()), add: Some(joiner), faults: known.set.faults }
+}
+
+/// `member rotate`, on the machine that has both the node's keys and an operator's key.
+pub(super) async fn rotate(context: &Context, config: &FileConfig) -> Result {
+    let client = client(context).await?;
+    let known = recent::current(context, &client).await?.membership().await?;
+    let own = own_seat(config, &known)?;
+    let (joiner, vote) = prepare(&client, config, own)?;
+    let node = ready::Node { store: joiner.store, keys: vec![own.member.vote, joiner.vote] };
+    let change = change_to(joiner, &known);
+    let attempt = async || {
+        let ready = ready::at_height_of_node(&client, &vote, &node, context.global.timeout).await?;
+        propose(context, &client, &known, change.clone(), Some(ready)).await
+    };
+    ready::retry_if_too_old(context.global.timeout, attempt).await?;
+    advise_backup(context, config);
+    Ok(())
+}
+
+/// `member request --rotate`. The members are public, so this needs no registered key.
+pub(super) async fn request(context: &Context, config: &FileConfig) -> Result {
+    let client = context.client(None).await?;
+    let known = client.access().membership().await?;
+    let own = own_seat(config, &known)?;
+    let keys = Keys::load(config)?;
+    let present = keys.in_use().0;
+    if present.public_key() != own.member.vote {
+        return Err(Failure::input(
+            "the last rotation is not complete",
+            "the ledger has the new keys, but the node has not switched to them yet",
+        )
+        .fix("start the node, and wait until quorate status shows it as normal"));
+    }
+    let (joiner, _) = prepare(&client, config, own)?;
+    print_request(context, &client.trust().ledger(), &joiner, present);
+    advise_backup(context, config);
+    Ok(())
+}
+
+/// `member rotate REQUEST`.
+pub(super) async fn propose_request(context: &Context, path: &Path) -> Result {
+    let Request { joiner, replaces } = request::read(path, &context.ledger()?)?;
+    let Some(present) = replaces else {
+        return Err(Failure::input(
+            "this request is not for a rotation",
+            format!("{} asks to join, and no member has signed that", word(&joiner.name)),
+        )
+        .fix("propose the new member: quorate member add REQUEST"));
+    };
+    let client = client(context).await?;
+    let known = recent::current(context, &client).await?.membership().await?;
+    let seat = seat_of(&known, &joiner, present)?;
+    if addresses(&client, seat) != (joiner.peer.clone(), joiner.api.clone()) {
+        check_fields(&joiner.name, &joiner.peer, &joiner.api)?;
+        context
+            .output
+            .note(format!("warning: the request also changes the addresses of {}", word(&joiner.name)));
+    }
+    let change = change_to(joiner, &known);
+    let attempt = async || {
+        let ready = ready::of_joiner(context, &client, &change).await?;
+        propose(context, &client, &known, change.clone(), Some(ready)).await
+    };
+    ready::retry_if_too_old(context.global.timeout, attempt).await
+}
+
+/// The seat that `joiner` asks to keep. Its vote key must be `present`, which signed the request.
+fn seat_of<'k>(known: &'k Membership, joiner: &Joiner, present: PublicKey) -> Result<&'k Seat> {
+    let name = word(&joiner.name);
+    let (why, fix) = match known.set.seats.iter().find(|seat| seat.member.name == joiner.name) {
+        Some(seat) if seat.member.vote == present => return Ok(seat),
+        Some(seat) if seat.member.vote == joiner.vote => {
+            (format!("{name} has these keys already"), "to see the members: quorate member list")
+        }
+        Some(_) => (
+            format!("the key that signed it is not the vote key of {name}, so it is out of date or forged"),
+            "ask the member's organisation whether it sent the request",
+        ),
+        None => (format!("no member is called {name}"), "to see the members: quorate member list"),
+    };
+    Err(Failure::input("this request cannot be proposed", why).fix(fix))
+}
