@@ -2,11 +2,14 @@
 
 mod environment;
 mod help;
+mod style;
+mod unused;
 
 use crate::commands::Command;
 use crate::options::Global;
 use clap::Parser;
 pub(crate) use environment::misspelt_variables;
+pub(crate) use style::color_in;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -29,6 +32,9 @@ pub(crate) struct Cli {
     pub(crate) global: Global,
     #[command(subcommand)]
     pub(crate) command: Command,
+    /// Names the options and variables that were given, but have no effect.
+    #[arg(skip)]
+    pub(crate) warnings: Vec<String>,
 }
 
 const ABOUT: &str = "A database that several organisations share, and that none of them can rewrite";

@@ -1,7 +1,8 @@
 //! Decides which ledger a command talks to. Options and environment variables take precedence.
 //! Next, the command looks for a testnet.toml in the working directory and its ancestors. Finally,
-//! it looks for a running `quorate dev`. If the command finds no ledger, the error lists all three
-//! ways to choose one.
+//! it looks for a running `quorate dev`. A network that was merely found supplies nothing if the user
+//! has named another ledger. If the command finds no ledger, the error lists all three ways to
+//! choose one.
 
 use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
@@ -15,6 +16,7 @@ use quorate_node::{FileConfig, NodeError};
 use quorate_proof::genesis_file;
 use quorate_testnet::{Testnet, control};
 use quorate_types::{ErrorCode, LedgerId, RegistryMode};
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -48,12 +50,41 @@ fn state_dir() -> Option<PathBuf> {
     user_dir("XDG_STATE_HOME", ".local/state")
 }
 
-/// The directory of the newest running dev network.
-fn running_dev() -> Option<PathBuf> {
-    let entries = std::fs::read_dir(cache_dir().ok()?).ok()?;
-    let directories = entries.flatten().map(|entry| entry.path());
-    let running = directories.filter(|path| path.join(Testnet::FILE).exists() && control::is_up(path));
-    running.max_by_key(|path| std::fs::metadata(path).and_then(|data| data.modified()).ok())
+/// The directories of the running dev networks, the newest first.
+fn running_devs() -> Vec<PathBuf> {
+    let entries = cache_dir().ok().and_then(|cache| std::fs::read_dir(cache).ok());
+    let directories = entries.into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut running: Vec<PathBuf> =
+        directories.filter(|path| path.join(Testnet::FILE).exists() && control::is_up(path)).collect();
+    running.sort_by_cached_key(|path| Reverse(std::fs::metadata(path).and_then(|data| data.modified()).ok()));
+    running
+}
+
+/// Whether the testnet in `dir` runs the ledger `genesis`, which is a file or a ledger id.
+fn runs_ledger(dir: &Path, genesis: &str) -> bool {
+    let file = Path::new(genesis).canonicalize().ok();
+    if file.is_some() && file == dir.join("genesis.toml").canonicalize().ok() {
+        return true;
+    }
+    // A pipe can be read only once, and the command itself still needs it.
+    let read = || Some(read_genesis(&file.filter(|file| file.is_file())?).ok()?.ledger());
+    let named = hash(genesis).or_else(read);
+    named.is_some_and(|named| Testnet::load(dir).is_ok_and(|testnet| testnet.ledger == named.to_string()))
+}
+
+/// Whether one of `endpoints` is a replica of the testnet in `dir`.
+fn has_replica_at(dir: &Path, endpoints: &[String]) -> bool {
+    let own = Testnet::load(dir).map(|testnet| testnet.endpoints()).unwrap_or_default();
+    endpoints.iter().any(|named| own.iter().any(|own| is_same_address(own, named)))
+}
+
+/// Whether two addresses of gateways name the same host and port.
+pub(crate) fn is_same_address(a: &str, b: &str) -> bool {
+    let bare = |address: &str| {
+        let address = address.trim().trim_end_matches('/');
+        address.split_once("://").map_or(address, |(_, rest)| rest).replace("localhost:", "127.0.0.1:")
+    };
+    bare(a) == bare(b)
 }
 
 fn nearest_testnet() -> Option<PathBuf> {
@@ -62,9 +93,33 @@ fn nearest_testnet() -> Option<PathBuf> {
 }
 
 impl Context {
-    /// The directory of the testnet or dev network that commands use by default.
+    /// The directory of the nearest testnet or dev network, whichever ledger it runs.
     pub(crate) fn local_network() -> Option<PathBuf> {
-        nearest_testnet().or_else(running_dev)
+        nearest_testnet().or_else(|| running_devs().into_iter().next())
+    }
+
+    /// The directory of the testnet or dev network that this command talks to.
+    pub(crate) fn network(&self) -> Option<PathBuf> {
+        let Global { genesis, endpoint, .. } = &self.global;
+        let is_named = |dir: &PathBuf| genesis.as_ref().is_none_or(|genesis| runs_ledger(dir, genesis));
+        let is_asked =
+            |dir: &PathBuf| genesis.is_some() || endpoint.is_empty() || has_replica_at(dir, endpoint);
+        nearest_testnet()
+            .filter(is_named)
+            .or_else(|| running_devs().into_iter().filter(is_asked).find(is_named))
+    }
+
+    /// Like [`Self::network`], but only if the network has also supplied the gateways.
+    pub(crate) fn whole_network(&self) -> Option<PathBuf> {
+        self.global.endpoint.is_empty().then(|| self.network()).flatten()
+    }
+
+    /// The key file `name` of the local network, if it exists. Inside a testnet's directory, its keys
+    /// also serve for any gateways that the user names.
+    pub(crate) fn local_key(&self, name: &str) -> Option<PathBuf> {
+        let dir =
+            self.network().or_else(|| nearest_testnet().filter(|_| !self.global.endpoint.is_empty()))?;
+        Some(dir.join("keys").join(name)).filter(|path| path.exists())
     }
 
     /// The gateways to talk to. An empty list tells the client to take the addresses from the
@@ -73,11 +128,14 @@ impl Context {
         if !self.global.endpoint.is_empty() {
             return Ok(self.global.endpoint.clone());
         }
-        match Self::local_network() {
-            Some(dir) => Ok(Testnet::load(&dir)?.endpoints()),
+        match self.network() {
+            Some(dir) => Ok(Testnet::load(&dir)?.gateways(&dir)),
             // `--genesis` names a file rather than a hash, so the client can read the members'
             // addresses from that file.
             None if self.global.genesis.as_deref().is_some_and(|name| hash(name).is_none()) => Ok(Vec::new()),
+            None if self.global.genesis.is_some() => Err(Failure::new(ErrorCode::NoEndpoint)
+                .why("a ledger id names no addresses, and no local testnet runs this ledger")
+                .fix("pass --endpoint URL, or the genesis as a file: --genesis FILE")),
             None => Err(Failure::new(ErrorCode::NoEndpoint)),
         }
     }
@@ -87,10 +145,7 @@ impl Context {
     pub(crate) fn trust(&self) -> Result<TrustRoot> {
         let path = match &self.global.genesis {
             Some(name) => PathBuf::from(name),
-            None => match Self::local_network() {
-                Some(dir) if self.global.endpoint.is_empty() => dir.join("genesis.toml"),
-                _ => return Err(Failure::new(ErrorCode::NoTrustRoot)),
-            },
+            None => self.network().ok_or_else(|| Failure::new(ErrorCode::NoTrustRoot))?.join("genesis.toml"),
         };
         read_genesis(&path)
     }
@@ -115,14 +170,15 @@ impl Context {
     }
 
     /// Returns a context whose commands talk to the same ledger as the node that `config`
-    /// describes. Inside a testnet's directory, returns a copy of `self`, because commands already
-    /// default to the testnet. Elsewhere, `config` supplies the genesis and the gateways, unless
+    /// describes. Inside the directory of that ledger's testnet, returns a copy of `self`, because
+    /// commands already default to it. Elsewhere, `config` supplies the genesis and the gateways, unless
     /// options override them. If `is_member` is true, the node itself is added to the gateways. The
     /// other members remain gateways too, because the node refuses transactions whenever it is not
     /// voting.
     pub(crate) fn near(&self, config: &FileConfig, is_member: bool) -> Result<Self> {
         let mut context = self.clone();
-        if nearest_testnet().is_some() {
+        if nearest_testnet().is_some_and(|dir| runs_ledger(&dir, &config.node.genesis.display().to_string()))
+        {
             return Ok(context);
         }
         let global = &mut context.global;
@@ -174,7 +230,7 @@ impl Context {
         if let Some(key) = self.needed_key(is_private)? {
             builder = self.with_session(builder.key(key));
         }
-        let client = builder.connect().await?;
+        let client = builder.connect().await.map_err(|error| self.not_connected(error))?;
         if client.clock_ahead_ms() != 0 {
             let seconds = client.clock_ahead_ms() / 1_000;
             self.output.note(format!(
@@ -185,10 +241,28 @@ impl Context {
         Ok(client)
     }
 
+    /// Explains why no gateway could be used. Says where the choice of the ledger came from, if the
+    /// user has not made it.
+    fn not_connected(&self, error: ClientError) -> Failure {
+        let failure = Failure::from(error);
+        match self.network().filter(|_| failure.code == ErrorCode::WrongLedger) {
+            Some(dir) if self.global.genesis.is_none() => failure
+                .why(format!(
+                    "no genesis was named, so the command used that of the testnet in {}",
+                    dir.display()
+                ))
+                .only_fix("name the genesis of the ledger that you want: --genesis FILE"),
+            _ => failure,
+        }
+    }
+
     /// Configures TLS on `builder`. Files given in options take precedence over the local node's
     /// files.
     pub(crate) fn with_tls(&self, mut builder: Builder) -> Result<Builder> {
         let node = &self.global.node_tls;
+        if let Some(dir) = self.whole_network().filter(|_| self.global.tls_trust.is_none()) {
+            builder = Testnet::load(&dir)?.with_tls(&dir, builder)?;
+        }
         let refused = |path: &Path, error, needed| match error {
             // Use `Failure::io`, which reports a permission error under its own error code.
             ClientError::Io(_, error) => Failure::io(path, &error),
@@ -279,9 +353,7 @@ impl Context {
     }
 
     fn key_path(&self) -> Option<PathBuf> {
-        let near =
-            || Self::local_network().map(|dir| dir.join("keys/client.pem")).filter(|path| path.exists());
-        self.global.key.clone().or_else(near)
+        self.global.key.clone().or_else(|| self.local_key("client.pem"))
     }
 }
 

@@ -46,6 +46,7 @@ impl Failure {
         self
     }
 
+    /// Adds a piece of advice to that which this failure has already.
     #[must_use]
     pub(crate) fn fix(mut self, fix: impl Into<String>) -> Self {
         self.fix.push(fix.into());

@@ -26,9 +26,7 @@ use serde_json::{Value, json};
 /// command-line options, or else the operator key of the local testnet.
 pub(crate) fn as_operator(context: &Context) -> Context {
     let mut context = context.clone();
-    let near =
-        || Context::local_network().map(|dir| dir.join("keys/operator.pem")).filter(|path| path.exists());
-    context.global.key = context.global.key.clone().or_else(near);
+    context.global.key = context.global.key.clone().or_else(|| context.local_key("operator.pem"));
     context
 }
 

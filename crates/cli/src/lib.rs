@@ -33,6 +33,7 @@
 mod args;
 mod checks;
 mod clock;
+mod colour;
 mod commands;
 mod context;
 mod dev_ledger;
@@ -81,14 +82,15 @@ use std::sync::Arc;
 pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
     quorate_ledger::add_applications(applications);
     panics::install_report();
-    let cli = Cli::read().unwrap_or_else(|message| output::end_with(&message));
+    let cli =
+        Cli::read().unwrap_or_else(|message| output::end_with(&message, args::color_in(std::env::args_os())));
     let global = cli.global;
     let output = Output { format: global.output, quiet: global.quiet, color: global.color };
     let context = Context { global, output };
     // Commands such as `lock` run this program again as a helper process. The helper does not warn
     // about misspelt environment variables, because the original process has already done so.
     if !matches!(cli.command, Command::Below { .. } | Command::Guard { .. }) {
-        for warning in args::misspelt_variables() {
+        for warning in args::misspelt_variables().into_iter().chain(cli.warnings) {
             output.note(format!("warning: {warning}"));
         }
     }

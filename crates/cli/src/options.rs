@@ -4,6 +4,7 @@
 mod global;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 pub(crate) use global::{Global, KeyUse};
 use quorate_types::RegistryMode;
 use std::path::PathBuf;
@@ -63,7 +64,7 @@ pub(crate) struct NewLedger {
     #[arg(long)]
     pub(crate) allow_crash_only: bool,
     /// Application that executes the transactions
-    #[arg(long, value_name = "NAME", default_value = "kv", value_parser = application)]
+    #[arg(long, visible_alias = "application", value_name = "NAME", default_value = "kv", value_parser = application)]
     pub(crate) app: String,
 }
 
@@ -77,6 +78,18 @@ pub(crate) struct Registry {
     /// Let only registered keys read
     #[arg(long, conflicts_with = "open")]
     private: bool,
+    /// Who may read and write: `open` and `private` are the same as the options of these names. With
+    /// `closed`, the default, only registered keys may write
+    #[arg(long = "registry", value_name = "MODE", value_parser = registry(), conflicts_with_all = ["open", "private"])]
+    mode: Option<RegistryMode>,
+}
+
+fn registry() -> impl TypedValueParser<Value = RegistryMode> {
+    PossibleValuesParser::new(["closed", "private", "open"]).map(|name| match name.as_str() {
+        "open" => RegistryMode::Open,
+        "private" => RegistryMode::Private,
+        _ => RegistryMode::Closed,
+    })
 }
 
 impl From<Registry> for RegistryMode {
@@ -84,7 +97,7 @@ impl From<Registry> for RegistryMode {
         match chosen {
             Registry { open: true, .. } => Self::Open,
             Registry { private: true, .. } => Self::Private,
-            Registry { .. } => Self::Closed,
+            Registry { mode, .. } => mode.unwrap_or(Self::Closed),
         }
     }
 }

@@ -3,6 +3,7 @@
 
 mod list;
 
+use crate::colour::{self, Color, Line, Tone};
 use crate::escape::{cell, escaped, for_terminal, harmless};
 use crate::failure::Failure;
 use clap::ValueEnum;
@@ -22,13 +23,6 @@ pub(crate) enum Format {
     Json,
     /// JSON documents, one on each line.
     Jsonl,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Color {
-    Auto,
-    Always,
-    Never,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +55,25 @@ impl Output {
         self.bytes_of(document, format!("{text}\n").as_bytes());
     }
 
+    /// Like [`Output::data`], for the results of checks. A line's label, such as `PASS`, is coloured.
+    pub(crate) fn checks(self, document: &Value, text: impl FnOnce() -> String) {
+        if !self.colours_stdout() {
+            return self.data(document, text);
+        }
+        self.bytes_of(document, (colour::labels(&harmless(&text())) + "\n").as_bytes());
+    }
+
+    /// Like [`Output::data`], for text in several tones.
+    #[expect(dead_code)]
+    pub(crate) fn lines(self, document: &Value, lines: &[Line]) {
+        let text =
+            |is_coloured| lines.iter().map(|line| line.text(is_coloured)).collect::<Vec<_>>().join("\n");
+        if !self.colours_stdout() {
+            return self.data(document, || text(false));
+        }
+        self.bytes_of(document, (text(true) + "\n").as_bytes());
+    }
+
     /// Writes one event to stdout, for a streaming command such as `kv watch`. If the format is
     /// JSON, writes `document` on one line. In other formats, writes the string that the closure
     /// `text` returns.
@@ -85,7 +98,7 @@ impl Output {
     /// `document`.
     pub(crate) fn bytes_of(self, document: &Value, bytes: &[u8]) {
         if let Err(error) = to_stdout(bytes) {
-            end_without_output(&error, document, self.is_json());
+            end_without_output(&error, document, self);
         }
     }
 
@@ -93,6 +106,24 @@ impl Output {
     /// writes `document` instead.
     pub(crate) fn table(self, document: &Value, columns: &[&str], rows: &[Vec<String>]) {
         self.data(document, || self.rows(Some(columns), rows));
+    }
+
+    /// Like [`Output::table`], for cells that each have a tone.
+    #[expect(dead_code)]
+    pub(crate) fn toned_table(self, document: &Value, columns: &[&str], rows: &[Vec<(Tone, String)>]) {
+        let texts: Vec<Vec<String>> =
+            rows.iter().map(|row| row.iter().map(|(_, text)| cell(text)).collect()).collect();
+        if !self.colours_stdout() {
+            return self.table(document, columns, &texts);
+        }
+        let table = self.rows(Some(columns), &texts);
+        let mut lines = table.lines();
+        let mut painted = Tone::Strong.paint(lines.next().unwrap_or_default()) + "\n";
+        for (line, (row, texts)) in lines.zip(rows.iter().zip(&texts)) {
+            let cells = row.iter().zip(texts).map(|((tone, _), text)| (*tone, text.as_str()));
+            painted += &(colour::cells(line, cells) + "\n");
+        }
+        self.bytes_of(document, painted.as_bytes());
     }
 
     /// Formats `rows` as a table. If `columns` is `None`, omits the headings, so that the rows
@@ -112,37 +143,39 @@ impl Output {
 
     /// Writes `failure` to stderr, even if `--quiet` is given.
     pub(crate) fn report(self, failure: &Failure) {
-        to_stderr(failure.text(self.is_json()));
+        self.labelled(&failure.text(self.is_json()));
     }
 
-    /// Writes a note for people to stderr, unless `--quiet` is given.
+    /// Writes a note for people to stderr, unless `--quiet` is given. A line's label, such as
+    /// `warning:`, is coloured.
     pub(crate) fn note(self, text: impl AsRef<str>) {
         if !self.quiet {
-            to_stderr(harmless(text.as_ref()));
+            self.labelled(&harmless(text.as_ref()));
         }
     }
 
-    /// Writes a note to stderr in two parts. The first part, `bold`, is highlighted; the second,
-    /// `rest`, is plain.
-    pub(crate) fn headline(self, bold: &str, rest: &str) {
+    /// Like [`Output::note`], for one line in several tones.
+    pub(crate) fn note_line(self, line: &Line) {
         if !self.quiet {
-            to_stderr(format_args!("{}{rest}", self.strong(bold)));
+            to_stderr(line.text(self.colours_stderr()));
         }
     }
 
-    /// Makes `text` bold if stderr is a terminal or the user asks for highlighting.
-    fn strong(self, text: &str) -> String {
-        let wanted = match self.color {
-            Color::Always => true,
-            Color::Never => false,
-            Color::Auto => {
-                // An empty variable counts as not set.
-                let set = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-                let forced = set("CLICOLOR_FORCE").is_some_and(|value| value != "0");
-                forced || (set("NO_COLOR").is_none() && std::io::stderr().is_terminal())
-            }
-        };
-        if wanted { format!("\x1b[1m{text}\x1b[0m") } else { text.to_owned() }
+    fn labelled(self, escaped: &str) {
+        if self.colours_stderr() { to_stderr(colour::labels(escaped)) } else { to_stderr(escaped) }
+    }
+
+    pub(crate) fn colours_stderr(self) -> bool {
+        !self.is_json() && self.color.is_on(std::io::stderr().is_terminal())
+    }
+
+    /// The format `plain` is for scripts, so only `--color always` colours it.
+    fn colours_stdout(self) -> bool {
+        match self.format {
+            Format::Table => self.color.is_on(std::io::stdout().is_terminal()),
+            Format::Plain => self.color == Color::Always,
+            Format::Json | Format::Jsonl => false,
+        }
     }
 }
 
@@ -154,7 +187,8 @@ pub(crate) fn line(text: &str) {
 /// Writes bytes to stdout. If that fails, the program ends.
 pub(crate) fn all(bytes: &[u8]) {
     if let Err(error) = to_stdout(bytes) {
-        end_without_output(&error, &Value::Null, false);
+        let output = Output { format: Format::Plain, quiet: false, color: Color::Never };
+        end_without_output(&error, &Value::Null, output);
     }
 }
 
@@ -166,12 +200,12 @@ fn to_stdout(bytes: &[u8]) -> std::io::Result<()> {
 
 /// Exits after a failed write to stdout. A full disk is reported as an error. A broken pipe is not
 /// an error, because readers such as `head` close the pipe early.
-fn end_without_output(error: &std::io::Error, document: &Value, as_json: bool) -> ! {
+fn end_without_output(error: &std::io::Error, document: &Value, output: Output) -> ! {
     if error.kind() == std::io::ErrorKind::BrokenPipe {
         std::process::exit(0);
     }
     let failure = lost_output(error, document);
-    to_stderr(failure.text(as_json));
+    output.report(&failure);
     std::process::exit(i32::from(failure.exit()))
 }
 
@@ -190,11 +224,18 @@ fn lost_output(error: &std::io::Error, document: &Value) -> Failure {
 }
 
 /// Prints `message`, a help text or usage error from clap, and exits.
-pub(crate) fn end_with(message: &clap::Error) -> ! {
-    match message.print() {
-        Err(error) if !message.use_stderr() => end_without_output(&error, &Value::Null, false),
-        _ => std::process::exit(message.exit_code()),
+pub(crate) fn end_with(message: &clap::Error, color: Color) -> ! {
+    let styled = message.render();
+    let text = |is_terminal| match color.is_on(is_terminal) {
+        true => styled.ansi().to_string(),
+        false => styled.to_string(),
+    };
+    if message.use_stderr() {
+        to_stderr(text(std::io::stderr().is_terminal()).trim_end_matches('\n'));
+    } else {
+        all(text(std::io::stdout().is_terminal()).as_bytes());
     }
+    std::process::exit(message.exit_code())
 }
 
 /// Writes a line to stderr, ignoring errors. If stderr goes to a full disk, the command must keep

@@ -181,7 +181,7 @@ pub fn create(dir: &Path, plan: &Plan) -> Result<Testnet> {
         make(&node)?;
         save_key(&keys.vote, &node.join("vote.pem"))?;
         save_key(&keys.transport, &node.join("transport.pem"))?;
-        write(&node.join("quorate.toml"), &node_config(&name, place))?;
+        write(&node.join("quorate.toml"), &node_config(place))?;
         init(dir, index)?;
         nodes.push(NodeAddress { name, api: place, peer: place });
     }
@@ -259,9 +259,9 @@ fn init(dir: &Path, index: usize) -> Result {
 
 /// The text of a node's configuration file. All nodes share one machine, so each gets only one
 /// network thread and one signature thread.
-fn node_config(name: &str, place: SocketAddr) -> String {
+fn node_config(place: SocketAddr) -> String {
     format!(
-        "[node]\nname = \"{name}\"\n\n[api]\nlisten = \"{place}\"\n\n[peer]\nlisten = \"{place}\"\n\n\
+        "[node]\n\n[api]\nlisten = \"{place}\"\n\n[peer]\nlisten = \"{place}\"\n\n\
          [log]\nformat = \"pretty\"\n\n[threads]\nruntime = 1\nverify = 1\n\n[testnet]\nfault-injection = \
          true\n"
     )

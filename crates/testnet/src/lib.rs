@@ -33,6 +33,7 @@ pub mod chaos;
 mod clock;
 pub mod control;
 mod error;
+mod gateways;
 mod layout;
 pub mod links;
 pub mod process;

@@ -21,8 +21,9 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     let trust = TrustRoot::read_file(dir.join("genesis.toml")).map_err(ClientError::from)?;
     let mut why = String::new();
     loop {
-        let builder = Client::builder()
-            .endpoints(testnet.endpoints())
+        let builder = testnet
+            .with_tls(dir, Client::builder())?
+            .endpoints(testnet.gateways(dir))
             .genesis(trust.clone())
             .key_file(dir.join("keys/client.pem"))?
             .timeout(deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));

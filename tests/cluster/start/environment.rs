@@ -24,7 +24,7 @@ fn ordinary_environments_stop_no_command() {
         get.env(format!("QUORATE_{name}"), "");
     }
     said(&mut get);
-    let warning = said(net.command(&["status"]).env("QUORATE_ENDPOINT", "a:1"));
+    let warning = said(net.command(&["status"]).env("QUORATE_END_POINTS", "a:1"));
     assert!(warning.contains("did you mean QUORATE_ENDPOINTS?"), "{warning}");
 
     // Commands that sign nothing must work without a key file, and without a home directory in

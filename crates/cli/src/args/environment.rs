@@ -1,6 +1,6 @@
 //! Parses the command line. Some options can also be set through environment variables.
 
-use super::{Cli, help};
+use super::{Cli, help, unused};
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -10,6 +10,8 @@ use std::ffi::OsString;
 
 /// The prefix of this program's environment variables.
 const PREFIX: &str = "QUORATE_";
+/// The variable of `--endpoint`, and its second name, which counts if the first is not set.
+const ENDPOINTS: [&str; 2] = ["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT"];
 /// Variables that `lock`, `elect` and `kv watch` set for the commands that they run.
 const GIVEN: [&str; 9] = [
     "QUORATE_LOCK_NAME",
@@ -29,16 +31,29 @@ impl Cli {
         Self::read_from(std::env::args_os())
     }
 
+    /// The definition of the command line, for the variables that this process has.
+    fn parser() -> Command {
+        let name = ENDPOINTS.into_iter().find(|name| value_of(name).is_some()).unwrap_or(ENDPOINTS[0]);
+        let named = |arg: Arg| if arg.get_id() == "endpoint" { arg.env(name) } else { arg };
+        without_empty_variables(Self::command().mut_args(named))
+    }
+
     fn read_from(arguments: impl Iterator<Item = OsString>) -> Result<Self, clap::Error> {
         let arguments: Vec<OsString> = arguments.collect();
-        let mut command = without_empty_variables(Self::command());
+        let mut command = Self::parser();
         let matches = command.try_get_matches_from_mut(&arguments).or_else(|error| {
-            let strict = without_hyphen_values(without_empty_variables(Self::command()));
-            strict.try_get_matches_from(&arguments).map_err(|_| {
-                help::with_groups(name_variable(error), without_empty_variables(Self::command()), &arguments)
-            })
+            let strict = without_hyphen_values(Self::parser());
+            strict
+                .try_get_matches_from(&arguments)
+                .map_err(|_| help::with_groups(name_variable(error), Self::parser(), &arguments))
         })?;
         let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+        cli.warnings = unused::warnings(&matches);
+        if let [Some(first), Some(second)] = ENDPOINTS.map(value_of)
+            && first != second
+        {
+            cli.warnings.push(format!("{} has no effect, because {} is set", ENDPOINTS[1], ENDPOINTS[0]));
+        }
         let global = &mut cli.global;
         global.has_passphrase_option =
             matches.value_source("passphrase_file") == Some(ValueSource::CommandLine);
@@ -49,6 +64,10 @@ impl Cli {
         }
         Ok(cli)
     }
+}
+
+fn value_of(variable: &str) -> Option<OsString> {
+    std::env::var_os(variable).filter(|value| !value.is_empty())
 }
 
 /// Treats environment variables with an empty value as not set. Compose files and CI systems often
@@ -71,7 +90,7 @@ fn without_hyphen_values(command: Command) -> Command {
 /// If `error` comes from an environment variable that is not UTF-8, returns an error that names the
 /// variable.
 fn name_variable(error: clap::Error) -> clap::Error {
-    let command = Cli::command();
+    let command = Cli::parser();
     let is_other =
         |name: &&std::ffi::OsStr| std::env::var_os(name).is_some_and(|value| value.to_str().is_none());
     match command.get_arguments().filter_map(Arg::get_env).find(is_other) {
@@ -107,7 +126,7 @@ fn misspelt(names: impl Iterator<Item = String>) -> Vec<String> {
     if names.is_empty() {
         return Vec::new();
     }
-    let mut known: Vec<String> = variables().collect();
+    let mut known: Vec<String> = variables().chain(ENDPOINTS.map(str::to_owned)).collect();
     of_options(&Cli::command(), &mut known);
     let unknown = names.into_iter().filter(|name| !known.contains(name));
     let warning = |name: String| {
@@ -129,12 +148,13 @@ mod tests {
             assert!(warning.contains(name) && warning.ends_with(&format!("{right}?")), "{name}: {warning}");
         };
         meant("QUORATE_API_LISTEN", "QUORATE_API__LISTEN");
-        meant("QUORATE_ENDPOINT", "QUORATE_ENDPOINTS");
+        meant("QUORATE_END_POINTS", "QUORATE_ENDPOINTS");
         meant("QUORATE_TLSTRUST", "QUORATE_TLS_TRUST");
         // For a service named `quorate`, Kubernetes sets QUORATE_SERVICE_HOST and
         // QUORATE_PORT_7238_TCP_ADDR. These variables must not be reported as misspelt.
         for other in [
             "QUORATE_KEY",
+            "QUORATE_ENDPOINT",
             "QUORATE_CONFIG",
             "QUORATE_API__LISTEN",
             "QUORATE_WATCH_KEY",
@@ -165,14 +185,21 @@ mod tests {
     }
 
     #[test]
-    fn help_names_the_options_of_a_command_before_the_global_ones() {
-        let mut cli = Cli::command();
-        cli.build();
-        let put = cli.find_subcommand_mut("kv").and_then(|kv| kv.find_subcommand_mut("put"));
-        let help = put.expect("a command").render_long_help().to_string();
-        let (own, global) = help.split_once("Global options:").expect("a heading");
-        assert!(own.contains("--ttl") && !own.contains("--endpoint"), "{own}");
-        assert!(global.contains("--endpoint") && !global.contains("--ttl"), "{global}");
+    fn an_option_has_the_same_name_in_every_command() {
+        for line in [
+            "status --endpoints a:1",
+            "testnet new net --name a --application kv --registry private",
+            "testnet chaos --duration 1s",
+            "testnet partition 0|1 --duration 1s",
+            "dev --application kv",
+            "tx bench --for 1s",
+            "genesis new --chain-name a --member m@a:1 --registry open",
+            "rules raise --app kv",
+            "operator set --private",
+        ] {
+            let read = Cli::read_from(std::iter::once("quorate").chain(line.split(' ')).map(OsString::from));
+            assert!(read.is_ok(), "{line}: {}", read.unwrap_err());
+        }
     }
 
     #[test]

@@ -1,19 +1,23 @@
-//! Shows the commands of `quorate --help` in groups, for which clap has no setting.
+//! Shows the commands of `quorate --help` in groups, and shortens the global options in the help of
+//! a command. clap has no setting for either.
 //!
 //! clap still formats, wraps and highlights the list, and this module inserts the headings. Scripts
 //! read the list as clap writes it: it runs from `Commands:` to the first line that is not
 //! indented, and each command's name follows exactly two spaces. So a heading is indented further,
 //! and the line above it holds two spaces.
 
+use super::unused::ignores;
 use crate::commands::GROUPS;
-use clap::Command;
 use clap::error::ErrorKind;
+use clap::{Arg, Command};
 use std::ffi::OsString;
 
 const INDENT: &str = "  ";
 
 /// clap returns a help text as an error. If `error` is the help of the whole program, returns that
-/// help with groups. Returns any other error as it is. `parser` has made `error` from `arguments`.
+/// help with groups. If it is the help of a command, returns that help with a short list of the
+/// global options. Returns any other error as it is.
+/// `parser` has made `error` from `arguments`.
 pub(super) fn with_groups(error: clap::Error, parser: Command, arguments: &[OsString]) -> clap::Error {
     if !matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
         return error;
@@ -28,8 +32,31 @@ pub(super) fn with_groups(error: clap::Error, parser: Command, arguments: &[OsSt
         listing(called)
     );
     // Hide the commands, or `{all-args}` would list them again.
-    let grouped = parser.help_template(template).mut_subcommands(|command| command.hide(true));
+    let global: Vec<Arg> = parser.get_arguments().filter(|arg| arg.is_global_set()).cloned().collect();
+    let grouped = parser.help_template(template).mut_subcommands(|command| {
+        // A command that has a global option of its own does not inherit the visible one.
+        let hidden = global.iter().map(|arg| arg.clone().hide(true));
+        with_short_list(command, "", &global).args(hidden).hide(true)
+    });
     grouped.try_get_matches_from(arguments).err().unwrap_or(error)
+}
+
+/// Adds the names of the `global` options to the help of `command` and its subcommands. `parents`
+/// are the words before the command's name.
+fn with_short_list(command: Command, parents: &str, global: &[Arg]) -> Command {
+    let path = format!("{parents}{}", command.get_name());
+    let used = global.iter().filter(|arg| !ignores(&path, arg.get_id().as_str()));
+    let names: Vec<String> = used.filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
+    let header = *command.get_styles().get_header();
+    let list = format!(
+        "{header}Global options:{header:#}\n{INDENT}{}\n{INDENT}`quorate --help` explains them.",
+        names.join(", ")
+    );
+    let before = |rest: &clap::builder::StyledStr| format!("{list}\n\n{}", rest.ansi());
+    let (short, long) = (command.get_after_help().map(before), command.get_after_long_help().map(before));
+    let command = command.after_help(short.unwrap_or(list));
+    let command = if let Some(long) = long { command.after_long_help(long) } else { command };
+    command.mut_subcommands(|below| with_short_list(below, &format!("{path} "), global))
 }
 
 /// clap's list of the commands of `program`, with a heading above the first command of each group.
@@ -108,6 +135,20 @@ mod tests {
         assert!(help.to_string().lines().all(|line| line.len() <= 60), "{help}");
         let header = *Cli::command().get_styles().get_header();
         assert!(help.ansi().to_string().contains(&format!("{header}--- Operate ---{header:#}")));
+    }
+
+    #[test]
+    fn the_help_of_a_command_only_names_the_global_options() {
+        for arguments in [&["kv", "put", "--help"][..], &["kv", "put", "-h"], &["help", "kv", "put"]] {
+            let help = printed(arguments, 100).to_string();
+            let (own, global) = help.split_once("Global options:\n").expect("a heading");
+            assert!(own.contains("--ttl") && !own.contains("--endpoint"), "{own}");
+            let list = global.split("\n\n").next().expect("a list");
+            assert!(list.contains("--endpoint") && list.lines().count() <= 3, "{help}");
+        }
+        let version = printed(&["version", "--help"], 100).to_string();
+        assert!(version.contains("--output") && !version.contains("--endpoint"), "{version}");
+        assert!(printed(&["--help"], 100).to_string().contains("A gateway is the client API"));
     }
 
     #[test]

@@ -107,7 +107,7 @@ impl<'s> Voters<'s> {
 /// another ledger. Local replicas are always reachable while they run, so one that does not answer
 /// is down.
 pub(crate) fn local_replicas(context: &Context) -> BTreeSet<String> {
-    let dir = Context::local_network().filter(|_| context.global.endpoint.is_empty());
+    let dir = context.whole_network();
     let testnet = dir.and_then(|dir| Testnet::load(&dir).ok());
     testnet.map_or_else(BTreeSet::new, |testnet| testnet.node.into_iter().map(|node| node.name).collect())
 }

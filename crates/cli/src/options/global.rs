@@ -1,7 +1,8 @@
 //! The options that every command accepts.
 
 use super::duration;
-use crate::output::{Color, Format};
+use crate::colour::Color;
+use crate::output::Format;
 use clap::Args;
 use quorate_node::FileConfig;
 use std::path::PathBuf;
@@ -39,8 +40,17 @@ pub(crate) struct Global {
     ///
     /// A gateway is the client API of a replica. By default, commands connect to the testnet in the
     /// current directory. If there is none, they connect to a running `quorate dev`. As a last
-    /// resort, they use the addresses in the genesis.
-    #[arg(short, long, global = true, env = "QUORATE_ENDPOINTS", value_delimiter = ',', value_name = "URL")]
+    /// resort, they use the addresses in the genesis. The variable may also be called
+    /// QUORATE_ENDPOINT.
+    #[arg(
+        short,
+        long,
+        visible_alias = "endpoints",
+        global = true,
+        env = "QUORATE_ENDPOINTS",
+        value_delimiter = ',',
+        value_name = "URL"
+    )]
     pub(crate) endpoint: Vec<String>,
     /// CA certificates (PEM) to trust for https gateways
     #[arg(long, global = true, env = "QUORATE_TLS_TRUST", value_name = "FILE")]
@@ -58,7 +68,8 @@ pub(crate) struct Global {
     pub(crate) tls_identity: Option<PathBuf>,
     /// Genesis to check answers against: a file, or the ledger id (64 hex digits)
     ///
-    /// The default is the genesis of the testnet in the current directory, or of `quorate dev`.
+    /// The default is the genesis of the testnet in the current directory, or of `quorate dev`. If
+    /// you name another ledger, commands ignore both.
     #[arg(long, global = true, env = "QUORATE_GENESIS", value_name = "FILE|HASH")]
     pub(crate) genesis: Option<String>,
     /// Key file that signs transactions
@@ -77,7 +88,10 @@ pub(crate) struct Global {
     /// Print no notes on stderr
     #[arg(short, long, global = true)]
     pub(crate) quiet: bool,
-    /// When to highlight text on stderr
+    /// When to use colour
+    ///
+    /// `auto` uses colour on a terminal, unless NO_COLOR is set or TERM is `dumb`. JSON never has
+    /// colour.
     #[arg(long, global = true, value_enum, default_value = "auto")]
     pub(crate) color: Color,
     /// How long to wait for an outcome: a time such as 500ms or 2m

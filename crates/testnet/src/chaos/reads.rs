@@ -66,11 +66,12 @@ impl Readers {
     /// readers ensure that the run also tests the answers of a replica that is cut off.
     pub(super) async fn start(dir: &Path, testnet: &Testnet, begin: Instant) -> Result<Self> {
         let (stop, reads) = (Arc::<AtomicBool>::default(), Arc::default());
-        let endpoints = testnet.endpoints();
+        let endpoints = testnet.gateways(dir);
         let mut tasks = Vec::new();
         for only in std::iter::once(None).chain((0..endpoints.len()).map(Some)) {
             let asked = only.map_or(endpoints.clone(), |one| vec![endpoints[one].clone()]);
-            let builder = Client::builder().endpoints(asked).genesis_file(dir.join("genesis.toml"))?;
+            let builder = testnet.with_tls(dir, Client::builder())?.endpoints(asked);
+            let builder = builder.genesis_file(dir.join("genesis.toml"))?;
             let reader = Reader {
                 client: builder.key_file(dir.join("keys/client.pem"))?.timeout(READ_LIMIT).connect().await?,
                 only,

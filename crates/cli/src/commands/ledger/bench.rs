@@ -31,7 +31,7 @@ pub(crate) struct Bench {
     #[arg(short, long)]
     pub(crate) rate: Option<u64>,
     /// How long to measure
-    #[arg(short, long, value_parser = duration, default_value = "10s")]
+    #[arg(short, long, visible_alias = "for", value_parser = duration, default_value = "10s")]
     pub(crate) duration: Duration,
     /// Size of each value in bytes
     #[arg(long, value_parser = size, default_value = "128")]
@@ -79,8 +79,9 @@ async fn set_read_keys(client: &Client, size: usize) -> Result {
 /// Fails if `options` would make the ledger refuse every transaction.
 fn fits(client: &Client, options: &Bench) -> Result {
     if options.payload.is_none() {
-        has_keys(client)
-            .map_err(|failure| failure.fix("measure the application: quorate tx bench --payload TEXT"))?;
+        has_keys(client).map_err(|failure| {
+            failure.only_fix("measure the application: quorate tx bench --payload TEXT")
+        })?;
     }
     may_sign(client.trust().genesis().registry, options.keys)
 }
@@ -146,7 +147,7 @@ async fn statuses(client: &Client) -> Vec<v1::Status> {
 
 fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load>> {
     let keys = if options.keys == 1 {
-        let own = || Context::local_network().map(|dir| dir.join("keys/client.pem"));
+        let own = || context.local_key("client.pem");
         let path = context.global.key.clone().or_else(own);
         let path = path.ok_or_else(|| {
             Failure::new(ErrorCode::BadKey)

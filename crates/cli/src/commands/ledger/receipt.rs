@@ -149,7 +149,7 @@ fn verify(context: &Context, path: &Path) -> Result {
     let sender = done.receipt.transaction.transaction.sender;
     let names = KeyNames::in_genesis(&trust, [sender]);
     names.add_sender(&mut found, &sender);
-    context.output.data(&found, || {
+    context.output.checks(&found, || {
         let outcome = if done.failure().is_none() { "committed" } else { "failed" };
         format!(
             "valid  {outcome}  block {} index {}  {}\n  tx       {}\n  sender   {}\n  \
@@ -210,7 +210,7 @@ fn verify_expiry(context: &Context, path: &Path, trust: &TrustRoot, expiry: &Exp
     let mut found = expiry_document("quorate.expiry.verify.v1", expiry);
     found["valid"] = json!(true);
     found["signed_by"] = json!(signed.names);
-    context.output.data(&found, || {
+    context.output.checks(&found, || {
         format!(
             "valid  expired, never executed: its number was still unused at block {}  {}\n  tx       {}\n  \
              ledger   {} {}\n  signed   {signed}",
@@ -232,7 +232,7 @@ fn verify_state(context: &Context, path: &Path, trust: &TrustRoot, proof: &State
     let mut found = state_document("quorate.state.verify.v1", proof);
     found["valid"] = json!(true);
     found["signed_by"] = json!(signed.names);
-    context.output.data(&found, || {
+    context.output.checks(&found, || {
         format!(
             "valid  {}\n  ledger   {} {}\n  signed   {signed}",
             state_text(proof),
@@ -252,7 +252,7 @@ fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProo
     found["valid"] = json!(true);
     found["signed_by"] = json!(signed.names);
     found["ledger"] = json!(trust.ledger().to_string());
-    context.output.data(&found, || {
+    context.output.checks(&found, || {
         let (text, name, ledger) = (rights_text(&rights), word(&trust.genesis().name), trust.ledger());
         format!("valid  {text}\n  ledger   {name} {ledger}\n  signed   {signed}")
     });

@@ -146,6 +146,12 @@ pub(crate) struct Settings {
     /// Who may read and write
     #[arg(long, value_enum, value_name = "MODE")]
     pub(crate) registry: Option<Registry>,
+    /// The same as --registry private
+    #[arg(long, conflicts_with_all = ["registry", "open"])]
+    private: bool,
+    /// The same as --registry open
+    #[arg(long, conflicts_with = "registry")]
+    open: bool,
     /// How long members wait for a primary before they replace it
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) view_timeout: Option<Duration>,
@@ -236,7 +242,8 @@ async fn remove_operator(context: &Context, operator: &str, all_keys: bool) -> R
 async fn set(context: &Context, settings: &Settings) -> Result {
     let council = Council::meet(context).await?;
     let mut changes = Vec::new();
-    changes.extend(settings.registry.map(|mode| AccessChange::SetRegistry(mode.into())));
+    let short = settings.private.then_some(Registry::Private).or(settings.open.then_some(Registry::Open));
+    changes.extend(settings.registry.or(short).map(|mode| AccessChange::SetRegistry(mode.into())));
     let (first, longest) = (settings.view_timeout.map(millis), settings.view_timeout_max.map(millis));
     if first.is_some() || longest.is_some() {
         let now = match first.and(longest) {
@@ -283,7 +290,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
     council::need_rules(client.access().settings().await?.rules)?;
     let next = context.read_key(to).map_err(|failure| match to.exists() {
         true => failure,
-        false => failure.fix("create the next key first: quorate key new --out FILE"),
+        false => failure.only_fix("create the next key first: quorate key new --out FILE"),
     })?;
     let (old, new) = (context.own_key()?.public_key(), next.public_key());
     if old == new {

@@ -47,7 +47,7 @@ pub(crate) enum Command {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NewGenesis {
     /// Name of the ledger
-    #[arg(long)]
+    #[arg(long, alias = "chain-name")]
     pub(crate) name: String,
     /// A member's member.toml file, followed by the address that other members connect to
     #[arg(long = "member", required = true, value_name = "MEMBER.toml@HOST:PORT")]

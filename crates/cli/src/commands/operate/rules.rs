@@ -59,7 +59,7 @@ pub(crate) enum Command {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Raising {
     /// Raise the rules of this application instead of the ledger's own rules
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, visible_alias = "app", value_name = "NAME")]
     pub(crate) application: Option<String>,
     /// Time limit for completing the version change; at most a day
     #[arg(long, value_parser = duration, default_value = "1h", value_name = "TIME")]

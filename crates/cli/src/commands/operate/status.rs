@@ -80,7 +80,7 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     }
     // Do not suggest a spare key for a local testnet with one operator. The testnet keeps all keys
     // in one directory, so a spare key would be lost together with the operator's key.
-    let is_local = context.global.endpoint.is_empty() && Context::local_network().is_some();
+    let is_local = context.whole_network().is_some();
     if spare == Some(0) && !(is_local && trust.genesis().operators.len() == 1) {
         context.output.note(NO_SPARE_KEY);
     }

@@ -367,7 +367,7 @@ impl<'t> Verification<'t> {
                 "note: {count} blocks from {first} on have no certificate yet, so nothing proves them"
             ));
         }
-        context.output.data(&found, || {
+        context.output.checks(&found, || {
             let lines = removed.iter().flatten().map(|removed| format!("\n  {}", removed.text()));
             format!("{}{}", self.lines(&found), lines.collect::<String>())
         });

@@ -1,5 +1,6 @@
 //! `quorate dev`: runs a temporary network of replicas, and deletes its files on exit.
 
+use crate::colour::{Line, Tone};
 use crate::context::{Context, cache_dir};
 use crate::failure::{Failure, Result};
 use crate::governance::raising::ready_with_newest_rules;
@@ -32,7 +33,7 @@ pub(crate) struct Dev {
     #[arg(long)]
     pub(crate) allow_crash_only: bool,
     /// Application that executes the transactions
-    #[arg(long, value_name = "NAME", default_value = "kv", value_parser = application)]
+    #[arg(long, visible_alias = "application", value_name = "NAME", default_value = "kv", value_parser = application)]
     pub(crate) app: String,
     /// Once the network is ready, write the path of its directory to FILE
     #[arg(long, value_name = "FILE")]
@@ -135,7 +136,9 @@ fn announce(context: &Context, dir: &Path, testnet: &Testnet, quorums: quorate_t
         .map(|key| public_key_to_text(&key.public_key()))
         .unwrap_or_default();
     let version = format!("quorate {}", env!("CARGO_PKG_VERSION"));
-    output.headline(&version, " dev network (everything is deleted when it stops)\n");
+    let rest = " dev network (everything is deleted when it stops)";
+    output.note_line(&Line::new(Tone::Strong, version).and(Tone::Plain, rest));
+    output.note("");
     output.note(format!("  replicas   {}   * primary of view 0", replicas.join("   ")));
     output.note(format!("  quorum     {}", quorums.explain()));
     output.note(format!("  client API {}, or that of any other replica", testnet.node[0].api));

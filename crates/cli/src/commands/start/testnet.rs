@@ -111,7 +111,7 @@ pub(crate) enum Command {
         /// The groups, such as '0,1|2,3'
         groups: String,
         /// Heal the links after this time; by default they stay cut until `testnet heal`
-        #[arg(long = "for", value_parser = duration, value_name = "TIME")]
+        #[arg(long = "for", visible_alias = "duration", value_parser = duration, value_name = "TIME")]
         time: Option<Duration>,
         /// Directory of the testnet
         #[arg(long, default_value = ".")]
@@ -132,7 +132,7 @@ pub(crate) enum Command {
     )]
     Chaos {
         /// How long to disturb replicas
-        #[arg(long = "for", value_parser = duration, default_value = "60s", value_name = "TIME")]
+        #[arg(long = "for", visible_alias = "duration", value_parser = duration, default_value = "60s", value_name = "TIME")]
         time: Duration,
         /// Seed for choosing the disturbances; random by default
         #[arg(long)]
@@ -161,7 +161,7 @@ pub(crate) struct NewTestnet {
     #[arg(long, alias = "port", default_value_t = 7238)]
     pub(crate) base_port: u16,
     /// Name of the ledger; by default the name of the directory
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "name", visible_alias = "chain-name", value_name = "NAME")]
     pub(crate) chain_name: Option<String>,
     /// Loopback address of all replicas
     #[arg(long, default_value = "127.0.0.1", value_name = "IP")]

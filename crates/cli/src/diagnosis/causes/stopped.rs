@@ -9,7 +9,7 @@ use std::path::Path;
 /// Returns why each stopped replica is down and how to fix it, keyed by replica name. Empty if the
 /// command does not talk to a local testnet.
 pub(super) fn in_testnet(context: &Context) -> BTreeMap<String, (String, String)> {
-    let dir = Context::local_network().filter(|_| context.global.endpoint.is_empty());
+    let dir = context.whole_network();
     let asked = dir.and_then(|dir| Some((control::ask(&dir, &Request::Status).ok()?, dir)));
     let Some((reply, dir)) = asked else { return BTreeMap::new() };
     let stopped = reply.nodes.into_iter().enumerate().filter_map(|(index, node)| {

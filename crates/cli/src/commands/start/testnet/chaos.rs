@@ -88,7 +88,7 @@ fn report(context: &Context, seed: u64, events: &[Event], history: &History, che
         "acknowledged": history.acknowledged(), "unknown": unknown, "longest_wait_ms": millis(longest),
         "checks": checks,
     });
-    context.output.data(&document, || {
+    context.output.checks(&document, || {
         let mut lines = vec![format!(
             "{} disturbances; {} transactions acknowledged, {unknown} without an outcome; the longest wait \
              was {:.1} s",

@@ -1,0 +1,73 @@
+//! Knows which global options a command does not use. Every command accepts all of them, so that a
+//! script can pass the same ones everywhere. But a user who types one expects it to do something.
+
+use clap::ArgMatches;
+use clap::parser::ValueSource;
+
+/// The commands that talk to no ledger of the user's choice, and sign with no key of the user's.
+const SELF_CONTAINED: [&str; 11] = [
+    "dev",
+    "testnet",
+    "tls",
+    "node run",
+    "node check",
+    "node downgrade",
+    "explain",
+    "schema",
+    "completions",
+    "man",
+    "version",
+];
+/// The ids of the options that choose a ledger, and the key for it.
+const OF_LEDGER: [&str; 5] = ["endpoint", "genesis", "key", "tls_trust", "tls_identity"];
+
+/// Whether `command`, such as `testnet up`, ignores the global option with the given `id`.
+pub(super) fn ignores(command: &str, id: &str) -> bool {
+    let is_below = |name: &&str| format!("{command} ").starts_with(&format!("{name} "));
+    OF_LEDGER.contains(&id) && SELF_CONTAINED.iter().any(is_below)
+}
+
+/// Returns a warning for each option on the command line that has no effect.
+pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
+    let (mut names, mut last) = (Vec::new(), matches);
+    while let Some((name, below)) = last.subcommand() {
+        names.push(name);
+        last = below;
+    }
+    let command = names.join(" ");
+    let source = |id: &str| last.ids().any(|known| known == id).then(|| last.value_source(id)).flatten();
+    let is_typed = |id: &str| source(id) == Some(ValueSource::CommandLine);
+    let instead =
+        if command.starts_with("node ") { "; a node takes its settings from quorate.toml" } else { "" };
+    let ignored = OF_LEDGER.into_iter().filter(|id| ignores(&command, id) && is_typed(id));
+    let mut warnings: Vec<String> = ignored
+        .map(|id| format!("--{} has no effect on `{command}`{instead}", id.replace('_', "-")))
+        .collect();
+    let path = |id| last.get_raw(id).and_then(|mut values| values.next()).map(std::path::Path::new);
+    if is_typed("dir")
+        && source("config").is_some()
+        && let (Some(dir), Some(config)) = (path("dir"), path("config"))
+        && config.canonicalize().ok().as_deref().and_then(|config| config.parent())
+            != dir.canonicalize().ok().as_deref()
+    {
+        let by = if is_typed("config") { "--config" } else { "QUORATE_CONFIG" };
+        warnings.push(format!("--dir has no effect, because {by} names the file {}", config.display()));
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::args::Cli;
+    use clap::CommandFactory;
+
+    #[test]
+    fn an_option_without_effect_is_named() {
+        let of = |line: &str| super::warnings(&Cli::command().get_matches_from(line.split(' '))).join("\n");
+        assert!(of("quorate --genesis g.toml node run").starts_with("--genesis has no effect on `node run`"));
+        assert_eq!(of("quorate testnet kill 0 --tls-trust a"), "--tls-trust has no effect on `testnet kill`");
+        assert!(of("quorate node run --dir src --config Cargo.toml").starts_with("--dir has no effect"));
+        assert_eq!(of("quorate node run --dir . --config Cargo.toml"), "");
+        assert_eq!(of("quorate --genesis g.toml -e a:1 node status"), "");
+    }
+}
