@@ -126,8 +126,7 @@ def _check_field(operation: Operation, name: str, value: object) -> None:
     elif value is None and name == "expected":
         return
     elif not isinstance(value, (bytes, bytearray, memoryview)):
-        hint = ": write b'…', or use .encode()" if isinstance(value, str) else ""
-        raise InputError(f"{place} must be bytes, not {type(value).__name__}{hint}")
+        raise InputError(f"{place} must be bytes, not {type(value).__name__}")
     elif name in _NAMES:
         what, most = _NAMES[name]
         if not value and isinstance(operation, _CREATING) and name != "about":

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, Union
 
+from .errors import InputError
 from .keys import Key
 from .layout import LayoutError, Reader, digest, long, short, tag, u8, u32, u64
 
@@ -22,39 +23,61 @@ FAIL_REASONS = {
 }
 
 
-@dataclass(frozen=True)
-class Put:
+class _TakesText:
+    """Lets an operation take `str` for its keys, names and values, and stores them as UTF-8."""
+
+    def _set(self, **given: object) -> None:
+        for name, value in given.items():
+            if isinstance(value, str):
+                try:
+                    value = value.encode()
+                except UnicodeEncodeError as error:
+                    raise InputError(f"{type(self).__name__}.{name} is not valid text: {error.reason}") from error
+            object.__setattr__(self, name, value)
+
+
+@dataclass(frozen=True, init=False)
+class Put(_TakesText):
     """Sets a key."""
 
     key: bytes
     value: bytes
 
+    def __init__(self, key: str | bytes, value: str | bytes) -> None:
+        self._set(key=key, value=value)
+
     def encode(self) -> bytes:
         return u8(1) + short(self.key) + long(self.value)
 
 
-@dataclass(frozen=True)
-class Delete:
+@dataclass(frozen=True, init=False)
+class Delete(_TakesText):
     """Deletes a key. The operation succeeds even if the key is absent."""
 
     key: bytes
+
+    def __init__(self, key: str | bytes) -> None:
+        self._set(key=key)
 
     def encode(self) -> bytes:
         return u8(2) + short(self.key)
 
 
-@dataclass(frozen=True)
-class Get:
+@dataclass(frozen=True, init=False)
+class Get(_TakesText):
     """Reads a key as part of the transaction."""
 
     key: bytes
+
+    def __init__(self, key: str | bytes) -> None:
+        self._set(key=key)
 
     def encode(self) -> bytes:
         return u8(3) + short(self.key)
 
 
-@dataclass(frozen=True)
-class Cas:
+@dataclass(frozen=True, init=False)
+class Cas(_TakesText):
     """Sets `key` if its current value equals `expected`.
 
     If the value differs, the transaction fails. An `expected` of `None` requires the key to be
@@ -65,28 +88,37 @@ class Cas:
     expected: bytes | None
     value: bytes
 
+    def __init__(self, key: str | bytes, expected: str | bytes | None, value: str | bytes) -> None:
+        self._set(key=key, expected=expected, value=value)
+
     def encode(self) -> bytes:
         expected = u8(0) if self.expected is None else u8(1) + long(self.expected)
         return u8(4) + short(self.key) + expected + long(self.value)
 
 
-@dataclass(frozen=True)
-class PutIfAbsent:
+@dataclass(frozen=True, init=False)
+class PutIfAbsent(_TakesText):
     """Sets a key that does not exist yet. If the key exists, the transaction fails."""
 
     key: bytes
     value: bytes
 
+    def __init__(self, key: str | bytes, value: str | bytes) -> None:
+        self._set(key=key, value=value)
+
     def encode(self) -> bytes:
         return u8(5) + short(self.key) + long(self.value)
 
 
-@dataclass(frozen=True)
-class Append:
+@dataclass(frozen=True, init=False)
+class Append(_TakesText):
     """Appends an entry to a topic. The output is the index of the entry."""
 
     topic: bytes
     entry: bytes
+
+    def __init__(self, topic: str | bytes, entry: str | bytes) -> None:
+        self._set(topic=topic, entry=entry)
 
     def encode(self) -> bytes:
         return u8(6) + short(self.topic) + long(self.entry)
@@ -98,8 +130,8 @@ def _holder(holder: bytes) -> bytes:
     return holder
 
 
-@dataclass(frozen=True)
-class Acquire:
+@dataclass(frozen=True, init=False)
+class Acquire(_TakesText):
     """Takes or renews a lease for `lasts_ms` of ledger time. Fails if someone else holds it."""
 
     name: bytes
@@ -107,23 +139,29 @@ class Acquire:
     lasts_ms: int
     about: bytes = b""
 
+    def __init__(self, name: str | bytes, holder: bytes, lasts_ms: int, about: str | bytes = b"") -> None:
+        self._set(name=name, holder=holder, lasts_ms=lasts_ms, about=about)
+
     def encode(self) -> bytes:
         return u8(7) + short(self.name) + _holder(self.holder) + u64(self.lasts_ms) + short(self.about)
 
 
-@dataclass(frozen=True)
-class Release:
+@dataclass(frozen=True, init=False)
+class Release(_TakesText):
     """Releases a lease."""
 
     name: bytes
     holder: bytes
 
+    def __init__(self, name: str | bytes, holder: bytes) -> None:
+        self._set(name=name, holder=holder)
+
     def encode(self) -> bytes:
         return u8(8) + short(self.name) + _holder(self.holder)
 
 
-@dataclass(frozen=True)
-class Guard:
+@dataclass(frozen=True, init=False)
+class Guard(_TakesText):
     """Fails if the lease with this fencing token has ended.
 
     Put it first in a transaction: the other operations then take effect only while the lease is
@@ -133,26 +171,35 @@ class Guard:
     name: bytes
     fence: int
 
+    def __init__(self, name: str | bytes, fence: int) -> None:
+        self._set(name=name, fence=fence)
+
     def encode(self) -> bytes:
         return u8(9) + short(self.name) + u64(self.fence)
 
 
-@dataclass(frozen=True)
-class Holds:
+@dataclass(frozen=True, init=False)
+class Holds(_TakesText):
     """Reads the lease `name`. The output is a `Lease` if a client holds it, and `Free` otherwise."""
 
     name: bytes
+
+    def __init__(self, name: str | bytes) -> None:
+        self._set(name=name)
 
     def encode(self) -> bytes:
         return u8(10) + short(self.name)
 
 
-@dataclass(frozen=True)
-class Expire:
+@dataclass(frozen=True, init=False)
+class Expire(_TakesText):
     """Makes a key expire after `lasts_ms` of ledger time. Setting the key again before then cancels the expiry."""
 
     key: bytes
     lasts_ms: int
+
+    def __init__(self, key: str | bytes, lasts_ms: int) -> None:
+        self._set(key=key, lasts_ms=lasts_ms)
 
     def encode(self) -> bytes:
         return u8(11) + short(self.key) + u64(self.lasts_ms)

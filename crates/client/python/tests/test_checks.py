@@ -39,7 +39,7 @@ from quorate_client.session import Session
         ([Acquire(b"n", bytes(16), 10)], "Acquire.lasts_ms is 10; 1000 to 86400000 are allowed"),
         ([Expire(b"k", 0)], "Expire.lasts_ms is 0; 1 to 315360000000 are allowed"),
         ([Put(b"k", 5)], "Put.value must be bytes, not int"),  # type: ignore[arg-type]
-        ([Put("k", b"")], "Put.key must be bytes, not str: write b'…', or use .encode()"),  # type: ignore[arg-type]
+        ([Put("k" * 1_025, "")], "the key is 1025 bytes; at most 1024 are allowed"),
         ([Get(b"k")] * 1_025, "the number of operations is 1025; at most 1024 are allowed"),
         (Put(b"k", b"v"), "the operations must be a list of operations, not Put"),
         (["put"], "str is not an operation such as Put(b'key', b'value')"),
