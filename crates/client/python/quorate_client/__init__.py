@@ -24,7 +24,7 @@ from .changes import (
     UnfreezeClient,
 )
 from .client import Client, StreamIterator
-from .errors import ClientError, InputError, QuorateError, TooOldError
+from .errors import ClientError, IncompleteWarning, InputError, QuorateError, RemovedError, TooOldError
 from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
 from .history import KeyHistory, PastWrite, TopicHistory
@@ -46,6 +46,7 @@ from .outcome import (
 from .receipt import Receipt, Verified
 from .registry import Operator, RegisteredClient, Settings
 from .session import Session, SessionError
+from .snapshots import Items, Listing
 from .state import ProvenState, StatePath
 from .transaction import (
     FAIL_REASONS,
@@ -118,7 +119,9 @@ __all__ = [
     "Held",
     "Holds",
     "IgnoredOutcomeWarning",
+    "IncompleteWarning",
     "InputError",
+    "Items",
     "Key",
     "KeyFileError",
     "KeyHistory",
@@ -130,6 +133,7 @@ __all__ = [
     "LeaseLostError",
     "LeaseRefusedError",
     "LeaseTimeoutError",
+    "Listing",
     "LocalValue",
     "Member",
     "MemberSet",
@@ -152,6 +156,7 @@ __all__ = [
     "Release",
     "RemoveClient",
     "RemoveOperator",
+    "RemovedError",
     "Result",
     "Session",
     "SessionError",

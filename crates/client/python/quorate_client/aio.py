@@ -10,12 +10,14 @@ import contextlib
 import time
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from . import forks
 from .access import Access
+from .certificates import TlsFiles
 from .checks import (
     as_bytes,
     check_application,
@@ -26,10 +28,12 @@ from .checks import (
     topic_bytes,
     transaction_id,
 )
-from .endpoint import Tls, connect
+from .endpoint import connect
 from .errors import ClientError, InputError, TooOldError
+from .failures import is_silence, mistakes
 from .gateway import Gateway, NoAnswer
 from .genesis import Genesis
+from .handshake import mistake
 from .history import KeyHistory, TopicHistory
 from .keys import Key, verify_client
 from .lease import Held, lock
@@ -68,7 +72,7 @@ _MAX_REFUSAL_PAUSE_S = 1.0
 # How many transactions may be in flight at a time.
 _MAX_IN_FLIGHT = 1_024
 _OTHER_LEDGER, _TOO_LARGE, _BAD_SIGNATURE = "Q0403", "Q0404", "Q0401"
-_EXPIRED = "Q0405"
+_EXPIRED, _NOT_REGISTERED = "Q0405", "Q0402"
 _BUSY, _NOT_READY, _OUTSIDE_WINDOW, _PRUNED = "Q0502", "Q0503", "Q0409", "Q0509"
 # The length of a signature. It counts towards the size of a transaction.
 _SIGNATURE_BYTES = 64
@@ -96,6 +100,9 @@ class _Submission:
     waiting: dict[asyncio.Task[Any], Gateway] = field(default_factory=dict)
     attempts: Counter[str] = field(default_factory=Counter)
     refused: dict[str, str] = field(default_factory=dict)
+    # The gateways whose last answer was that they are busy, and those that could not be reached.
+    busy: set[str] = field(default_factory=set)
+    unreachable: set[str] = field(default_factory=set)
     next_attempt: float = 0.0
     delay: float = _RETRY_DELAY_S
     problem: str = "no gateway has answered"
@@ -138,6 +145,7 @@ class AsyncClient(Registry):
             tenths of the ledger's `max-validity`.
         tls_trust: A PEM file with the certificate authorities for https gateways.
         tls_identity: A PEM file with the client's certificate and key, for gateways that demand a client certificate.
+            The client reads both files again for each new connection.
         """
         forks.check()
         genesis = genesis if isinstance(genesis, Genesis) else Genesis.read(genesis)
@@ -150,9 +158,10 @@ class AsyncClient(Registry):
         addresses = addresses or [member.api for member in genesis.members if member.api]
         if not addresses:
             raise ClientError("no endpoint was given, and the genesis names none")
-        tls = Tls.read(tls_trust, tls_identity)
+        tls = TlsFiles(tls_trust, tls_identity)
         access = None if key is None else Access(key, genesis.ledger, genesis.private)
-        gateways = [Gateway(*connect(address, tls), access) for address in addresses]
+        channels = [connect(address, tls) for address in addresses]
+        gateways = [Gateway(address, opens, access, find_mistake=partial(mistake, address, tls)) for address, opens in channels]
         session = Session() if key is None or sessions is None else StoredSession(sessions, genesis.ledger, key.public)
         client = cls(gateways, Trust.of(genesis), key, session)
         client.timeout, client.valid_for = timeout, valid_for
@@ -313,7 +322,7 @@ class AsyncClient(Registry):
                 if isinstance(outcome, Refused) and outcome.code == _EXPIRED:
                     outcome = await self._settle_expired(signed, outcome)
         except TimeoutError:
-            outcome = Unknown(submission.txid, submission.problem, signed)
+            outcome = Unknown(submission.txid, self._problem(submission), signed)
         finally:
             # The gateways in `submission.waiting` got the transaction but have not answered. The
             # client avoids them for a while, so that other gateways get the next transactions.
@@ -334,7 +343,15 @@ class AsyncClient(Registry):
             # numbers was never used, and the ledger accepts only numbers within a fixed window
             # above the lowest unused number.
             self.session.renew(signed.transaction.session)
+        elif isinstance(outcome, Refused) and outcome.code == _NOT_REGISTERED:
+            return replace(outcome, why=await self._why_barred(signed.transaction.sender))
         return outcome
+
+    def _problem(self, submission: _Submission) -> str:
+        """Why a submission has no outcome. Lasting causes come first, whichever gateway failed last."""
+        refusals = [f"{address} refuses it: {code}" for address, code in submission.refused.items()]
+        is_told = any(gateway.mistake and gateway.mistake in submission.problem for gateway in self.gateways)
+        return "; ".join(dict.fromkeys(filter(None, [mistakes(self.gateways), *refusals, "" if is_told else submission.problem])))
 
     async def _send(self, submission: _Submission) -> Outcome:
         loop = asyncio.get_running_loop()
@@ -386,6 +403,8 @@ class AsyncClient(Registry):
         busy = {gateway.address for gateway in submission.waiting.values()} | submission.refused.keys()
         free = [gateway for gateway in self.gateways if gateway.address not in busy]
         ready = [gateway for gateway in free if gateway.avoid_until <= now]
+        if not ready and all(gateway.silent for gateway in submission.waiting.values()):
+            ready = [gateway for gateway in free if gateway.last_resort_from <= now]
         if not ready:
             soonest = min((gateway.avoid_until for gateway in free), default=now + _MAX_REFUSAL_PAUSE_S)
             submission.next_attempt = min(soonest, now + _MAX_REFUSAL_PAUSE_S)
@@ -408,16 +427,25 @@ class AsyncClient(Registry):
             outcome = await self._read_answer(submission, gateway, task.result())
         except NoAnswer as error:
             submission.problem, outcome = str(error), None
+            submission.unreachable.update([gateway.address] if is_silence(error) else [])
         except ProofError as error:
             submission.problem, outcome = f"{gateway.address} sent a receipt that does not verify: {error}", None
             gateway.invalid_answers += 1
         now = asyncio.get_running_loop().time()
         if outcome is None:
-            gateway.avoid(now)
+            gateway.avoid(now, is_busy=gateway.address in submission.busy)
+            submission.busy.discard(gateway.address)
             submission.next_attempt = now
+            outcome = self._pruned(submission)
         else:
             gateway.record_success()
         return outcome
+
+    def _pruned(self, submission: _Submission) -> Refused | None:
+        """The refusal of a transaction whose block f + 1 gateways have removed, if the others are down."""
+        agreeing = tuple(address for address, code in submission.refused.items() if code == _PRUNED)
+        is_all = len(submission.refused.keys() | submission.unreachable) == len(self.gateways)
+        return Refused(submission.txid, _PRUNED, agreeing) if is_all and len(agreeing) > self._trust.members.faults else None
 
     async def _read_answer(self, submission: _Submission, gateway: Gateway, answer: Any) -> Outcome | None:
         kind = answer.WhichOneof("result")
@@ -459,13 +487,14 @@ class AsyncClient(Registry):
         submission.problem = f"{gateway.address} refuses it: {refused.code}"
         behind = refused.code == _OUTSIDE_WINDOW and time.monotonic() < submission.started + _WINDOW_DOUBT_S
         if refused.code in (_BUSY, _NOT_READY) or behind:
+            submission.busy.update([gateway.address] if refused.code == _BUSY else [])
             await asyncio.sleep(min(refused.retry_after_ms / 1_000, _MAX_REFUSAL_PAUSE_S))
             return None
         submission.refused[gateway.address] = refused.code
         agreeing = tuple(address for address, code in submission.refused.items() if code == refused.code)
         # The client normally gives up after f + 1 matching refusals. But `_PRUNED` only means that
         # a gateway has removed the transaction's block, which another gateway may still have. For
-        # that code, the client gives up only when all gateways have refused.
+        # that code, the client gives up only when all gateways have refused or are down.
         enough = len(self.gateways) if refused.code == _PRUNED else self._trust.members.faults + 1
         if len(agreeing) >= enough or len(submission.refused) == len(self.gateways):
             return Refused(submission.txid, refused.code, agreeing)
@@ -536,7 +565,8 @@ class AsyncClient(Registry):
                 except TimeoutError:
                     break
                 except (NoAnswer, ProofError) as error:
-                    why = str(error)
+                    # A gateway that is down must not hide what the others say.
+                    why = why if lacking and is_silence(error) else str(error)
                     lacking += isinstance(error, NoAnswer) and error.code is None
                     continue
                 self.session.forget(txid)
@@ -553,7 +583,8 @@ class AsyncClient(Registry):
         The client finds the writes by scanning all blocks backwards, but not below the height
         `down_to`. A quorum of members has signed each block, so no gateway can leave out or invent
         a write. To continue where an earlier call stopped, set `before` to the `height` and `index`
-        of the last write that you received.
+        of the last write that you received. If the gateways have pruned older blocks, the history ends
+        there, sets its `is_cut_short`, and issues an `IncompleteWarning`.
         """
         return KeyHistory(self, key_bytes(key), before, down_to)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import heapq
 import time
 from collections import deque
@@ -16,10 +15,12 @@ from typing import TYPE_CHECKING
 import grpc
 
 from .breaks import Breaks
-from .errors import ClientError, QuorateError
+from .errors import ClientError, QuorateError, RemovedError
+from .failures import first_kept, is_agreed, says_removed, summary
 from .feeds import Feeds
 from .gateway import NoAnswer
 from .layout import LayoutError
+from .resuming import ExpiryTimes, LookBack
 from .transaction import (
     Append,
     Appended,
@@ -41,8 +42,13 @@ from .trust import Header, ProofError
 if TYPE_CHECKING:
     from .reading import Reading
 
-# How long a stream waits to learn which keys will expire.
-_EXPIRING_LIMIT_S = 2.0
+# How long a new watch waits for the expiry times before it chooses its first block: if the program
+# awaits `begin`, and otherwise.
+_BEGIN_WAIT_S, _IMPLICIT_BEGIN_WAIT_S = 2.0, 0.3
+# The blocks before a stream's first may take half of the client's timeout, but at least this long.
+_MIN_LOOK_BACK_S = 5.0
+# If gateways have pruned a block, those that cannot be reached have this long to return with it.
+_REMOVED_GRACE_S = 1.0
 # The pause before all gateways are asked again.
 _RETRY_DELAY_S = 0.2
 # Errors for which retrying the same gateway is useless. For example, the gateway has pruned the
@@ -56,11 +62,20 @@ _LASTING = (
 
 
 class BlocksError(QuorateError):
-    """Raised if no gateway sends valid blocks. `is_removed` says whether all gateways have pruned
-    the next block.
+    """Raised if no gateway sends valid blocks.
+
+    `is_removed` says that no gateway that answers has the next block, and that f + 1 of them, or all
+    that the client knows, have pruned it. `code` is then Q0509. `removed_by` counts the gateways that
+    say so, and `first_kept` is the first block that one of them claims to have.
     """
 
     is_removed = False
+    removed_by = 0
+    first_kept: int | None = None
+
+    @property
+    def code(self) -> str | None:
+        return RemovedError.code if self.is_removed else None
 
 
 @dataclass(frozen=True)
@@ -223,18 +238,28 @@ class Blocks:
     the client moves to a faster one within seconds.
     """
 
-    def __init__(self, client: Reading, start: int, *, follows_expiries: bool = True) -> None:
+    def __init__(self, client: Reading, start: int, *, follows_expiries: bool = True, look_back: int | None = None) -> None:
         self._client = client
         self._start = max(start, 1)
         self._feeds = Feeds(client, self._start)
         self._proven: deque[Block] = deque()
         self._breaks = Breaks()
         # A key that was set before the stream's first block can expire during the stream. To report
-        # that expiry, the stream needs the key's expiry time. So `begin` fetches these times from
-        # the ledger, unless `_knows_expiries` is true.
+        # that expiry, the stream needs the key's expiry time. So `begin` plans how to learn these
+        # times, unless `_knows_expiries` is true.
         self._expiries, self._knows_expiries = _Expiries(), self._start == 1 or not follows_expiries
-        self._asking: asyncio.Future[list[tuple[bytes, int]]] | None = None
-        self._asking_until = 0.0
+        self._asking: asyncio.Future[ExpiryTimes | None] | None = None
+        self._earlier_blocks = look_back
+        self._look_back: LookBack | None = None
+        self._has_warned = False
+
+    @property
+    def may_miss_expiries(self) -> bool:
+        """Whether the stream may miss the expiry of a key that was set before its first block.
+
+        The answer is final once the stream has delivered something.
+        """
+        return self._look_back is not None and self._look_back.may_miss
 
     def __aiter__(self) -> Blocks:
         return self
@@ -245,6 +270,13 @@ class Blocks:
         Raises `BlocksError` if no gateway sends the block. It is safe to retry after that error.
         """
         await self.begin()
+        if self._look_back is not None and not self._has_warned:
+            await self._read_earlier(self._look_back)
+            self._has_warned = True
+            self._look_back.warn()
+        return await self._next()
+
+    async def _next(self) -> Block:
         if not self._proven:
             self._proven.extend(await self._receive())
         # Decoding a full block takes long. Do it now, with breaks, while the block is still queued.
@@ -253,6 +285,30 @@ class Blocks:
         block = self._proven.popleft()
         expired = self._expiries.follow(block)
         return block._with_expired(expired) if expired else block
+
+    async def _read_earlier(self, look_back: LookBack) -> None:
+        """Follows the blocks before the stream's first, for the expiry times that they set."""
+        while (height := self._feeds.height - len(self._proven)) < self._start:
+            begun = time.monotonic()
+            try:
+                await self._next()
+            except BlocksError as error:
+                if not error.removed_by or (error.first_kept or 0) > self._start:
+                    raise
+                look_back.skip(height, error.first_kept if error.is_removed else None)
+                self._restart(look_back)
+                continue
+            if look_back.is_late(time.monotonic() - begun) and height + 1 < self._start:
+                look_back.skip(height, None)
+                self._restart(look_back)
+
+    def _restart(self, look_back: LookBack) -> None:
+        # Forget what earlier blocks have shown, since the skipped blocks may have changed it.
+        self._feeds.move_to(look_back.first)
+        self._proven.clear()
+        self._expiries = _Expiries(self._expiries.prefix)
+        for key, due_ms in look_back.known():
+            self._expiries.add(key, due_ms)
 
     async def _receive(self) -> list[Block]:
         """Waits for the next proven blocks."""
@@ -266,35 +322,37 @@ class Blocks:
             # timeout elapses.
             whys = list(failures.values())
             may_return = any(isinstance(why, NoAnswer) and why.code not in _LASTING for why in whys)
-            if not may_return or time.monotonic() > begun + self._client.timeout:
-                ended = BlocksError(f"no gateway sends block {self._feeds.height}: {whys[-1]}")
-                ended.is_removed = all(isinstance(why, NoAnswer) and why.code is grpc.StatusCode.OUT_OF_RANGE for why in whys)
+            removed_by = sum(map(says_removed, whys))
+            is_removed = is_agreed(removed_by, len(whys), self._client.trust.members.faults)
+            limit = min(self._client.timeout, _REMOVED_GRACE_S) if is_removed else self._client.timeout
+            if not may_return or time.monotonic() > max(begun, self._feeds.served) + limit:
+                code = f" ({RemovedError.code})" if is_removed else ""
+                ended = BlocksError(f"no gateway sends block {self._feeds.height}{code}: {summary(whys)}")
+                ended.is_removed, ended.removed_by = is_removed, removed_by
+                ended.first_kept = first_kept(whys, self._feeds.height)
                 raise ended
             await asyncio.sleep(_RETRY_DELAY_S)
 
     async def begin(self) -> None:
         """Fetches the expiry times of the keys that were set before the stream's first block.
 
-        Gives up after a short wait, so that a slow gateway cannot hold up the stream.
+        If no gateway sends them within the client's timeout, the stream relies on earlier blocks.
         """
         if self._knows_expiries:
             return
-        if self._asking is None:
-            self._asking = asyncio.ensure_future(self._client.expiring(self._start, self._expiries.prefix))
-            self._asking_until = time.monotonic() + _EXPIRING_LIMIT_S
+        if self._asking is None or self._asking.cancelled():
+            self._asking = asyncio.ensure_future(self._client._expiry_times(self._expiries.prefix))
         asking = self._asking
         # If the caller is cancelled here, the request continues in the background. The next call of
         # `begin` picks up the answer.
-        await asyncio.wait([asking], timeout=max(self._asking_until - time.monotonic(), 0))
-        self._asking = None
         if not asking.done():
-            asking.cancel()
-            self._knows_expiries = True
-            return
-        with contextlib.suppress(ClientError, asyncio.CancelledError):
-            for key, due_ms in asking.result():
-                self._expiries.add(key, due_ms)
-            self._knows_expiries = True
+            await asyncio.wait([asking])
+        if asking.cancelled():
+            raise ClientError("the stream was closed")
+        limit_s = max(self._client.timeout / 2, _MIN_LOOK_BACK_S)
+        self._look_back = LookBack(self._start, self._earlier_blocks, asking.result(), limit_s)
+        self._asking, self._knows_expiries = None, True
+        self._restart(self._look_back)
 
     def close(self) -> None:
         """Closes the stream. The next call of `anext` opens it again at the same block."""
@@ -310,8 +368,8 @@ class Changes:
     keep reading from it.
     """
 
-    def __init__(self, client: Reading, prefix: bytes, start: int | None) -> None:
-        self._client, self._prefix, self._start = client, prefix, start
+    def __init__(self, client: Reading, prefix: bytes, start: int | None, look_back: int | None = None) -> None:
+        self._client, self._prefix, self._start, self._look_back = client, prefix, start, look_back
         self._blocks: Blocks | None = None
         # The height of the current block, its changes that are ready for the caller, and the rest.
         self._height = 0
@@ -322,18 +380,35 @@ class Changes:
     def __aiter__(self) -> Changes:
         return self
 
+    @property
+    def may_miss_expiries(self) -> bool:
+        """See `Blocks.may_miss_expiries`."""
+        return self._blocks is not None and self._blocks.may_miss_expiries
+
     async def begin(self) -> Blocks:
         """Chooses the block at which the stream starts, and returns the underlying stream of blocks."""
+        return await self._begin(_BEGIN_WAIT_S)
+
+    async def _begin(self, wait: float) -> Blocks:
         if self._blocks is None:
-            start = (await self._client.block()).header.height + 1 if self._start is None else self._start
-            self._blocks = self._client.blocks(start)
-            self._blocks._expiries = _Expiries(self._prefix)
+            start, asking = self._start, None
+            if start is None:
+                # Expiry times from before the first block are complete, and need no look back.
+                asking = asyncio.ensure_future(self._client._expiry_times(self._prefix))
+                try:
+                    await asyncio.wait([asking], timeout=wait)
+                    start = (await self._client.block()).header.height + 1
+                except BaseException:
+                    asking.cancel()
+                    raise
+            self._blocks = self._client.blocks(start, look_back=self._look_back)
+            self._blocks._expiries, self._blocks._asking = _Expiries(self._prefix), asking
             await self._blocks.begin()
         return self._blocks
 
     async def __anext__(self) -> tuple[int, Change]:
         """Waits for the next change. Raises the same exceptions as `Blocks`."""
-        blocks = await self.begin()
+        blocks = await self._begin(_IMPLICIT_BEGIN_WAIT_S)
         while True:
             await self._breaks.take()
             if self._found:

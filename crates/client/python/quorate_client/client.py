@@ -18,12 +18,14 @@ from .checks import as_bytes
 from .errors import ClientError
 from .expiry import Expiry
 from .genesis import Genesis
+from .helptext import documented_like
 from .history import PastWrite
 from .keys import Key
-from .lease import Held, LeaseLostError
+from .lease import Held
 from .outcome import Outcome
 from .registry import Operator, RegisteredClient, Settings
 from .session import Session
+from .snapshots import Items, Listing
 from .transaction import Operation, SignedTransaction
 from .trust import Trust
 from .values import Guarantee, LocalValue, ProvenValue
@@ -153,6 +155,21 @@ class StreamIterator(Iterator[_Found]):
     def __init__(self, loop: _Loop, stream: _Stream[_Found]) -> None:
         self._loop, self._stream, self._is_closed = loop, stream, False
 
+    @property
+    def may_miss_expiries(self) -> bool:
+        """For a watch or a stream of blocks: whether it may miss the expiry of a key that was set before its start."""
+        return bool(getattr(self._stream, "may_miss_expiries", False))
+
+    @property
+    def is_cut_short(self) -> bool:
+        """For a history: whether it has ended because the gateways have pruned older blocks."""
+        return bool(getattr(self._stream, "is_cut_short", False))
+
+    @property
+    def complete_from(self) -> int | None:
+        """For a history: the lowest block, or index of a topic's entry, that it has read."""
+        return getattr(self._stream, "complete_from", None)
+
     def __next__(self) -> _Found:
         if self._is_closed:
             raise StopIteration
@@ -172,6 +189,7 @@ class StreamIterator(Iterator[_Found]):
             self._loop.run(close())
 
 
+@documented_like(AsyncClient)
 class Client:
     """A client that talks to several gateways and trusts none of them.
 
@@ -313,15 +331,15 @@ class Client:
         """See `AsyncClient.value`."""
         return self._loop.run(self._client.value(key, guarantee))
 
-    def keys(self, prefix: str | bytes = b"") -> list[bytes]:
+    def keys(self, prefix: str | bytes = b"") -> Listing[bytes]:
         """See `AsyncClient.keys`."""
         return self._loop.run(self._client.keys(prefix))
 
-    def items(self, prefix: str | bytes = b"") -> dict[bytes, bytes]:
+    def items(self, prefix: str | bytes = b"") -> Items:
         """See `AsyncClient.items`."""
         return self._loop.run(self._client.items(prefix))
 
-    def topics(self, prefix: str | bytes = b"") -> list[bytes]:
+    def topics(self, prefix: str | bytes = b"") -> Listing[bytes]:
         """See `AsyncClient.topics`."""
         return self._loop.run(self._client.topics(prefix))
 
@@ -343,7 +361,11 @@ class Client:
 
     @contextlib.contextmanager
     def lock(self, name: str | bytes, *, lasts: float = 15.0, about: str = "", wait: float | None = None) -> Iterator[Held]:
-        """See `AsyncClient.lock`.
+        """Runs the body of `with` while this process holds a lease on a name.
+
+        Use this as a lock, or to elect a leader. The client renews the lease, which `lasts` that many
+        seconds, while the body runs. If another process still holds the lease after `wait` seconds,
+        `with` raises `LeaseHeldError`. `about` is a human-readable description of this process.
 
         Unlike `AsyncClient`, this client cannot interrupt the body of the `with` statement when the
         lease is lost. So the body must check `held.holds()` before each step, or begin its
@@ -356,24 +378,26 @@ class Client:
         try:
             yield held
             if not held.holds():
-                raise LeaseLostError(f"{held.name!r} was lost before the body ended")
+                raise held._lost("was lost before the body ended")
         finally:
             keeping.cancel()
             self._loop.run(held.give_back())
 
-    def blocks(self, start: int = 1) -> StreamIterator[Block]:
+    def blocks(self, start: int = 1, *, look_back: int | None = None) -> StreamIterator[Block]:
         """See `AsyncClient.blocks`."""
 
         async def begin() -> Blocks:
-            return self._client.blocks(start)
+            return self._client.blocks(start, look_back=look_back)
 
         return StreamIterator(self._loop, self._loop.run(begin()))
 
-    def watch(self, prefix: str | bytes = b"", start: int | None = None) -> StreamIterator[tuple[int, Change]]:
+    def watch(
+        self, prefix: str | bytes = b"", start: int | None = None, *, look_back: int | None = None
+    ) -> StreamIterator[tuple[int, Change]]:
         """See `AsyncClient.watch`."""
 
         async def begin() -> Changes:
-            changes = self._client.watch(prefix, start)
+            changes = self._client.watch(prefix, start, look_back=look_back)
             await changes.begin()
             return changes
 
@@ -397,19 +421,19 @@ class Client:
         """See `AsyncClient.settings`."""
         return self._loop.run(self._client.settings())
 
-    def clients(self, name: str = "") -> list[RegisteredClient]:
+    def clients(self, name: str = "") -> Listing[RegisteredClient]:
         """See `AsyncClient.clients`."""
         return self._loop.run(self._client.clients(name))
 
-    def former_clients(self, name: str = "") -> list[RegisteredClient]:
+    def former_clients(self, name: str = "") -> Listing[RegisteredClient]:
         """See `AsyncClient.former_clients`."""
         return self._loop.run(self._client.former_clients(name))
 
-    def operators(self) -> list[Operator]:
+    def operators(self) -> Listing[Operator]:
         """See `AsyncClient.operators`."""
         return self._loop.run(self._client.operators())
 
-    def proposals(self) -> list[AccessProposal]:
+    def proposals(self) -> Listing[AccessProposal]:
         """See `AsyncClient.proposals`."""
         return self._loop.run(self._client.proposals())
 

@@ -1,18 +1,14 @@
-"""Parses a gateway's address, and loads the TLS certificates for connecting to the gateway."""
+"""Parses a gateway's address, and creates channels to it."""
 
 from __future__ import annotations
 
 import ipaddress
-import re
-import ssl
 from collections.abc import Callable
-from dataclasses import dataclass
-from pathlib import Path
 
 import grpc
 
+from .certificates import Tls, TlsFiles
 from .errors import ClientError, InputError
-from .textfile import text_from
 
 # This limit must be large enough for the largest answer, which is a block with the outputs of its
 # transactions.
@@ -27,48 +23,6 @@ _OPTIONS = [
     # Give each channel its own connection. By default, all channels to a gateway share one.
     ("grpc.use_local_subchannel_pool", 1),
 ]
-
-
-@dataclass(frozen=True)
-class Tls:
-    """The trusted certificates, and the client's own certificate with its key, all in PEM.
-
-    The certificates are used only for https gateways.
-    """
-
-    trusted: bytes | None
-    identity: bytes | None
-
-    @classmethod
-    def read(cls, trust: str | Path | None, identity: str | Path | None) -> Tls:
-        """Reads the trusted certificates, and the client's own certificate with its key."""
-        return cls(None if trust is None else _trusted(trust), None if identity is None else _identity(identity))
-
-
-# `_trusted` and `_identity` check that the certificate file can be loaded, so that the user gets a
-# clear error. Given a bad file, gRPC would only report that it cannot connect.
-
-
-def _trusted(path: str | Path) -> bytes:
-    """Reads a file that holds either PEM certificates or one DER certificate. Returns PEM."""
-    try:
-        data = Path(path).read_bytes()
-        text = ssl.DER_cert_to_PEM_cert(data) if data[:2] in (b"\x30\x81", b"\x30\x82") else text_from(data)
-        pem = "\n".join(re.findall(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", text, re.DOTALL))
-        if not pem:
-            raise ValueError("it has no certificate in PEM")
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
-    except (OSError, ValueError) as error:
-        raise ClientError(f"{path} cannot be used for TLS: {error}") from error
-    return f"{pem}\n".encode()
-
-
-def _identity(path: str | Path) -> bytes:
-    try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(path, password="")
-        return Path(path).read_bytes()
-    except OSError as error:
-        raise ClientError(f"{path} cannot be used for TLS: {error}") from error
 
 
 def _has_good_port(host: str) -> bool:
@@ -91,11 +45,12 @@ def _with_port(host: str) -> str:
         return host if has_port else f"{host}:{_DEFAULT_PORT}"
 
 
-def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]]:
+def connect(address: str, tls: Tls | TlsFiles) -> tuple[str, Callable[[], grpc.aio.Channel]]:
     """Returns `address` in normalized form, and a function that creates a gRPC channel to it.
 
     The address is HOST:PORT, http://HOST:PORT or https://HOST:PORT. An address without a scheme may
-    also omit the port. A channel does not connect until its first request.
+    also omit the port. A channel does not connect until its first request. Each channel gets
+    the present contents of `TlsFiles`.
     """
     if not isinstance(address, str):
         raise InputError(f"an endpoint must be str, not {type(address).__name__}")
@@ -106,7 +61,7 @@ def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]
     if scheme != "https":
         host = host if scheme else _with_port(host)
         return host, lambda: grpc.aio.insecure_channel(host, options=_OPTIONS)
-    if tls.trusted is None:
+    if (tls.loaded if isinstance(tls, TlsFiles) else tls).trusted is None:
         raise ClientError(
             f"no certificates are trusted for {address}: set tls_trust to a PEM file with the authority "
             "that issued the gateway's certificate, or for a public authority to the system's PEM file"
@@ -116,7 +71,11 @@ def connect(address: str, tls: Tls) -> tuple[str, Callable[[], grpc.aio.Channel]
         # Create the credentials for each connection, so that they are freed with it. gRPC stays
         # initialized as long as any credentials exist. If the process forks while gRPC is
         # initialized, gRPC does not work in the child: see forks.py.
-        credentials = grpc.ssl_channel_credentials(tls.trusted, tls.identity, tls.identity)
+        now = tls.current() if isinstance(tls, TlsFiles) else tls
+        credentials = grpc.ssl_channel_credentials(now.trusted, now.identity, now.identity)
         return grpc.aio.secure_channel(host, credentials, options=_OPTIONS)
 
     return f"https://{host}", secure
+
+
+__all__ = ["Tls", "connect"]

@@ -32,11 +32,21 @@ class TooOldError(ClientError):
     """
 
 
+class RemovedError(ClientError):
+    """Raised if a read needs a block that the gateways have pruned. `code` is its error code."""
+
+    code = "Q0509"
+
+
+class IncompleteWarning(RuntimeWarning):
+    """Warns that a list mixes several moments, a history lacks old writes, or a stream may miss expiries."""
+
+
 # The error codes with which a transaction can fail. Each code maps to two texts: its meaning, as in
 # docs/reference/errors.md, and advice for programmers.
 _CODES = {
     "Q0401": ("the signature is not valid", "sign the transaction with the sender's key"),
-    "Q0402": ("the sender is not registered", "use the key of a registered client"),
+    "Q0402": ("the sender is not registered", "sign with a registered key that is not frozen, removed or replaced: see `rights`"),
     "Q0403": ("the transaction is for another ledger", "use the genesis of this ledger"),
     "Q0404": ("the transaction is too large", "split it"),
     "Q0405": ("the transaction has expired", "submit the operations in a new transaction"),

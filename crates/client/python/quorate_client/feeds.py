@@ -2,7 +2,8 @@
 
 A gateway that is slow on purpose looks just like a slow link with a large block. So the client does
 not interrupt a stream that is behind. It lets a second gateway race against the first, and keeps
-the one that delivers sooner.
+the one that delivers sooner. A connection that a firewall has dropped looks the same, so the rival
+gets a new connection, if need be to the same gateway.
 """
 
 from __future__ import annotations
@@ -13,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 import grpc
 
-from .gateway import DOWNLOAD_LIMIT_S, Gateway, NoAnswer
+from .failures import lockout, says_removed
+from .gateway import DOWNLOAD_LIMIT_S, Gateway, NoAnswer, describe
 from .layout import LayoutError
 from .trust import MAX_LINKED_WINDOWS, ProofError
 from .wire import message
@@ -28,10 +30,17 @@ _PERIOD_S = 2.0
 # A race costs bandwidth. So while a stream stays behind, the number of periods between two races
 # doubles, up to this limit.
 _MAX_RACE_INTERVAL = 4
+# If a gateway has no rival, it races against itself. Each further stream from it waits this many times
+# longer. On a slow link, the first waits for up to `_MAX_PATIENCE_S`.
+_PATIENCE_FACTOR, _MAX_PATIENCE_S = 16, 60.0
 # If a stream ends within this time after it was opened, the client assumes that the gateway has
 # failed. A stream that ran longer can end even if the gateway works correctly. For example, on a
 # private ledger a stream ends when its access token expires.
 _SHORT_STREAM_S = 10.0
+# How long a stream's connection may ignore a probe while the gateways refuse new connections.
+_LOCKED_OUT_S = 5.0
+# The ways in which a stream ends when its gateway stops or cannot be reached.
+_PASSING = (None, grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 def others_with(client: Reading, statuses: dict[str, Any], gateway: Gateway, height: int) -> list[str]:
@@ -50,7 +59,7 @@ class _Feed:
 
     def __init__(self, client: Reading, gateway: Gateway, height: int, parent: bytes) -> None:
         self._client, self.gateway, self._height, self._parent = client, gateway, height, parent
-        self._stream = gateway.stream("Subscribe", message("SubscribeRequest")(from_height=height))
+        self.stream = gateway.stream("Subscribe", message("SubscribeRequest")(from_height=height))
         self._opened = time.monotonic()
         self._had_token = gateway.access is not None and gateway.access.is_needed
         self._reading: asyncio.Future[list[Block] | NoAnswer | ProofError] | None = None
@@ -68,7 +77,9 @@ class _Feed:
         if self._reading is None or not self._reading.done():
             return None
         reading, self._reading = self._reading, None
-        return NoAnswer(f"{self.gateway.address}: the connection was closed") if reading.cancelled() else reading.result()
+        if reading.cancelled():
+            return NoAnswer(f"{self.gateway.address}: {self.gateway.mistake or 'the connection was closed'}")
+        return reading.result()
 
     def may_reopen(self, error: NoAnswer) -> bool:
         """Whether the client should ask the same gateway again, after the stream ended with `error`."""
@@ -79,14 +90,14 @@ class _Feed:
     def close(self) -> None:
         if self._reading is not None:
             self._reading.cancel()
-        self._stream.cancel()
+        self.stream.cancel()
 
     async def _read(self) -> list[Block] | NoAnswer | ProofError:
         # Return errors without their tracebacks, which would keep gRPC objects alive (see forks.py).
         try:
             return await self._proven()
         except grpc.aio.AioRpcError as error:
-            ended = NoAnswer(f"{self.gateway.address}: {error.details() or error.code()}")
+            ended = NoAnswer(f"{self.gateway.address}: {describe(error)}")
             ended.code = error.code()
             return ended
         except NoAnswer as error:
@@ -98,7 +109,7 @@ class _Feed:
         """Reads blocks until one has a certificate, which also proves the blocks before it."""
         found: list[Block] = []
         while len(found) <= MAX_LINKED_WINDOWS * self._client.trust.genesis.window:
-            wire = await self._stream.read()
+            wire = await self.stream.read()
             if wire is grpc.aio.EOF:
                 raise NoAnswer(f"{self.gateway.address}: it ended the stream")
             if wire is None:
@@ -130,6 +141,13 @@ class Feeds:
         self._statuses: asyncio.Future[dict[str, Any]] | None = None
         # How many periods lie between the last race and the next, and how many of them are left.
         self._race_interval, self._next_race = 1, 0
+        # How long the caller has waited since the last block, and for how much of that time the
+        # gateway in the lead has claimed to have the next.
+        self._stalled_s = self._owed_s = 0.0
+        # How long a gateway may owe a block before it must race against itself.
+        self._patience_s = _PERIOD_S
+        # When a gateway with an open stream last reported its status.
+        self.served = 0.0
 
     async def receive(self, failures: dict[str, NoAnswer | ProofError]) -> list[Block]:
         """Waits for the next proven blocks. If the wait is cancelled, no block is lost.
@@ -157,6 +175,11 @@ class Feeds:
             feed.close()
         self._feeds, self._statuses = [], None
 
+    def move_to(self, height: int) -> None:
+        """Continues with the block at `height`."""
+        self.close()
+        self.height, self._parent = height, b""
+
     def _open(self, gateway: Gateway) -> _Feed:
         self._opened[gateway.address] = time.monotonic()
         return _Feed(self._client, gateway, self.height, self._parent)
@@ -169,7 +192,7 @@ class Feeds:
                     loser.close()
                 del self._feeds[1:]
             self._has_advanced, self._next_race = False, max(self._next_race - 1, 0)
-            self._statuses = asyncio.ensure_future(self._client.status())
+            self._statuses = asyncio.ensure_future(self._survey())
         tasks: list[asyncio.Future[Any]] = [feed.reading() for feed in self._feeds]
         pause = _PERIOD_S - self._waited if self._statuses is None else None
         if self._statuses is not None:
@@ -179,6 +202,16 @@ class Feeds:
             await asyncio.wait(tasks, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
         finally:
             self._waited += time.monotonic() - begun
+            self._stalled_s += time.monotonic() - begun
+
+    async def _survey(self) -> dict[str, Any]:
+        """Asks the gateways for their statuses. If they refuse the client, ends the streams that are dead."""
+        statuses = await self._client.status()
+        if lockout(self._client.gateways, self._client.trust.members.faults):
+            for feed in list(self._feeds):
+                if await feed.stream.is_dead(_LOCKED_OUT_S):
+                    feed.close()
+        return statuses
 
     def _take(self, feed: _Feed, failures: dict[str, NoAnswer | ProofError]) -> list[Block]:
         """The blocks that `feed` has received and that no other stream has delivered yet."""
@@ -190,6 +223,10 @@ class Feeds:
                 return []
             if not self._parent or self._parent == blocks[0].header.parent:
                 self.height, self._parent, self._has_advanced = self.height + len(blocks), blocks[-1].header.hash, True
+                if feed is self._feeds[0] and self._owed_s > _PERIOD_S:
+                    # The connection was only slow. Spare the link a second copy of each large block.
+                    self._patience_s = min(max(self._patience_s, 2 * self._owed_s), _MAX_PATIENCE_S)
+                self._stalled_s = self._owed_s = 0.0
                 self._feeds.sort(key=lambda other: other is not feed)
                 return blocks
             found = ProofError(f"{feed.gateway.address}: its block {self.height} does not follow the previous one")
@@ -207,11 +244,23 @@ class Feeds:
         failures[feed.gateway.address] = why
         # If the gateway was racing, it has shown nothing about the others.
         self._next_race = 0
+        if self._feeds and says_removed(why):
+            self._waited = _PERIOD_S
 
     def _compare(self, statuses: asyncio.Future[dict[str, Any]], failures: dict[str, NoAnswer | ProofError]) -> None:
         """Begins the next period. If other gateways have the next block, one of them joins the race."""
         self._statuses, self._waited = None, 0.0
-        ahead = [] if statuses.cancelled() else others_with(self._client, statuses.result(), self._feeds[0].gateway, self.height)
+        found = {} if statuses.cancelled() else statuses.result()
+        self._review(found, failures)
+        if not self._feeds:
+            return
+        lead = self._feeds[0].gateway
+        ahead = others_with(self._client, found, lead, self.height)
+        if self._stalled_s >= _PERIOD_S and getattr(found.get(lead.address), "certified", 0) >= self.height:
+            self._owed_s += _PERIOD_S
+            own = sum(feed.gateway is lead for feed in self._feeds)
+            if self._owed_s >= self._patience_s * _PATIENCE_FACTOR ** (own - 1) and not set(ahead) - failures.keys():
+                self._race(lead)
         if not ahead:
             self._race_interval, self._next_race = 1, 0
             return
@@ -222,7 +271,26 @@ class Feeds:
         free = set(ahead) - failures.keys() - {feed.gateway.address for feed in self._feeds}
         if free and not self._next_race:
             rivals = (gateway for gateway in self._client.honest_first() if gateway.address in free)
-            self._feeds.append(self._open(min(rivals, key=lambda gateway: self._opened.get(gateway.address, 0.0))))
+            self._race(min(rivals, key=lambda gateway: self._opened.get(gateway.address, 0.0)))
             self._race_interval = min(2 * self._race_interval, _MAX_RACE_INTERVAL)
-            # Only what arrives from now on decides the race.
-            self._next_race, self._has_advanced = self._race_interval, False
+            self._next_race = self._race_interval
+
+    def _race(self, gateway: Gateway) -> None:
+        gateway.retire_streams()
+        self._feeds.append(self._open(gateway))
+        # Only what arrives from now on decides the race.
+        self._has_advanced = False
+
+    def _review(self, statuses: dict[str, Any], failures: dict[str, NoAnswer | ProofError]) -> None:
+        """Takes back the gateways that have returned, and gives up streams that will never begin."""
+        up = {address for address, status in statuses.items() if not isinstance(status, str)}
+        for address in up & failures.keys():
+            if isinstance(why := failures[address], NoAnswer) and why.code in _PASSING:
+                del failures[address]
+        for feed in list(self._feeds):
+            if feed.gateway.address in up:
+                self.served = time.monotonic() if feed.stream.has_begun else self.served
+            elif not feed.stream.has_begun and (up or failures) and self._stalled_s >= _PERIOD_S:
+                silence = NoAnswer(str(statuses.get(feed.gateway.address, f"{feed.gateway.address}: it does not answer")))
+                silence.code = grpc.StatusCode.DEADLINE_EXCEEDED
+                self._fail(feed, silence, failures)

@@ -1,25 +1,24 @@
-"""Manages the connections to one gateway, and tracks its failures and invalid answers."""
+"""Makes the calls to one gateway, and tracks its failures and invalid answers."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 import grpc
 
 from .access import PUBLIC_METHODS, Access
-from .errors import ClientError, QuorateError
+from .connections import Connection, Connections
+from .errors import QuorateError
 from .wire import SERVICE, message
 
 # How long a gateway is avoided after a failure. The time doubles with each failure.
 MIN_AVOIDANCE_S, MAX_AVOIDANCE_S = 0.05, 8.0
-# How many long-polling calls may share a connection. Nodes of earlier versions serve at most 200
-# calls on a connection at a time. Without this limit, long-polling calls could take all 200 places
-# and block every other call.
-_WAITS_PER_CONNECTION = 100
+# A write that has no other gateway to turn to avoids one for at most this long, unless it is busy.
+_MAX_LAST_RESORT_S = 1.0
 # The methods whose answers can be as large as other clients make them. Their timeout covers only the
 # wait until the answer begins. A faulty gateway can draw the rest out, so a caller must ask other
 # gateways meanwhile.
@@ -31,6 +30,10 @@ DOWNLOAD_LIMIT_S = 300.0
 _DRAIN_S = 30.0
 # After a complete download, the answer that was queued behind it needs a moment to begin.
 _GAP_S = 1.0
+# A connection with a download is more likely slow than dead, and a second download would slow it further.
+_DOWNLOAD_PATIENCE_S = 15.0
+# How much of a gateway's error message is kept.
+_MAX_DETAILS_CHARS = 400
 
 # The status codes that suggest that a gateway's machine or process is down.
 _SILENCE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
@@ -42,45 +45,43 @@ class NoAnswer(QuorateError):
     code: grpc.StatusCode | None = None
 
 
-@dataclass(eq=False)
-class _Connection:
-    channel: grpc.aio.Channel
-    # Streams of blocks have connections of their own. Otherwise a large block would hold up other
-    # answers, such as the renewal of a lock.
-    for_streams: bool = False
-    # The number of answers that have begun to arrive, and are not complete yet.
-    downloads: int = 0
-    # Until when an earlier download may hold up the next answer.
-    busy_until: float = 0.0
-    # The number of open long-polling calls on this connection. Each awaits a block or an outcome.
-    waits: int = 0
+class _BrokenError(NoAnswer):
+    """A connection that used to work has broken. A new one may work."""
 
-    async def download(self, call: Any, timeout: float) -> Any:
-        """Returns the one answer of `call`. Raises `TimeoutError` if it does not begin within `timeout`.
 
-        `call` must be a streaming call, because only those report when the headers have arrived.
-        """
-        headers = asyncio.ensure_future(call.initial_metadata())
-        try:
+def _no_answer(text: str, code: grpc.StatusCode | None, kind: type[NoAnswer] = NoAnswer) -> NoAnswer:
+    error = kind(text)
+    error.code = code
+    return error
+
+
+async def _download(connection: Connection, call: Any, timeout: float, begun: asyncio.Event) -> Any:
+    """Returns the one answer of `call`. Raises `TimeoutError` if it does not begin within `timeout`.
+
+    `call` must be a streaming call, because only those report when the headers have arrived.
+    """
+    headers = asyncio.ensure_future(call.initial_metadata())
+    try:
+        await asyncio.wait([headers], timeout=timeout)
+        # On a slow link, the headers may be queued behind other answers.
+        while not headers.done() and (connection.downloads or time.monotonic() < connection.busy_until):
             await asyncio.wait([headers], timeout=timeout)
-            # On a slow link, the headers may be queued behind other answers.
-            while not headers.done() and (self.downloads or time.monotonic() < self.busy_until):
-                await asyncio.wait([headers], timeout=timeout)
-            if not headers.done():
-                raise TimeoutError
-            self.downloads += 1
-            try:
-                found = await call.read()
-                return found if found is not grpc.aio.EOF and await call.read() is grpc.aio.EOF else None
-            finally:
-                self.downloads -= 1
-                is_abandoned = call.cancelled() or not call.done()
-                self.busy_until = max(self.busy_until, time.monotonic() + (_DRAIN_S if is_abandoned else _GAP_S))
+        if not headers.done():
+            raise TimeoutError
+        begun.set()
+        connection.downloads += 1
+        try:
+            found = await call.read()
+            return found if found is not grpc.aio.EOF and await call.read() is grpc.aio.EOF else None
         finally:
-            headers.cancel()
-            call.cancel()
-            # A traceback must not keep gRPC objects alive: see `Gateway._call`.
-            del self, call, headers
+            connection.downloads -= 1
+            is_abandoned = call.cancelled() or not call.done()
+            connection.busy_until = max(connection.busy_until, time.monotonic() + (_DRAIN_S if is_abandoned else _GAP_S))
+    finally:
+        headers.cancel()
+        call.cancel()
+        # A traceback must not keep gRPC objects alive: see `Gateway._attempt`.
+        del call, headers
 
 
 @dataclass
@@ -94,13 +95,25 @@ class Gateway:
     # Whether the last request to this gateway went unanswered. If so, the client asks other
     # gateways first.
     silent: bool = False
+    # Given gRPC's last error, explains a mistake with TLS if there is one.
+    find_mistake: Callable[[str], Awaitable[str | None]] | None = None
+    # From when a write may use this gateway although it is avoided, because all others are too.
+    last_resort_from: float = 0.0
     _avoidance: float = MIN_AVOIDANCE_S
-    _connections: list[_Connection] = field(default_factory=list)
-    _is_closed: bool = False
+    _connections: Connections = field(init=False)
 
-    def avoid(self, now: float) -> None:
+    def __post_init__(self) -> None:
+        self._connections = Connections(self.connect, self.find_mistake, lambda: setattr(self, "silent", True))
+
+    @property
+    def mistake(self) -> str | None:
+        """The mistake with TLS that keeps the client from this gateway, with its remedy."""
+        return self._connections.mistake
+
+    def avoid(self, now: float, *, is_busy: bool = False) -> None:
         """Avoids the gateway for a while after a failure."""
         self.avoid_until = now + self._avoidance
+        self.last_resort_from = self.avoid_until if is_busy else now + min(self._avoidance, _MAX_LAST_RESORT_S)
         self._avoidance = min(2 * self._avoidance, MAX_AVOIDANCE_S)
 
     def record_success(self) -> None:
@@ -109,23 +122,12 @@ class Gateway:
 
     async def disconnect(self) -> None:
         """Closes all connections. The next call opens one again."""
-        connections, self._connections = self._connections, []
-        await asyncio.gather(*(one.channel.close() for one in connections))
+        await self._connections.disconnect()
 
     async def close(self) -> None:
         """Closes all connections for good."""
-        self._is_closed = True
+        self._connections.is_closed = True
         await self.disconnect()
-
-    def _connection(self, *, for_streams: bool = False) -> _Connection:
-        """Returns a connection that has room for another long-polling call, and opens one if necessary."""
-        if self._is_closed:
-            raise ClientError("the client was closed")
-        for one in self._connections:
-            if one.for_streams == for_streams and one.waits < _WAITS_PER_CONNECTION:
-                return one
-        self._connections.append(_Connection(self.connect(), for_streams))
-        return self._connections[-1]
 
     def _metadata(self, method: str) -> tuple[tuple[str, str], ...]:
         if self.access is None or not self.access.is_needed or method in PUBLIC_METHODS:
@@ -152,62 +154,150 @@ class Gateway:
                 raise
         return await self._call(method, request, timeout)
 
+    async def _connection(self, *, for_streams: bool = False) -> Connection:
+        if not self._connections.is_closed and (why := await self._connections.obstacle(for_streams)):
+            self.silent = True
+            raise _no_answer(f"{self.address}: {why}", grpc.StatusCode.UNAVAILABLE)
+        return self._connections.take(for_streams=for_streams)
+
     async def _call(self, method: str, request: Any, timeout: float) -> Any:
+        """Makes a call, and makes it a second time if its connection breaks or is replaced.
+
+        That is safe for every method: the ledger executes a transaction at most once.
+        """
+        begun, waits = asyncio.Event(), getattr(request, "wait_ms", 0) > 0
+        attempts: list[asyncio.Future[Any]] = []
+
+        def start(connection: Connection) -> asyncio.Future[Any]:
+            self._connections.begin(connection, waits)
+            attempts.append(asyncio.ensure_future(self._attempt(connection, method, request, timeout, begun)))
+            attempts[-1].add_done_callback(lambda _: self._connections.end(connection, waits))
+            return attempts[-1]
+
+        first = start(connection := await self._connection())
+        try:
+            await asyncio.wait([first, connection.replaced], return_when=asyncio.FIRST_COMPLETED)
+            if not first.done() and begun.is_set():
+                await asyncio.wait([first], timeout=_DOWNLOAD_PATIENCE_S)
+            if first.done() and not isinstance(first.exception(), _BrokenError):
+                return first.result()
+            second = start(await self._connection())
+            await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
+            if first.done() and first.exception() is None:
+                return first.result()
+            return await second
+        finally:
+            for attempt in attempts:
+                if not attempt.cancel() and not attempt.cancelled():
+                    attempt.exception()  # Otherwise asyncio would log it.
+
+    async def _attempt(self, connection: Connection, method: str, request: Any, timeout: float, begun: asyncio.Event) -> Any:
+        if connection.channel is None:
+            raise _no_answer(f"{self.address}: the connection was closed", grpc.StatusCode.UNAVAILABLE)
         described = SERVICE.methods_by_name[method]
         answer = message(described.output_type.name)
-        connection, waits = self._connection(), getattr(request, "wait_ms", 0) > 0
         ask = (connection.channel.unary_stream if method in _DOWNLOADS else connection.channel.unary_unary)(
             f"/{SERVICE.full_name}/{method}",
             request_serializer=lambda one: one.SerializeToString(),
             response_deserializer=answer.FromString,
         )
-        connection.waits += waits
         try:
             if method in _DOWNLOADS:
                 limit = timeout + DOWNLOAD_LIMIT_S
-                found = await connection.download(ask(request, timeout=limit, metadata=self._metadata(method)), timeout)
+                found = await _download(connection, ask(request, timeout=limit, metadata=self._metadata(method)), timeout, begun)
             else:
                 found = await ask(request, timeout=timeout, metadata=self._metadata(method))
         except TimeoutError:
-            failed = NoAnswer(f"{self.address}: Deadline Exceeded")
-            failed.code, self.silent = grpc.StatusCode.DEADLINE_EXCEEDED, True
-            raise failed from None
+            raise await self._failure(connection, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
         except grpc.RpcError as error:
-            failed = NoAnswer(f"{self.address}: {_describe(error)}")
-            failed.code = error.code() if isinstance(error, grpc.aio.AioRpcError) else None
-            self.silent = failed.code in _SILENCE
-            raise failed from error.with_traceback(None)
+            code = error.with_traceback(None).code() if isinstance(error, grpc.aio.AioRpcError) else None
+            raise await self._failure(connection, code, describe(error)) from error.with_traceback(None)
         finally:
-            connection.waits -= waits
             # Drop the references to gRPC objects. A caller may store the exception raised above,
             # and its traceback would keep these local variables alive. gRPC could then not shut
             # down before a fork, and would break in the child (see forks.py).
-            del connection, ask
+            del ask
+        connection.hear()
         self.silent = False
         if found is None:
             raise NoAnswer(f"{self.address}: an answer that cannot be read")
         return found
 
-    def stream(self, method: str, request: Any) -> Any:
-        """Starts a streaming call and returns it. Await its `read()` to get the next answer."""
-        described = SERVICE.methods_by_name[method]
-        connection = self._connection(for_streams=True)
+    async def _failure(self, connection: Connection, code: grpc.StatusCode | None, why: str) -> NoAnswer:
+        """Records a failed call, and returns its error."""
+        self.silent, kind = code in _SILENCE, NoAnswer
+        if code is grpc.StatusCode.DEADLINE_EXCEEDED:
+            why = self.mistake or why
+        elif code is not grpc.StatusCode.UNAVAILABLE or connection.is_up():
+            connection.hear()
+        else:
+            why, kind = await self._connections.failed(connection, why), _BrokenError if connection.has_answered else NoAnswer
+        return _no_answer(f"{self.address}: {why}", code, kind)
+
+    def stream(self, method: str, request: Any) -> Stream:
+        """Returns a streaming call. Await its `read()` to get the next answer."""
+        return Stream(self, method, request)
+
+    def retire_streams(self) -> None:
+        """Keeps the next stream off the connections of earlier ones, which may be dead."""
+        self._connections.retire_streams()
+
+
+class Stream:
+    """A streaming call, which starts with its first `read`."""
+
+    def __init__(self, gateway: Gateway, method: str, request: Any) -> None:
+        self._gateway, self._method, self._request = gateway, method, request
+        self._call: Any = None
+        self._connection: Connection | None = None
+        # Whether the gateway has begun its answer.
+        self.has_begun = False
+
+    async def read(self) -> Any:
+        """The next answer, or `grpc.aio.EOF`. Raises `NoAnswer` if the gateway is unavailable."""
+        if self._connection is None:
+            self._connection = await self._gateway._connection(for_streams=True)
+            self._start(self._connection)
+        try:
+            if not self.has_begun:
+                await self._call.initial_metadata()
+                self.has_begun = self._connection.is_up()
+                self._connection.has_answered |= self.has_begun
+            return await self._call.read()
+        except grpc.aio.AioRpcError as error:
+            if error.code() is not grpc.StatusCode.UNAVAILABLE:
+                raise
+            why = describe(error.with_traceback(None))
+        raise await self._gateway._failure(self._connection, grpc.StatusCode.UNAVAILABLE, why)
+
+    async def is_dead(self, limit: float) -> bool:
+        """Whether the stream's connection ignores a small call for `limit` seconds."""
+        return self._connection is not None and (await self._connection.probe(limit))[0] is grpc.StatusCode.DEADLINE_EXCEEDED
+
+    def cancel(self) -> None:
+        if self._call is not None:
+            self._call.cancel()
+
+    def _start(self, connection: Connection) -> None:
         ask = connection.channel.unary_stream(
-            f"/{SERVICE.full_name}/{method}",
+            f"/{SERVICE.full_name}/{self._method}",
             request_serializer=lambda one: one.SerializeToString(),
-            response_deserializer=message(described.output_type.name).FromString,
+            response_deserializer=message(SERVICE.methods_by_name[self._method].output_type.name).FromString,
         )
+        self._call = ask(self._request, metadata=self._gateway._metadata(self._method))
+        connections, loop = self._gateway._connections, asyncio.get_running_loop()
 
         def ended(_: Any) -> None:
-            connection.waits -= 1
+            # The garbage collector may end an abandoned stream, on any thread.
+            if not loop.is_closed():
+                loop.call_soon_threadsafe(connections.end, connection, True)
 
-        call = ask(request, metadata=self._metadata(method))
-        connection.waits += 1
-        call.add_done_callback(ended)
-        return call
+        connections.begin(connection, waits=True)
+        self._call.add_done_callback(ended)
 
 
-def _describe(error: Exception) -> str:
-    """The message that the server sent with an error, or else the text of the error."""
+def describe(error: Exception) -> str:
+    """The message that the server sent with an error, or else the text of the error. Safe for a terminal."""
     details = getattr(error, "details", None)
-    return (details() if callable(details) else None) or str(error) or type(error).__name__
+    text = (details() if callable(details) else None) or str(error) or type(error).__name__
+    return "".join(one if one.isprintable() else repr(one)[1:-1] for one in text[:_MAX_DETAILS_CHARS])

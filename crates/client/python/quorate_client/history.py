@@ -8,14 +8,15 @@ each entry, so the client asks directly for the receipts of those transactions.
 from __future__ import annotations
 
 import asyncio
+import warnings
 from collections import deque
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from .blocks import Block, Blocks, BlocksError
-from .errors import ClientError
+from .errors import ClientError, IncompleteWarning, RemovedError
 from .layout import Reader
-from .lists import read_places, topic_key
+from .lists import PartlyRemovedError, read_places, topic_key
 from .outcome import Committed
 from .state import kv_key
 from .transaction import Append, Appended, Cas, Delete, Done, Expire, Put, PutIfAbsent, operations, outputs
@@ -139,7 +140,8 @@ def last_write(leaf: bytes) -> int | None:
 class History:
     """Iterates over past writes with `async for`, newest first.
 
-    After an error, it is safe to continue the iteration.
+    After an error, it is safe to continue the iteration. `is_cut_short` becomes true if the history
+    ends because the gateways have pruned older blocks.
     """
 
     def __init__(self, client: AsyncClient) -> None:
@@ -148,7 +150,7 @@ class History:
         # The highest block height or entry index that has not been read yet; `None` before the
         # first call.
         self._top: int | None = None
-        self._is_over = False
+        self._is_over = self.is_cut_short = False
 
     def __aiter__(self) -> History:
         return self
@@ -165,6 +167,10 @@ class History:
     def close(self) -> None:
         """Ends the history."""
         self._is_over = True
+
+    def _cut_short(self, where: str, why: Exception) -> None:
+        self._is_over = self.is_cut_short = True
+        warnings.warn(f"the history lacks what was written before {where}: {why}", IncompleteWarning, stacklevel=1)
 
     async def _begin(self) -> int:
         raise NotImplementedError
@@ -187,6 +193,8 @@ class KeyHistory(History):
         super().__init__(client)
         self._key, self._before, self._from = key, before, max(down_to, 1)
         self._run, self._walk = _FIRST_RUN, Walk()
+        # Whether the last attempt went by the gateways' word on where their blocks begin.
+        self._took_hint = False
 
     @property
     def complete_from(self) -> int | None:
@@ -213,13 +221,17 @@ class KeyHistory(History):
                 block = await anext(blocks)
                 run.append((block.header.height, block.header.time_ms, steps(block, self._key)))
         except BlocksError as error:
-            if not error.is_removed:
+            if not error.removed_by:
                 raise
-            # No gateway still has the oldest blocks of the range `low` to `top`. The newer blocks
-            # of the range may still exist, so the next attempt reads only the newer half.
-            if low == top:
+            # The gateways lack the oldest blocks of the range `low` to `top`. The newer blocks of the
+            # range may still exist, so the next attempt reads only those, or else the newer half.
+            if low == top or (error.first_kept or 0) > top:
+                if not error.is_removed:
+                    raise
+                self._cut_short(f"block {top + 1}", error)
                 return False
-            self._run = (top - low + 1) // 2
+            first = None if self._took_hint else error.first_kept
+            self._run, self._took_hint = top - first + 1 if first else (top - low + 1) // 2, bool(first)
             return True
         finally:
             blocks.close()
@@ -257,12 +269,18 @@ class TopicHistory(History):
         if top <= 0:
             return False
         low = max(top - self._page, 0)
-        places = await read_places(self._client, self._topic, low, top)
-        if places is None:
-            # Every reachable gateway has pruned the entry at `low`, but may still have newer
-            # entries. The next attempt reads only the newer half of the page.
-            self._page = (top - low) // 2
-            return self._page > 0
+        try:
+            places = await read_places(self._client, self._topic, low, top)
+        except (RemovedError, PartlyRemovedError) as error:
+            # The gateways have pruned the entry at `low`, but may still have newer entries. The
+            # next attempt reads only the newer half of the page.
+            if top - low > 1:
+                self._page = (top - low) // 2
+                return True
+            if not isinstance(error, RemovedError):
+                raise
+            self._cut_short(f"entry {top}", error)
+            return False
         entries: dict[int, PastWrite] = {}
         turn = asyncio.Semaphore(_RECEIPTS_AT_ONCE)
 

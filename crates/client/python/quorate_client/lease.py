@@ -26,7 +26,7 @@ from typing import Protocol
 from .checks import check_operations, milliseconds
 from .errors import InputError, QuorateError
 from .genesis import Genesis
-from .outcome import Committed, Failed, Outcome, Refused, Rejected
+from .outcome import Committed, Failed, Outcome, Refused, Rejected, Unknown
 from .transaction import Acquire, Guard, Lease, Operation, Release
 from .trust import Trust
 
@@ -66,7 +66,7 @@ class LeaseTimeoutError(QuorateError, TimeoutError):
 
 
 class LeaseRefusedError(QuorateError, ValueError):
-    """The ledger refuses to grant the lease to this client."""
+    """The ledger refuses to grant the lease to this client, or the gateways refuse its connections."""
 
 
 _known_suspended_s = 0.0
@@ -94,6 +94,8 @@ class _Ledger(Protocol):
 
     def now(self) -> float: ...
 
+    def _lockout(self) -> str: ...
+
     async def execute(self, operations: Sequence[Operation], timeout: float | None = None) -> Outcome: ...
 
 
@@ -108,6 +110,8 @@ class Held:
         self._until, self._suspended_before = 0.0, _suspended()
         self._ledger, self._lasts, self._holder = ledger, lasts, secrets.token_bytes(16)
         self._about = about.encode()[:_MAX_ABOUT_BYTES]
+        # Why the last renewal did not commit.
+        self._problem = ""
         check_operations([self._wanted()])
 
     @property
@@ -126,6 +130,10 @@ class Held:
     def guard(self) -> Guard:
         """An operation that fails if this lease has ended. Put it first in a transaction."""
         return Guard(self.name, self.fence)
+
+    def _lost(self, what: str) -> LeaseLostError:
+        why = self._ledger._lockout() or self._problem
+        return LeaseLostError(f"{self.name!r} {what}: {why}" if why else f"{self.name!r} {what}")
 
     def _wanted(self) -> Acquire:
         return Acquire(self.name, self._holder, int(self._lasts * 1_000), self._about)
@@ -170,6 +178,8 @@ class Held:
                 await asyncio.sleep(pause)
             elif isinstance(outcome, (Failed, Rejected)) or refusals >= _MAX_REFUSALS:
                 raise LeaseRefusedError(f"the ledger refuses the lease: the transaction {outcome}")
+            elif isinstance(outcome, Unknown) and (why := self._ledger._lockout()):
+                raise LeaseRefusedError(f"the gateways refuse the client: {why}")
             elif not self.holds():
                 if end is not None and time.monotonic() > end:
                     late = "the lease was granted, but by this machine's clock it is nearly over"
@@ -183,6 +193,7 @@ class Held:
         while self.holds():
             await asyncio.sleep(pause)
             outcome = await self._acquire(self.guard)
+            self._problem = "" if outcome else f"the renewal {outcome}"
             if isinstance(outcome, Failed):
                 self._until = 0.0
             pause = self._lasts / 3 if isinstance(outcome, Committed) else _RETRY_DELAY_S
@@ -232,6 +243,6 @@ async def lock(ledger: _Ledger, name: bytes, lasts: float, about: str, wait: flo
     except TimeoutError:
         if not limit.expired():
             raise
-        raise LeaseLostError(f"{name!r} is no longer held") from None
+        raise held._lost("is no longer held") from None
     finally:
         await held.give_back()

@@ -11,16 +11,18 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc
 
 from .blocks import Entry
-from .errors import ClientError, TooOldError
+from .errors import ClientError, RemovedError, TooOldError
+from .failures import is_agreed, summary
 from .gateway import Gateway, NoAnswer
 from .layout import LayoutError, Reader, digest, tag, u64
+from .resuming import ExpiryTimes
 from .trust import ProofError
 from .wire import message
 
@@ -40,6 +42,23 @@ _Found = TypeVar("_Found")
 
 class _BehindError(NoAnswer):
     """The gateway has not yet executed the block that the read requires."""
+
+
+class PartlyRemovedError(ClientError):
+    """No gateway sends an entry of a topic. Some say that they have pruned it, but too few to be believed."""
+
+
+class Pages(list[Any]):
+    """The entries of a list's pages, which are from the states at the heights `lowest` to `highest`."""
+
+    lowest = highest = 0
+    # Nodes of the first release do not say when a key expires.
+    has_expiries = True
+
+    def add(self, height: int, entries: Iterable[Any], is_first: bool) -> None:
+        self.lowest = height if is_first else min(self.lowest, height)
+        self.highest = max(self.highest, height)
+        self.extend(entries)
 
 
 async def _race(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]], errors: list[Exception]) -> _Found | None:
@@ -94,7 +113,14 @@ async def _from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]
         return found
     if any(isinstance(error, _BehindError) for error in errors):
         raise TooOldError("no gateway that answers has executed the last blocks yet")
-    raise ClientError(f"no gateway sends the whole list: {'; '.join(map(str, errors))}")
+    raise _error(reading, "no gateway sends the whole list", errors)
+
+
+def _error(reading: Reading, what: str, errors: list[Exception]) -> ClientError:
+    lacking = sum(isinstance(error, NoAnswer) and error.code is grpc.StatusCode.NOT_FOUND for error in errors)
+    if lacking and is_agreed(lacking, len(errors), reading.trust.members.faults):
+        return RemovedError(f"{what} ({RemovedError.code}): {summary(errors)}")
+    return (PartlyRemovedError if lacking else ClientError)(f"{what}: {summary(errors)}")
 
 
 async def _page(reading: Reading, gateway: Gateway, height: int, **query: Any) -> Any:
@@ -123,9 +149,9 @@ async def _names(reading: Reading, gateway: Gateway, height: int, query: str, as
     return answer
 
 
-async def _scan(reading: Reading, gateway: Gateway, height: int, asked: dict[str, Any]) -> list[Any] | None:
+async def _scan(reading: Reading, gateway: Gateway, height: int, asked: dict[str, Any]) -> Pages | None:
     """Lists keys with a cursor. Returns `None` if the node is too old to know the query."""
-    found: list[Any] = []
+    found = Pages()
     while True:
         try:
             answer = await _page(reading, gateway, height, kv_scan=asked)
@@ -137,7 +163,7 @@ async def _scan(reading: Reading, gateway: Gateway, height: int, asked: dict[str
             raise ProofError("its list is not in order")
         if not all(one.key.startswith(asked["prefix"]) for one in answer.entries):
             raise ProofError("it sends other names than requested")
-        found += answer.entries
+        found.add(answer.height, answer.entries, "after" not in asked)
         if not answer.more:
             return found
         if "after" in asked and answer.next <= asked["after"]:
@@ -145,7 +171,7 @@ async def _scan(reading: Reading, gateway: Gateway, height: int, asked: dict[str
         asked = {**asked, "after": answer.next}
 
 
-async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> list[Any]:
+async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> Pages:
     """Lists everything whose name starts with `prefix`, from a state at `height` or later.
 
     `query` selects what to list: keys with values (`kv_list`), keys only (`kv_keys`), or topics
@@ -153,12 +179,11 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
     """
     topics = query == "topic_page"
 
-    async def ask(gateway: Gateway) -> list[Any]:
+    async def ask(gateway: Gateway) -> Pages:
         scan = {"prefix": prefix, "limit": _PAGE, "without_values": query == "kv_keys"}
         if not topics and (keys := await _scan(reading, gateway, height, scan)) is not None:
             return keys
-        found: list[Any] = []
-        last = b""
+        found, last = Pages(), b""
         while True:
             asked = {"prefix": prefix, "after": last, "limit": _PAGE}
             answer = await _names(reading, gateway, height, query, asked)
@@ -170,7 +195,8 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
                 raise ProofError("its list is not in order")
             if not all(one.startswith(prefix) for one in names):
                 raise ProofError("it sends other names than requested")
-            found += page
+            found.add(answer.height, page, not last)
+            found.has_expiries = answer.HasField("more")
             # Special case: the last name on the page is the empty string. That string sorts first,
             # so the page holds just this one name. A page that is not full is the last page, so
             # stop.
@@ -181,39 +207,41 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
     return await _from_one(reading, ask)
 
 
-async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> tuple[list[Any], int]:
+async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> ExpiryTimes | None:
     """Lists the keys with `prefix` that have an expiry time, from a gateway that has executed block `height`.
 
-    Returns the keys, and the gateway's ledger time at its last answer.
-
-    The list may include expired keys that the ledger has not removed yet.
+    Returns `None` if the node is too old to know the query. The list may include expired keys that
+    the ledger has not removed yet.
     """
 
-    async def ask(gateway: Gateway) -> tuple[list[Any], int]:
-        found: list[Any] = []
+    async def ask(gateway: Gateway) -> list[Any]:
+        pages: list[Any] = []
         after = b""
         while True:
             try:
                 answer = await _page(reading, gateway, height, kv_expiring={"prefix": prefix, "after": after, "limit": _PAGE})
             except NoAnswer as error:
                 if error.code is grpc.StatusCode.INVALID_ARGUMENT:
-                    return [], 0  # This version of the node does not know the request.
+                    return []
                 raise
-            found += answer.entries
+            pages.append(answer)
             if not answer.next:
-                return found, answer.block_time_ms
+                return pages
             if answer.next <= after:
                 raise ProofError("it sends the same keys again")
             after = answer.next
 
-    return await _from_one(reading, ask)
+    if not (pages := await _from_one(reading, ask)):
+        return None
+    entries, heights = [one for page in pages for one in page.entries], [page.height for page in pages]
+    return ExpiryTimes(entries, min(heights), max(heights), pages[0].block_time_ms)
 
 
-async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> list[bytes] | None:
+async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> list[bytes]:
     """For each entry from `start` to `end - 1`, the id of the transaction that appended it.
 
-    The ids come from a single gateway, without a proof.
-    Returns `None` if no reachable gateway has the entry at `start`.
+    The ids come from a single gateway, without a proof. Raises `RemovedError` or `PartlyRemovedError`
+    if gateways lack the entry at `start`.
     """
 
     async def ask(gateway: Gateway) -> list[bytes]:
@@ -226,11 +254,7 @@ async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> l
             found += [one.txid for one in answer.topic_entries]
         return found
 
-    errors: list[Exception] = []
-    found = await _race(reading, ask, errors)
-    if found is not None or any(isinstance(error, NoAnswer) and error.code is grpc.StatusCode.NOT_FOUND for error in errors):
-        return found
-    raise ClientError(f"no gateway answers: {'; '.join(map(str, errors))}")
+    return await _from_one(reading, ask)
 
 
 async def read_access(reading: Reading, kind: str | None, name: str, height: int) -> list[Any]:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import dis
 import sys
+import textwrap
 import warnings
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import FrameType
 from typing import Literal, NoReturn, Self, Union
 
@@ -35,6 +36,8 @@ _FAIL_CODES = {1: "Q0414", 2: "Q0412", 3: "Q0413", 4: "Q0415", 5: "Q0417", 6: "Q
 _SUPERSEDED, _EXPIRED, _UNKNOWN = "Q0416", "Q0405", "Q0504"
 # How many characters of a key, name or answer appear in a message.
 _SHOWN_CHARS = 80
+# How much of an outcome's description appears in its `repr`.
+_BRIEF_CHARS = 300
 # The bytecode instructions that end a call or an `await`. If the next instruction is POP_TOP, the
 # program ignores the result.
 _ENDS_OF_CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX", "JUMP_BACKWARD_NO_INTERRUPT", "END_SEND")
@@ -103,10 +106,17 @@ def _quoted(data: bytes) -> str:
     return repr(text if len(text) <= _SHOWN_CHARS else text[:_SHOWN_CHARS] + "…")
 
 
-@dataclass(frozen=True)
+def _brief(outcome: _Proven | Expired | Unknown) -> str:
+    """The `repr` of an outcome. It leaves out the proofs and the payload, so that it fits into a log line."""
+    return f"<{type(outcome).__name__} {outcome.txid.hex()}: {textwrap.shorten(str(outcome), _BRIEF_CHARS, placeholder='…')}>"
+
+
+@dataclass(frozen=True, repr=False)
 class _Proven:
     receipt: Receipt
     verified: Verified
+
+    __repr__ = _brief
 
     @property
     def txid(self) -> bytes:
@@ -133,7 +143,7 @@ class _Proven:
             return []
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Committed(_Proven):
     """The transaction committed: all of its operations took effect."""
 
@@ -148,7 +158,7 @@ class Committed(_Proven):
         return f"committed in block {self.height}"
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Failed(_NotCommitted, _Proven):
     """The ledger executed the transaction, but it failed, so none of its operations took effect.
 
@@ -191,7 +201,7 @@ class Failed(_NotCommitted, _Proven):
         return f"failed in block {self.height}: {why}"
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Superseded(_NotCommitted, _Proven):
     """Another transaction with the same sender, session and number was executed.
 
@@ -208,7 +218,7 @@ class Superseded(_NotCommitted, _Proven):
         )
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Expired(_NotCommitted):
     """The transaction expired before the ledger executed it, so it will never be executed.
 
@@ -218,6 +228,8 @@ class Expired(_NotCommitted):
     txid: bytes
     expiry: Expiry
     code = _EXPIRED
+
+    __repr__ = _brief
 
     def __str__(self) -> str:
         return f"expired and had no effect, as block {self.expiry.state.header.height} proves ({self.code})"
@@ -241,18 +253,20 @@ class Rejected(_NotCommitted):
 class Refused(_NotCommitted):
     """At least f + 1 gateways, or all of them, refuse the transaction.
 
-    A refusal is only a hint, not a proof: the transaction may still be executed later.
+    A refusal is only a hint, not a proof: the transaction may still be executed later. `why` adds
+    what the client has found out about the cause, and may be empty.
     """
 
     txid: bytes
     code: str
     gateways: tuple[str, ...]
+    why: str = field(default="", compare=False)
 
     def __str__(self) -> str:
-        return f"was refused: {meaning(self.code)}, according to {', '.join(self.gateways)}"
+        return f"was refused: {meaning(self.code)}, according to {', '.join(self.gateways)}{self.why and ': '}{self.why}"
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Unknown(_NotCommitted):
     """The call timed out before the client learned the outcome.
 
@@ -264,6 +278,8 @@ class Unknown(_NotCommitted):
     why: str
     signed: SignedTransaction | None = None
     code = _UNKNOWN
+
+    __repr__ = _brief
 
     def __str__(self) -> str:
         return f"has no known outcome yet: {self.why} ({self.code})"

@@ -12,24 +12,29 @@ import statistics
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import Any, Literal, Self, SupportsIndex, TypeVar
+from typing import Any, Self, SupportsIndex, TypeVar
 from weakref import WeakSet
 
 import grpc
 
+from . import snapshots
 from .blocks import Block, Blocks, Changes, Entry
 from .breaks import Breaks
-from .checks import as_bytes, key_bytes, topic_bytes
+from .checks import as_bytes, check_number, key_bytes, topic_bytes
 from .clocks import CLOCK_LIMIT_S, CLOCK_TOLERANCE_S, is_enough, reported_ledger_time, straggler_wait
 from .current import ReadBatcher
-from .errors import ClientError, InputError, TooOldError
+from .errors import ClientError, InputError, RemovedError, TooOldError
 from .expiry import Expiry
+from .failures import is_agreed, lockout, mistakes, says_removed, summary
 from .feeds import others_with
 from .gateway import Gateway, NoAnswer
+from .helptext import HidesInternals
 from .layout import LayoutError
-from .lists import read_all, read_expiring, read_topic, topic_key
+from .lists import read_expiring, read_topic, topic_key
 from .merkle import root
 from .names import KEYS_AT_ONCE, name_leaves, names_in
+from .resuming import ExpiryTimes
+from .snapshots import Items, Listing
 from .state import ProvenState, kv_key, session_key
 from .transaction import Result, SignedTransaction
 from .trust import Header, ProofError, Trust
@@ -69,7 +74,7 @@ def _check_echo(request: Any, answer: Any) -> None:
         raise ProofError("it answers another request")
 
 
-class Reading:
+class Reading(metaclass=HidesInternals):
     """Asks gateways, and checks their answers against the genesis."""
 
     def __init__(self, gateways: list[Gateway], trust: Trust) -> None:
@@ -134,7 +139,7 @@ class Reading:
         ours = [status for status in right.values() if status.ledger_id == self._trust.ledger]
         if not ours:
             others = [f"{address} has {status.ledger_id.hex()}" for address, status in right.items()]
-            why = "; ".join(others or [status for status in found.values() if isinstance(status, str)])
+            why = "; ".join(others) or summary(NoAnswer(status) for status in found.values() if isinstance(status, str))
             raise ClientError(f"no gateway of ledger {self._trust.ledger.hex()} answers: {why}")
         ahead = statistics.median_high(status.wall_ms for status in ours) / 1_000 - time.time()
         if abs(ahead) > CLOCK_LIMIT_S:
@@ -229,7 +234,7 @@ class Reading:
         """
         why: Exception = ClientError("there is no gateway")
         others, asked = iter(self.honest_first()), dict[asyncio.Future[_Found], Gateway]()
-        refusals, end = 0, None
+        refusals, end, failed = 0, None, list[NoAnswer]()
         try:
             while True:
                 another = next(others, None)
@@ -257,8 +262,11 @@ class Reading:
                         refusals += error.code in _REFUSALS
                         # Do not overwrite a more informative error, such as one about an invalid
                         # answer.
-                        if type(why) is ClientError:
-                            why = ClientError(f"no gateway answers: {error}")
+                        failed.append(error)
+                        if is_agreed(sum(map(says_removed, failed)), len(self.gateways), self._trust.members.faults):
+                            why = RemovedError(f"no gateway has the block ({RemovedError.code}): {summary(failed)}")
+                        elif type(why) is ClientError:
+                            why = ClientError(f"no gateway answers: {summary(failed)}")
                     except (ProofError, LayoutError) as error:
                         gateway.invalid_answers += 1
                         # Callers handle `TooOldError` specially, so never replace it with an error
@@ -291,25 +299,23 @@ class Reading:
             return (await self.get_local(key)).value
         raise InputError(f"the guarantee must be 'current', 'proven' or 'local', not {guarantee!r}")
 
-    async def keys(self, prefix: str | bytes = b"") -> list[bytes]:
+    async def keys(self, prefix: str | bytes = b"") -> Listing[bytes]:
         """All keys with this prefix, in order. See `items` for what the list guarantees."""
-        return [one.key for one in await self._list(prefix, "kv_keys")]
+        return await snapshots.keys(self, as_bytes(prefix, "the prefix"), await self._current_height())
 
-    async def items(self, prefix: str | bytes = b"") -> dict[bytes, bytes]:
+    async def items(self, prefix: str | bytes = b"") -> Items:
         """All keys with this prefix and their values, in the order of the keys.
 
-        The list includes every write that was acknowledged before this call. It is not a snapshot:
-        while the client reads, later writes may change keys that it has not read yet. One gateway
-        sends the list, and nothing proves that it is complete.
+        The list includes every write that was acknowledged before this call, and is the state after
+        the block at its `height`. If the client cannot make it so, the list's `is_snapshot` is false,
+        and the client issues an `IncompleteWarning`. One gateway sends the list, and nothing proves
+        that it is complete.
         """
-        return {one.key: one.value for one in await self._list(prefix, "kv_list")}
+        return await snapshots.items(self, "kv_list", as_bytes(prefix, "the prefix"), await self._current_height())
 
-    async def topics(self, prefix: str | bytes = b"") -> list[bytes]:
+    async def topics(self, prefix: str | bytes = b"") -> Listing[bytes]:
         """The names of all topics with this prefix, in order. See `items` for what the list guarantees."""
-        return [one.topic for one in await self._list(prefix, "topic_page")]
-
-    async def _list(self, prefix: str | bytes, query: Literal["kv_list", "kv_keys", "topic_page"]) -> list[Any]:
-        return await read_all(self, query, as_bytes(prefix, "the prefix"), await self._current_height())
+        return await snapshots.topics(self, as_bytes(prefix, "the prefix"), await self._current_height())
 
     async def entries(self, topic: str | bytes, start: int = 0) -> list[Entry]:
         """Returns a topic's entries, beginning at index `start`. The list may be empty.
@@ -317,7 +323,7 @@ class Reading:
         The list includes every entry that was acknowledged before this call. The entries are proven
         only if `start` is 0. Their `txid` is never proven. A node lacks old entries if it prunes
         old blocks or joined the ledger late. If no gateway has the requested entries, this method
-        raises `ClientError`.
+        raises `RemovedError`.
         """
         if type(start) is not int or start < 0:
             raise InputError(f"the first index must be 0 or more, not {start!r}")
@@ -404,7 +410,13 @@ class Reading:
             async with asyncio.timeout(self.timeout):
                 yield
         except TimeoutError:
-            raise ClientError(too_few) from None
+            silent = ", ".join(gateway.address for gateway in self.gateways if gateway.silent)
+            why = mistakes(self.gateways) or (silent and f"no answer from {silent}")
+            raise ClientError(f"{too_few}: {why}" if why else too_few) from None
+
+    def _lockout(self) -> str:
+        """Why the gateways refuse all connections for a lasting reason. Empty if they do not."""
+        return lockout(self.gateways, self._trust.members.faults)
 
     async def _known_height(self) -> int:
         """Returns the read index: a height that includes every write acknowledged so far. The
@@ -545,32 +557,48 @@ class Reading:
 
         return await self._first_valid(ask)
 
-    def blocks(self, start: int = 1) -> Blocks:
+    def blocks(self, start: int = 1, *, look_back: int | None = None) -> Blocks:
         """Streams every block, beginning at height `start`.
 
         The stream yields existing blocks immediately, and new blocks as they are committed.
-        `Block.expired` lists the keys that expired. That list can lack a key if the key was set
-        before block `start` and had already expired when this method was called.
+        `Block.expired` lists the keys that expired. See `watch` for `look_back`, and for when that
+        list can lack a key.
         """
         if not isinstance(start, SupportsIndex):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
-        blocks = Blocks(self, start.__index__())
+        if look_back is not None:
+            check_number(look_back, "look_back")
+        blocks = Blocks(self, start.__index__(), look_back=look_back)
         self._streams.add(blocks)
         return blocks
 
-    def watch(self, prefix: str | bytes = b"", start: int | None = None) -> Changes:
+    def watch(self, prefix: str | bytes = b"", start: int | None = None, *, look_back: int | None = None) -> Changes:
         """Streams the changes to keys that begin with `prefix`, each with its block's height.
 
         The stream begins with the block at the height `start`; by default, with the next new block.
-        Like `blocks`, the stream may miss the expiry of a key that was set before `start`.
+
+        To learn which keys expired after a `start` in the past, the stream first reads `look_back`
+        earlier blocks: by default up to 1,024, for a few seconds. If those do not reach back to block
+        1, its `may_miss_expiries` becomes true, and it issues an `IncompleteWarning` unless
+        `look_back` is 0.
         """
-        return Changes(self, as_bytes(prefix, "the prefix"), start)
+        if look_back is not None:
+            check_number(look_back, "look_back")
+        return Changes(self, as_bytes(prefix, "the prefix"), start, look_back)
+
+    async def _expiry_times(self, prefix: bytes) -> ExpiryTimes | None:
+        """The keys with `prefix` that have an expiry time. `None` if no gateway lists them in time."""
+        with contextlib.suppress(ClientError, TimeoutError):
+            async with asyncio.timeout(self.timeout):
+                return await read_expiring(self, 0, prefix)
+        return None
 
     async def expiring(self, before: int, prefix: bytes = b"") -> list[tuple[bytes, int]]:
         """Returns the keys with `prefix` that were set before block `before`, and will expire in that
         block or later. Each key comes with its expiry time.
         """
-        found, time_ms = await read_expiring(self, before - 1, prefix)
+        listed = await read_expiring(self, before - 1, prefix)
+        found, time_ms = ([], 0) if listed is None else (listed.entries, listed.time_ms)
 
         async def block_time(gateway: Gateway) -> int:
             # Leave out the outputs, which can be far larger than the rest of the block.

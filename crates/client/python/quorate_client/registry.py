@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
+from . import snapshots
 from .changes import MODES, AccessChange, AccessProposal, KeyRecord, KeyRights, Mode, encode_changes
 from .checks import as_bytes, transaction_id
 from .errors import ClientError, InputError
@@ -16,6 +18,8 @@ from .lists import read_access
 from .names import name_leaves
 from .outcome import Outcome
 from .reading import Reading
+from .snapshots import Listing
+from .trust import ProofError
 
 # The built-in application that executes access changes. The first byte of its payload selects one
 # of the actions below.
@@ -24,6 +28,9 @@ _APPROVE, _WITHDRAW, _PROPOSE, _ROTATE = 2, 3, 6, 7
 _REGISTRY_LEAF = b"\0\x0f\2"
 # If a gateway lacks the block that a read asks for, it waits up to this many seconds for the block.
 _BLOCK_WAIT_S = 0.5
+# How long the client tries to find out why the ledger refuses a key.
+_EXPLAIN_LIMIT_S = 2.0
+_Item = TypeVar("_Item")
 
 
 @dataclass(frozen=True)
@@ -79,34 +86,51 @@ class Registry(Reading):
             raise ClientError(f"a gateway reports an unknown registry mode: {found.registry!r}")
         return Settings(found.height, found.registry, found.approvals, found.rules)
 
-    async def clients(self, name: str = "") -> list[RegisteredClient]:
+    async def clients(self, name: str = "") -> Listing[RegisteredClient]:
         """Lists the clients' keys in sorted order. With `name`, lists only clients of that name.
 
         If this client has the addresses of a quorum of gateways, the list includes every change
         that was acknowledged before this call. The list comes from one gateway, without a proof
         that it is complete. To get a proof of what one key may do, call `rights`.
         """
-        return [_client(one) for page in await self._access("clients", name) for one in page.clients]
+        return await self._access("clients", name, lambda page: map(_client, page.clients))
 
-    async def former_clients(self, name: str = "") -> list[RegisteredClient]:
+    async def former_clients(self, name: str = "") -> Listing[RegisteredClient]:
         """The former keys of clients. A former key is one that was replaced, or whose client was removed."""
-        return [_client(one) for page in await self._access("former_clients", name) for one in page.clients]
+        return await self._access("former_clients", name, lambda page: map(_client, page.clients))
 
-    async def operators(self) -> list[Operator]:
+    async def operators(self) -> Listing[Operator]:
         """The keys of all operators."""
-        pages = await self._access("operators")
-        return [Operator(one.key, one.name, one.person) for page in pages for one in page.operators]
+        return await self._access("operators", "", lambda page: (Operator(o.key, o.name, o.person) for o in page.operators))
 
-    async def proposals(self) -> list[AccessProposal]:
+    async def proposals(self) -> Listing[AccessProposal]:
         """Lists the proposals that still need approvals.
 
         These are proposals to change clients, operators or settings.
         """
-        pages = await self._access("proposals")
-        return [AccessProposal.from_leaf(one.id, one.pending) for page in pages for one in page.proposals]
+        return await self._access(
+            "proposals", "", lambda page: (AccessProposal.from_leaf(p.id, p.pending) for p in page.proposals)
+        )
 
-    async def _access(self, kind: str, name: str = "") -> list[Any]:
-        return await read_access(self, kind, name, await self._known_height())
+    async def _access(self, kind: str, name: str, decode: Callable[[Any], Iterable[_Item]]) -> Listing[_Item]:
+        return await snapshots.access(self, kind, name, await self._known_height(), decode)
+
+    async def _why_barred(self, sender: bytes) -> str:
+        """Says what has ended the right of `sender` to send transactions. Empty if no proof shows that."""
+        try:
+            async with asyncio.timeout(_EXPLAIN_LIMIT_S):
+                rights = await self.rights(sender)
+        except (ClientError, ProofError, TimeoutError):
+            # A private ledger shows nothing to such a key.
+            return "the key may also be frozen, removed or replaced" if self._trust.genesis.private else ""
+        record = rights.record
+        if record is None or rights.may_send:
+            return ""
+        if record.removed:
+            return f"operators have removed the client {record.name!r}"
+        if record.frozen:
+            return f"the client {record.name!r} is frozen until an operator unfreezes it"
+        return f"the client {record.name!r} has replaced this key: connect with its newest key"
 
     async def rights(self, key: Key | bytes) -> KeyRights:
         """Returns the rights of a public key, verified by a proof.

@@ -8,7 +8,7 @@ import os
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent import futures
 from pathlib import Path
 from typing import Any
@@ -36,17 +36,19 @@ class Net:
 
 
 @contextlib.contextmanager
-def running_net(home: Path, registry: str, prepare: Callable[[Path], None] = lambda directory: None) -> Iterator[Net]:
+def running_net(
+    home: Path, registry: str, prepare: Callable[[Path], None] = lambda directory: None, options: Sequence[str] = ()
+) -> Iterator[Net]:
     """Runs a testnet with the binary given in $QUORATE, or by default with the newest build.
 
-    `prepare` may change the configuration before the replicas start.
+    `prepare` may change the configuration before the replicas start. `options` go to `testnet new`.
     """
     builds = [ROOT / "target" / profile / "quorate" for profile in ("debug", "release")]
     found = [Path(os.environ["QUORATE"])] if "QUORATE" in os.environ else [path for path in builds if path.exists()]
     assert found, "quorate is not built: cargo build -p quorate, or set QUORATE"
     program = max(found, key=lambda path: path.stat().st_mtime)
     net = Net(home, program)
-    net.run("testnet", "new", "net", "--base-port", "0", registry)
+    net.run("testnet", "new", "net", "--base-port", "0", registry, *options)
     net.directory = home / "net"
     prepare(net.directory)
     net.run("testnet", "up", "--detach")

@@ -1,0 +1,81 @@
+"""Decides which earlier blocks a stream must read to report every expiry.
+
+No block records an expiry. The stream works it out from the key's expiry time, which the state shows
+only until the key is gone. So if the state is already past the stream's first block, only the earlier
+blocks can tell which keys were alive then, and any of them may have set a key.
+"""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import dataclass
+from typing import Any
+
+from .errors import IncompleteWarning
+
+# How many blocks a stream reads before its first, unless the caller chooses.
+LOOK_BACK = 1_024
+# If those blocks take too long or are gone, the stream skips all but this fraction of the rest.
+_SHRINKAGE = 16
+
+
+@dataclass(frozen=True)
+class ExpiryTimes:
+    """A gateway's list of the keys that have an expiry time.
+
+    Its pages are from the states at `lowest` to `highest`. `time_ms` is the ledger time at `lowest`.
+    """
+
+    entries: list[Any]
+    lowest: int
+    highest: int
+    time_ms: int
+
+
+class LookBack:
+    """The blocks before `start` that a stream reads: those from `first` on.
+
+    Blocks that the caller did not ask for with `blocks` may take about `limit_s` seconds.
+    """
+
+    def __init__(self, start: int, blocks: int | None, times: ExpiryTimes | None, limit_s: float) -> None:
+        self._start, self._times, self._is_quiet = start, times, blocks == 0
+        self._limit_s, self._spent_s = limit_s if blocks is None else float("inf"), 0.0
+        # The stream knows every expiry time if it begins at this height or lower.
+        self._needed = 1
+        if times is not None and times.highest < start <= times.lowest + 1 + LOOK_BACK:
+            self.first = self._needed = times.lowest + 1
+            self._limit_s = float("inf")
+        else:
+            # The time of the block before `start` tells which keys had already expired.
+            self.first = max(start - max(LOOK_BACK if blocks is None else blocks, 1), 1)
+
+    @property
+    def may_miss(self) -> bool:
+        return self.first > self._needed
+
+    def known(self) -> list[tuple[bytes, int]]:
+        """The keys that were set before block `first` and are known to expire, with their expiry times."""
+        if self._times is None:
+            return []
+        after_ms = self._times.time_ms if self.first == self._start else 0
+        return [(one.key, one.expires_ms) for one in self._times.entries if one.height < self.first and one.expires_ms > after_ms]
+
+    def is_late(self, took_s: float) -> bool:
+        """Counts the time that an earlier block took. Returns whether the stream should skip some."""
+        self._spent_s += took_s
+        return self._spent_s > self._limit_s
+
+    def skip(self, height: int, first_kept: int | None) -> None:
+        """Moves `first` beyond `height`: to `first_kept` if that is known, or else most of the way to the start."""
+        self.first = min(first_kept or self._start - (self._start - height) // _SHRINKAGE, self._start)
+        self._spent_s = 0.0
+
+    def warn(self) -> None:
+        if self.may_miss and not self._is_quiet:
+            warnings.warn(
+                f"the stream from block {self._start} may miss the expiry of a key that was set before block {self.first}: "
+                "read the keys afresh, or pass a larger look_back",
+                IncompleteWarning,
+                stacklevel=1,
+            )
