@@ -8,6 +8,7 @@ mod consortium;
 pub(crate) mod members;
 mod new_disk;
 pub(crate) mod operating;
+mod proposals;
 pub(crate) mod recording;
 mod requests;
 mod rules;

@@ -3,12 +3,21 @@
 //! - `recent` decides how new a proven state must be before a command signs something that depends
 //!   on it.
 //! - `council` proposes a change of access rights, and says who else must approve it.
-//! - `words` describes such changes, and the rights of a key.
+//! - `words` describes such changes, and the rights of a key. `seats` describes members.
+//! - `proposal` finds a proposal of any kind. `voters` counts its approvals, `details` compares it
+//!   with the state, and `fate` says how it ended.
+//! - `wait` waits until a change is in force.
 //! - `raising` collects the signatures that raise the rules.
 
 pub(crate) mod council;
+pub(crate) mod details;
+pub(crate) mod fate;
+pub(crate) mod proposal;
 pub(crate) mod raising;
 pub(crate) mod recent;
+pub(crate) mod seats;
+pub(crate) mod voters;
+pub(crate) mod wait;
 pub(crate) mod words;
 
 use crate::context::Context;
@@ -17,10 +26,12 @@ use crate::names::word;
 use crate::outcome::{committed, with_progress};
 use crate::output::time;
 use council::Council;
+use proposal::Proposal;
 use quorate_client::{Client, ClientError, KeyRights, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId};
 use serde_json::{Value, json};
+use voters::Voters;
 
 /// Returns a copy of `context` that signs as an operator. The copy uses the key from the
 /// command-line options, or else the operator key of the local testnet.
@@ -48,33 +59,6 @@ pub(crate) async fn submit_call(
 /// Acts as an operator and proposes `change`, a change to the ledger's access rights.
 pub(crate) async fn decide(context: &Context, change: AccessChange) -> Result {
     Council::meet(context).await?.decide(change).await
-}
-
-/// Approves a change of clients, operators or settings. `member approve` and `operator approve`
-/// call this function if `proposal` is not a membership change.
-pub(crate) async fn approve(
-    context: &Context,
-    access: quorate_client::Access<'_>,
-    client: &Client,
-    proposal: TransactionId,
-) -> Result {
-    let council = Council::of(context, client.clone(), access).await?;
-    let pending = match council.settings.height {
-        0 => None,
-        height => client.access().proposal(proposal, height).await?,
-    };
-    let pending = pending.ok_or_else(|| {
-        Failure::new(ErrorCode::ChangeRefused)
-            .what(format!("there is no proposal {proposal}"))
-            .why("the proposal has taken effect, was withdrawn, has expired, or was never made")
-            .fix("list the proposals: quorate operator list, or quorate member list")
-    })?;
-    let words = council.words(&pending.changes).await?;
-    let done = submit_call(context, client.access().approve(proposal)).await?;
-    // The change may have altered the operators, and how many of them must approve. If the approver
-    // may no longer read the ledger, the earlier numbers must do.
-    let after = Council::of(context, client.clone(), client.access().since(done.verified.height.get())).await;
-    after.unwrap_or(council).report(&[proposal], &done, &words, json!({})).await
 }
 
 /// Waits until every reachable gateway has executed the block at `height`. The user's next command
@@ -116,16 +100,47 @@ pub(crate) fn rights_document(schema: &str, rights: &KeyRights) -> Value {
     })
 }
 
-/// Builds the JSON fields that say whether `proposal` has taken effect or still needs approvals.
-pub(crate) fn outcome(
-    schema: &str,
-    (proposal, done): (TransactionId, &ProvenOutcome),
-    (have, need): (Option<usize>, u16),
-) -> Value {
-    let height = done.verified.height;
-    json!({
-        "schema": schema, "proposal": proposal.to_string(), "height": height.get(),
-        "approvals": have, "approvals_needed": need,
-        "effective_from": have.is_none().then(|| height.next().get()),
-    })
+/// Where a change stands after the transaction that proposed or approved it.
+pub(crate) enum Stage {
+    /// The proposal needs more approvals.
+    Pending(Proposal, Voters),
+    /// The change is decided, and in force from this block on.
+    From(u64),
+}
+
+impl Stage {
+    /// Looks the proposal `id` up after block `height`. Returns `None` if it is not pending.
+    pub(crate) async fn pending(client: &Client, id: TransactionId, height: u64) -> Result<Option<Self>> {
+        let now = proposal::look(client, id, height).await?;
+        let Some(proposal) = now.stored else { return Ok(None) };
+        let access = client.access().since(now.height);
+        let voters = Voters::proven(client, access, std::slice::from_ref(&proposal)).await?;
+        Ok(Some(Self::Pending(proposal, voters)))
+    }
+
+    /// Builds the JSON document of a command that has proposed or approved `id` in block `height`.
+    /// `need` approvals were needed before that block. The fields of `more` are added last.
+    pub(crate) fn document(&self, (id, height): (TransactionId, u64), need: u16, more: [&Value; 2]) -> Value {
+        let (have, need, from) = match self {
+            Self::Pending(proposal, voters) => (Some(voters.count(proposal)), voters.need, None),
+            Self::From(from) => (None, need, Some(from)),
+        };
+        let mut document = json!({
+            "proposal": id.to_string(), "height": height, "approvals": have, "approvals_needed": need,
+            "effective_from": from,
+        });
+        for (name, value) in more.into_iter().filter_map(Value::as_object).flatten() {
+            document[name] = value.clone();
+        }
+        document
+    }
+}
+
+/// Says how far each of `ids` has come, and who must do what next. These are the parts of one change,
+/// and stand as `proposal` does. Each line begins with a line break.
+pub(crate) fn what_next(ids: &[TransactionId], proposal: &Proposal, voters: &Voters) -> String {
+    let steps = ids.iter().flat_map(|id| voters.next_steps(&Proposal { id: *id, ..proposal.clone() }));
+    let steps: String = steps.map(|step| format!("\n  {step}")).collect();
+    let it = if ids.len() == 1 { "it" } else { "each" };
+    format!("\n  {it} has {}, and expires on {}{steps}", voters.progress(proposal), time(proposal.until.0))
 }

@@ -108,6 +108,7 @@ fn every_command_runs_against_a_live_testnet() {
         ("operator set", "--registry closed --view-timeout-max 9s"),
         ("operator remove", "ann"),
         ("operator list", ""),
+        ("proposal list", ""),
         ("rules show", ""),
         ("rules approve", "--key keys/operator.pem"),
         ("status", ""),
@@ -160,6 +161,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.insert("lease show".to_owned());
     // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.
     run.extend(["operator approve", "operator withdraw"].map(str::to_owned));
+    // The tests in proposals.rs cover the commands that need a pending proposal.
+    run.extend(["proposal show", "proposal approve", "proposal withdraw"].map(str::to_owned));
     // The tests in backup.rs cover the `backup` commands, and those in new_disk.rs `node set-aside`.
     run.extend(["backup create", "backup restore", "backup verify", "node set-aside"].map(str::to_owned));
     assert_eq!(run, commands(&place), "every command is run, and no other");

@@ -57,6 +57,7 @@ impl Cli {
         let global = &mut cli.global;
         global.has_passphrase_option =
             matches.value_source("passphrase_file") == Some(ValueSource::CommandLine);
+        global.has_timeout_option = matches.value_source("timeout") == Some(ValueSource::CommandLine);
         global.key_use = cli.command.key_use();
         // Tolerate spaces after commas, and a trailing comma.
         if global.endpoint.iter().any(|endpoint| !endpoint.trim().is_empty()) {

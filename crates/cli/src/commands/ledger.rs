@@ -111,8 +111,8 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::App(command) => online(app::run(context, command)),
         Command::Lock(hold) => return online(hold::run(context, &hold, false)),
         Command::Elect(elect) => return online(hold::run(context, &elect.hold, elect.restart)),
-        Command::Lease(Lease::End { name }) => {
-            online(governance::decide(context, AccessChange::EndLease(name.into_bytes())))
+        Command::Lease(Lease::End { name, wait }) => {
+            online(governance::decide(&wait.onto(context), AccessChange::EndLease(name.into_bytes())))
         }
         Command::Lease(Lease::Show { name, receipt }) => {
             online(hold::show(context, &name, receipt.as_deref()))

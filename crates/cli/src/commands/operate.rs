@@ -8,6 +8,7 @@ mod health;
 mod key;
 mod member;
 mod node;
+mod proposal;
 mod rules;
 mod status;
 mod tls;
@@ -49,6 +50,9 @@ pub(crate) enum Command {
     /// Show and change the operators, who approve changes
     #[command(subcommand, alias = "operators")]
     Operator(Operators),
+    /// Show, approve and withdraw proposed changes of every kind
+    #[command(subcommand, alias = "proposals")]
+    Proposal(proposal::Command),
     /// Show the version of the ledger's execution rules, or raise it after a software upgrade
     #[command(subcommand)]
     Rules(rules::Command),
@@ -91,6 +95,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     node::DOCUMENTS,
     member::DOCUMENTS,
     access::DOCUMENTS,
+    proposal::DOCUMENTS,
     rules::DOCUMENTS,
     backup::DOCUMENTS,
     verify::DOCUMENTS,
@@ -108,6 +113,7 @@ impl Command {
             | Self::Member(member::Command::List | member::Command::Request { .. })
             | Self::Client(Access::List { .. } | Access::Show { .. })
             | Self::Operator(Operators::List)
+            | Self::Proposal(proposal::Command::List | proposal::Command::Show { .. })
             | Self::Rules(rules::Command::Show) => KeyUse::Reads,
             _ => KeyUse::Signs,
         }
@@ -132,6 +138,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Member(command) => online(member::run(context, command)),
         Command::Client(command) => online(access::run(context, command)),
         Command::Operator(command) => online(access::run_operators(context, command)),
+        Command::Proposal(command) => online(proposal::run(context, command)),
         Command::Rules(command) => online(rules::run(context, command)),
         Command::Backup(backup::Command::Create { out, file }) => {
             online(backup::create(context, &out, &file))

@@ -1,16 +1,16 @@
 //! The steps that all operator commands share: checking that the ledger allows a change, proposing
 //! the change, and finding out who else must approve it.
 
-use super::{as_operator, outcome, recent, settle, submit_call, words};
+use super::proposal::{Matter, Proposal};
+use super::voters::Voters;
+use super::{Stage, as_operator, recent, settle, submit_call, wait, what_next, words};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::output::time;
 use quorate_client::{Access, AccessSettings, Client, OperatorKey, ProvenOutcome};
 use quorate_crypto::{Signer, public_key_to_text};
 use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 
 pub(crate) struct Council {
     context: Context,
@@ -97,35 +97,41 @@ impl Council {
         self.report(&[done.verified.id], &done, &words, more).await
     }
 
-    /// Returns the proposals that still need approvals. If the ledger requires only one approval,
-    /// every proposal takes effect at once, so the list is empty.
+    /// Returns the proposals that still need approvals. Leaves out those that wait although they have
+    /// enough, so that these can be proposed again. If the ledger requires only one approval, every
+    /// proposal takes effect at once, so the list is empty.
     pub(crate) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<AccessChange>)>> {
         if self.settings.approvals <= 1 {
             return Ok(Vec::new());
         }
-        let found = self.access().proposals().await?;
-        Ok(found.into_iter().map(|found| (found.id, found.pending.changes)).collect())
+        let voters = Voters::new(self.settings.approvals, self.operators.clone(), KeyNames::default());
+        let found = self.access().proposals().await?.into_iter().map(Proposal::from);
+        let waiting = found.filter(|found| !voters.is_stuck(found) && !found.has_expired(&self.client));
+        let changes = |found: Proposal| match found.matter {
+            Matter::Access(changes) => Some((found.id, changes)),
+            _ => None,
+        };
+        Ok(waiting.filter_map(changes).collect())
     }
 
     pub(crate) async fn propose(&self, changes: Vec<AccessChange>) -> Result<ProvenOutcome> {
         submit_call(&self.context, self.client.access().propose(changes)).await
     }
 
-    /// Returns how many distinct operators have approved `proposal`, and when the proposal expires.
-    /// Returns `None` if the proposal has taken effect.
-    pub(crate) async fn approvals(
-        &self,
-        proposal: TransactionId,
-        done: &ProvenOutcome,
-    ) -> Result<Option<(usize, u64)>> {
-        let pending = self.client.access().proposal(proposal, done.verified.height.get()).await?;
-        Ok(pending.map(|pending| (persons_of(&self.operators, &pending.approvals), pending.until.0)))
+    /// Approves `proposal`, which `words` describes, and prints the outcome.
+    pub(crate) async fn approve(self, proposal: TransactionId, words: &str, more: Value) -> Result {
+        let done = submit_call(&self.context, self.client.access().approve(proposal)).await?;
+        // The change may have altered how many operators must approve. If the approver may no longer
+        // read the ledger, the earlier number must do.
+        let after = self.client.access().since(done.verified.height.get()).settings().await;
+        let settings = after.unwrap_or(self.settings);
+        Self { settings, ..self }.report(&[proposal], &done, words, more).await
     }
 
     /// Prints that a change has taken effect or, if it still needs approvals, how the other
     /// operators can approve it. `proposals` has several entries if the change was too large for
     /// one proposal. `done` is the outcome of the last proposal. `more` holds extra fields for the
-    /// JSON output.
+    /// JSON output. With `--wait`, returns once the change is in force.
     pub(crate) async fn report(
         &self,
         proposals: &[TransactionId],
@@ -133,33 +139,34 @@ impl Council {
         words: &str,
         more: Value,
     ) -> Result {
-        let proposal = *proposals.last().expect("there must be a proposal");
-        let waits = self.approvals(proposal, done).await?;
-        if waits.is_none() {
-            settle(&self.context, &self.client, done.verified.height.get()).await;
-        }
-        let need = self.settings.approvals;
-        let counts = (waits.map(|(have, _)| have), need);
-        let mut document = outcome("quorate.access.change.v1", (proposal, done), counts);
-        document["change"] = words.into();
-        if let (Value::Object(document), Value::Object(more)) = (&mut document, more) {
-            document.extend(more);
-        }
-        self.context.output.data(&document, || match waits {
-            None => format!("{words} (from block {} on)", done.verified.height.next()),
-            Some((have, until)) => {
-                let next = |proposal| what_next(proposal, usize::from(need).saturating_sub(have), until);
-                if let [proposal] = *proposals {
-                    let next = next(proposal);
-                    return format!(
-                        "proposed {proposal}: {words}\n  approved by {have} of {need} operators; {next}"
-                    );
+        let Self { context, client, .. } = self;
+        let (id, height) = (*proposals.last().expect("there must be a proposal"), done.verified.height.get());
+        let own = json!({ "schema": "quorate.access.change.v1", "change": words });
+        let print = |stage: &Stage| {
+            let document = stage.document((id, height), self.settings.approvals, [&own, &more]);
+            context.output.data(&document, || match (stage, proposals.len()) {
+                (Stage::From(from), _) => format!("{words} (from block {from} on)"),
+                (Stage::Pending(proposal, voters), 1) => {
+                    format!("proposed {id}: {words}{}", what_next(proposals, proposal, voters))
                 }
-                let all: String =
-                    proposals.iter().map(|proposal| format!("\n  {}", next(*proposal))).collect();
-                format!("proposed in {} parts: {words}{all}", proposals.len())
+                (Stage::Pending(proposal, voters), parts) => {
+                    format!("proposed in {parts} parts: {words}{}", what_next(proposals, proposal, voters))
+                }
+            });
+        };
+        match Stage::pending(client, id, height).await? {
+            None => {
+                settle(context, client, height).await;
+                print(&Stage::From(height + 1));
             }
-        });
+            Some(stage) if context.global.waits => {
+                if !context.output.is_json() {
+                    print(&stage);
+                }
+                print(&Stage::From(wait::for_proposals(context, client, proposals, height).await?));
+            }
+            Some(stage) => print(&stage),
+        }
         Ok(())
     }
 }
@@ -169,27 +176,10 @@ pub(crate) fn proposed_already(what: impl Into<String>, proposal: TransactionId)
     Failure::new(ErrorCode::ChangeRefused)
         .what(what)
         .why(format!("other operators have not approved the proposal {proposal} yet"))
-        .fix(format!("let each of them run: quorate operator approve {proposal} --key FILE"))
-}
-
-/// Counts the distinct operators who own `keys`. One operator can own several keys. Former
-/// operators do not count.
-pub(crate) fn persons_of(operators: &[OperatorKey], keys: &[PublicKey]) -> usize {
-    let present = operators.iter().filter(|operator| keys.contains(&operator.key));
-    present.map(|operator| operator.person).collect::<BTreeSet<_>>().len()
-}
-
-/// Describes what other operators must do for `proposal` to take effect.
-pub(crate) fn what_next(proposal: TransactionId, missing: usize, until: u64) -> String {
-    // A proposal takes effect only when it gets an approval, even if it has enough of them because
-    // the required number was lowered.
-    let others =
-        if missing <= 1 { "another operator runs".to_owned() } else { format!("{missing} others run") };
-    format!(
-        "the proposal expires on {}; to approve it, {others}: quorate operator approve {proposal} --key \
-         FILE",
-        time(until)
-    )
+        .fix(format!("let each of them run: quorate proposal approve {proposal}"))
+        .fix(format!(
+            "to see who has approved, and to wait for the others: quorate proposal show {proposal} --wait"
+        ))
 }
 
 fn check_operator(operators: &[OperatorKey], own: &PublicKey) -> Result {
@@ -225,13 +215,5 @@ mod tests {
     fn a_ledger_without_operators_says_what_that_means() {
         let refused = check_operator(&[], &PublicKey([1; 32])).unwrap_err();
         assert!(refused.sentence().contains("can never change"), "{}", refused.sentence());
-    }
-
-    #[test]
-    fn a_proposal_says_what_the_others_must_run() {
-        let id = TransactionId([7; 32]);
-        let text = what_next(id, 1, 0);
-        assert!(text.contains(&format!("another operator runs: quorate operator approve {id}")), "{text}");
-        assert!(what_next(id, 3, 0).contains("3 others run"));
     }
 }

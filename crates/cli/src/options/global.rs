@@ -62,6 +62,12 @@ pub(crate) struct Global {
     /// Whether the passphrase file was given on the command line rather than in the environment.
     #[arg(skip)]
     pub(crate) has_passphrase_option: bool,
+    /// Whether the user gave `--timeout`.
+    #[arg(skip)]
+    pub(crate) has_timeout_option: bool,
+    /// Whether a command that proposes or approves a change waits until the change is in force.
+    #[arg(skip)]
+    pub(crate) waits: bool,
     /// Certificate and private key of this client (PEM), for gateways that require a client
     /// certificate
     #[arg(long, global = true, env = "QUORATE_TLS_IDENTITY", value_name = "FILE")]

@@ -215,6 +215,7 @@ fn every_command_that_signs_does_right_beside_a_liar() {
     clients(&net);
     operators(&net);
     settings(&net);
+    proposals(&net);
     members(&net);
     rotation(&net);
     recovery(&net);
@@ -350,6 +351,35 @@ fn settings(net: &Net) {
     net.said(&format!("operator withdraw {} {FIRST}", text(&proposed["proposal"])));
 }
 
+/// The liar rewords every proposal, hides spare keys, and says that one approval is enough.
+fn proposals(net: &Net) {
+    let (mallory, spare) = (net.new_key("mallory"), net.new_key("second-spare"));
+    net.agree(&format!("operator add second-spare {spare} --spare-of operator2"));
+    let id = net.json(&format!("operator add mallory {mallory} --key second-spare.pem"))["proposal"].take();
+    let (id, show) = (text(&id), format!("proposal show {} {FIRST}", &text(&id)[..8]));
+    let list = format!("proposal list {FIRST}");
+    assert_eq!(net.json(&list)["proposals"], net.truth(&list)["proposals"]);
+    let truth = net.truth(&show);
+    assert_eq!((&truth["changes"][0]["key"], &truth["approvals"]), (&json!(mallory), &json!(1)), "{truth}");
+    for shown in [net.json(&show), net.json_through(&net.lone_liar, &show)] {
+        for field in ["state", "changes", "proposer", "approvers", "approvals_needed", "until"] {
+            assert_eq!(shown[field], truth[field], "{field}");
+        }
+    }
+    net.said(&format!("proposal withdraw {} --key second-spare.pem", &id[..8]));
+    assert_eq!(net.json(&format!("proposal show {id}"))["state"], "withdrawn");
+    assert!(!net.through(&net.with_liar(), &format!("proposal show {id} --wait")).status.success());
+
+    // A gateway that leaves a proposal out of its lists cannot deny it.
+    let id = net.json(&format!("operator remove second-spare {FIRST}"))["proposal"].take();
+    net.plot.lock().unwrap().hides_proposals = true;
+    assert_eq!(net.json(&list)["proposals"][0]["id"], id);
+    assert_eq!(net.json_through(&net.lone_liar, &format!("proposal show {}", text(&id)))["state"], "pending");
+    let approved = net.said(&format!("proposal approve {} --wait {SECOND}", &text(&id)[..32]));
+    assert!(approved.contains(&format!("operator second-spare ({spare}) leaves")), "{approved}");
+    net.plot.lock().unwrap().hides_proposals = false;
+}
+
 fn members(net: &Net) {
     // With f = 0, as the liar has it, the ledger would give another reason.
     let line = format!("member remove node3 {FIRST}");
@@ -382,6 +412,8 @@ fn members(net: &Net) {
     assert_eq!(added["arithmetic"], "5 members -> tolerates f=1 faulty; commits need 4 signatures");
     let (listed, vote) = (net.said("member list -q"), net.local("key show eve/vote.pem"));
     assert!(["eve joins", &vote, "127.77.239.2:7238"].iter().all(|part| listed.contains(part)), "{listed}");
+    let show = format!("proposal show {}", text(&added["proposal"]));
+    assert_eq!(net.json(&show)["changes"], net.truth(&show)["changes"]);
     net.said(&format!("member withdraw {} {FIRST}", text(&added["proposal"])));
     eve.kill().unwrap();
     eve.wait().unwrap();

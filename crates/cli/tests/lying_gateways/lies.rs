@@ -22,6 +22,8 @@ pub(crate) struct Plot {
     pub(crate) other_operator: Vec<u8>,
     /// The liar claims to run on the data directory and with the keys of this READY.
     pub(crate) ready: v1::Ready,
+    /// The liar leaves proposals out of its lists, instead of rewording them.
+    pub(crate) hides_proposals: bool,
 }
 
 pub(crate) fn lies(plot: Arc<Mutex<Plot>>) -> Box<Lie> {
@@ -63,6 +65,7 @@ fn access(found: &mut v1::Access, plot: &Plot) {
     for operator in found.operators.iter_mut().filter(|operator| operator.name == "ann") {
         operator.key.clone_from(&plot.other_operator);
     }
+    found.proposals.retain(|_| !plot.hides_proposals);
     for proposal in &mut found.proposals {
         let client = NamedKey { name: INVENTED.to_owned(), key: PublicKey([9; 32]) };
         let pending = PendingAccess::from_bytes(&proposal.pending).unwrap();

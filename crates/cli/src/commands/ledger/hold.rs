@@ -9,6 +9,7 @@ use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
+use crate::governance::wait::Wait;
 use crate::guarded::{catch_signals, code, reap_orphans};
 use crate::key_names::KeyNames;
 use crate::options::duration;
@@ -68,6 +69,8 @@ pub(crate) enum Lease {
     End {
         /// Name of the lock
         name: String,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Show who holds a lock now, and until when
     ///

@@ -5,11 +5,12 @@ mod file;
 mod keys;
 mod show;
 
-use super::member;
+use super::proposal::{self, Group};
 use crate::clock::millis;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{self, Council};
+use crate::governance::wait::Wait;
 use crate::governance::{decide, recent, settle, submit_call, words};
 use crate::names::word;
 use crate::options::duration;
@@ -42,16 +43,22 @@ pub(crate) enum Access {
         /// already registered are skipped
         #[arg(long, conflicts_with = "name")]
         file: Option<PathBuf>,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Permanently remove a client, including its current and former keys
     Remove {
         /// Name or key of the client
         client: String,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Refuse the transactions of a client until it is unfrozen
     Freeze {
         /// Name or key of the client
         client: String,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Accept the transactions of a frozen client again
     ///
@@ -60,6 +67,8 @@ pub(crate) enum Access {
     Unfreeze {
         /// Name or key of the client
         client: String,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Replace your own client key
     ///
@@ -109,6 +118,8 @@ pub(crate) enum Operators {
         /// approves with several keys counts only once
         #[arg(long, value_name = "OPERATOR")]
         spare_of: Option<String>,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Remove an operator's key, and the proposals that this key has signed
     ///
@@ -120,22 +131,33 @@ pub(crate) enum Operators {
         /// Remove every key of this person, including spare keys
         #[arg(long)]
         all_keys: bool,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Set how many operators must approve each change
     Approvals {
         /// The number of approvals that a change needs
         number: u16,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Change who may read and write, or how long members wait for a primary
-    Set(Settings),
-    /// Approve a change that another operator proposed
-    Approve {
-        /// Id of the proposal, from `operator list` or `member list`
-        id: String,
+    Set {
+        #[command(flatten)]
+        settings: Settings,
+        #[command(flatten)]
+        wait: Wait,
     },
-    /// Take back a change that you proposed
+    /// The same as `proposal approve`
+    Approve {
+        /// Id of the proposal, from `proposal list`
+        id: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// The same as `proposal withdraw`
     Withdraw {
-        /// Id of the proposal, from `operator list` or `member list`
+        /// Id of the proposal, from `proposal list`
         id: String,
     },
 }
@@ -183,17 +205,23 @@ impl From<Registry> for RegistryMode {
 
 pub(crate) async fn run(context: &Context, command: Access) -> Result {
     match command {
-        Access::Add { name, public, file } => {
+        Access::Add { name, public, file, wait } => {
             let clients = match (name, public, file) {
                 (Some(name), Some(public), _) => vec![named_key(context, name, &public)?],
                 (_, _, Some(file)) => file::read(&file)?,
                 _ => unreachable!("clap requires a name with a key, or a file"),
             };
-            add::run(context, clients).await
+            add::run(&wait.onto(context), clients).await
         }
-        Access::Remove { client } => change_client(context, &client, AccessChange::RemoveClient).await,
-        Access::Freeze { client } => change_client(context, &client, AccessChange::FreezeClient).await,
-        Access::Unfreeze { client } => change_client(context, &client, AccessChange::UnfreezeClient).await,
+        Access::Remove { client, wait } => {
+            change_client(&wait.onto(context), &client, AccessChange::RemoveClient).await
+        }
+        Access::Freeze { client, wait } => {
+            change_client(&wait.onto(context), &client, AccessChange::FreezeClient).await
+        }
+        Access::Unfreeze { client, wait } => {
+            change_client(&wait.onto(context), &client, AccessChange::UnfreezeClient).await
+        }
         Access::Rotate { to, at_once } => rotate(context, &to, at_once).await,
         Access::List { former } => show::clients(context, former).await,
         Access::Show { client, receipt } => show::client(context, &client, receipt.as_deref()).await,
@@ -201,24 +229,28 @@ pub(crate) async fn run(context: &Context, command: Access) -> Result {
 }
 
 pub(crate) async fn run_operators(context: &Context, command: Operators) -> Result {
-    let change = match command {
-        Operators::List => return show::operators(context).await,
-        Operators::Approve { id } => return member::approve(context, &id, None).await,
-        Operators::Withdraw { id } => return member::withdraw(context, &id).await,
-        Operators::Add { name, public, spare_of } => {
+    match command {
+        Operators::List => show::operators(context).await,
+        Operators::Approve { id, wait } => {
+            proposal::approve(&wait.onto(context), &id, None, Group::MemberOrOperator).await
+        }
+        Operators::Withdraw { id } => proposal::withdraw(context, &id, Group::MemberOrOperator).await,
+        Operators::Add { name, public, spare_of, wait } => {
+            let context = &wait.onto(context);
             let operator = named_key(context, name, &public)?;
             let council = Council::meet(context).await?;
             let other = spare_of.map(|other| keys::operator(context, &council.operators, &other));
             let change = AccessChange::AddOperator { operator, spare_of: other.transpose()? };
-            return council.decide(change).await;
+            council.decide(change).await
         }
-        Operators::Remove { operator, all_keys } => {
-            return remove_operator(context, &operator, all_keys).await;
+        Operators::Remove { operator, all_keys, wait } => {
+            remove_operator(&wait.onto(context), &operator, all_keys).await
         }
-        Operators::Approvals { number } => AccessChange::SetApprovals(number),
-        Operators::Set(settings) => return set(context, &settings).await,
-    };
-    decide(context, change).await
+        Operators::Approvals { number, wait } => {
+            decide(&wait.onto(context), AccessChange::SetApprovals(number)).await
+        }
+        Operators::Set { settings, wait } => set(&wait.onto(context), &settings).await,
+    }
 }
 
 /// Removes the key that `operator` names or, with `all_keys`, every key of that person.
@@ -330,6 +362,8 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("skipped?", "integer"),
             ("proposals?", "strings"),
             ("remaining_keys?", "strings"),
+            ("kind?", "string"),
+            ("changes?", "objects"),
         ],
     ),
     ("client.list", &[("height", "integer"), ("registry", "string"), ("clients", "objects")], &[]),
@@ -346,6 +380,6 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("operators", "objects"),
             ("proposals", "objects"),
         ],
-        &[],
+        &[("other_proposals?", "objects")],
     ),
 ];

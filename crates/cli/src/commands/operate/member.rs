@@ -7,25 +7,25 @@ pub(super) mod recovery;
 mod request;
 mod rotation;
 
-use crate::clock::wall_ms;
+use super::proposal::{self, Group};
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
-use crate::governance::{as_operator, decide, recent, submit_call};
+use crate::governance::proposal::Proposal;
+use crate::governance::voters::Voters;
+use crate::governance::wait::{self, Wait};
+use crate::governance::{Stage, as_operator, council, decide, recent, seats, submit_call, what_next};
 use crate::names::word;
 use crate::options::NodeFile;
-use crate::outcome::txid;
 use crate::schema::{Document, Fields};
 use clap::Subcommand;
-use list::{Tally, arithmetic_after, in_words, joiner_document, joiner_lines};
 use quorate_client::{Client, Membership, ProvenOutcome};
 use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{
-    AccessChange, Change, ErrorCode, Governance, MemberSet, Pending, Ready, Refusal, Seat, TransactionId,
-    governance,
+    AccessChange, Change, ErrorCode, Governance, MemberSet, Ready, Refusal, Seat, TransactionId, governance,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Debug, Subcommand)]
@@ -84,6 +84,8 @@ pub(crate) enum Command {
         /// Number of faulty members to tolerate after the change; unchanged by default
         #[arg(long)]
         faults: Option<u16>,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Change a member's peer address or client API address
     #[command(group(clap::ArgGroup::new("addresses").required(true).multiple(true).args(["peer", "api"])))]
@@ -96,19 +98,23 @@ pub(crate) enum Command {
         /// URL of the node's client API
         #[arg(long, value_name = "URL")]
         api: Option<String>,
+        #[command(flatten)]
+        wait: Wait,
     },
-    /// Approve a change that another operator proposed
+    /// The same as `proposal approve`
     Approve {
-        /// Id of the proposal, from `member list`
+        /// Id of the proposal, from `proposal list`
         id: String,
         /// Statement that `member ready` printed on the new member's machine. By default, the
         /// command fetches the statement from the new member's client API
         #[arg(long, value_name = "TEXT")]
         ready: Option<String>,
+        #[command(flatten)]
+        wait: Wait,
     },
-    /// Take back a change that you proposed
+    /// The same as `proposal withdraw`
     Withdraw {
-        /// Id of the proposal, from `member list`
+        /// Id of the proposal, from `proposal list`
         id: String,
     },
 }
@@ -128,10 +134,12 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
             let config = load_config(&file)?;
             rotation::rotate(&context.near(&config, true)?, &config).await
         }
-        Command::Remove { name, faults } => remove(context, name, faults).await,
-        Command::Address { name, peer, api } => address(context, name, (peer, api)).await,
-        Command::Approve { id, ready } => approve(context, &id, ready.as_deref()).await,
-        Command::Withdraw { id } => withdraw(context, &id).await,
+        Command::Remove { name, faults, wait } => remove(&wait.onto(context), name, faults).await,
+        Command::Address { name, peer, api, wait } => address(&wait.onto(context), name, (peer, api)).await,
+        Command::Approve { id, ready, wait } => {
+            proposal::approve(&wait.onto(context), &id, ready.as_deref(), Group::MemberOrOperator).await
+        }
+        Command::Withdraw { id } => proposal::withdraw(context, &id, Group::MemberOrOperator).await,
     }
 }
 
@@ -154,6 +162,8 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
     })
 }
 
+/// Proposes `change`, and prints the outcome. If `context` comes from [`Wait::onto`], waits as the
+/// user asks.
 async fn propose(
     context: &Context,
     client: &Client,
@@ -161,50 +171,61 @@ async fn propose(
     change: Change,
     ready: Option<Ready>,
 ) -> Result {
-    let words = in_words(&change);
-    let waits = |pending: &Pending| pending.change == change && pending.until.0 > wall_ms();
-    if let Some((id, _)) = known.proposals.iter().find(|(_, pending)| waits(pending)) {
-        return Err(Failure::new(ErrorCode::ChangeRefused)
-            .what(format!("this change is proposed already: {words}"))
-            .why(format!("other operators have not approved the proposal {id} yet"))
-            .fix(format!("let each of them run: quorate member approve {id}")));
+    let same = known.proposals.iter().filter(|(_, pending)| pending.change == change);
+    let same: Vec<Proposal> = same.map(|(id, pending)| Proposal::of_members(*id, pending.clone())).collect();
+    if !same.is_empty() {
+        let voters = Voters::proven(client, client.access().since(known.height.get()), &same).await?;
+        if let Some(other) = same.iter().find(|other| !other.has_expired(client) && !voters.is_stuck(other)) {
+            let what = format!("this change is proposed already: {}", seats::in_words(&change));
+            return Err(council::proposed_already(what, other.id));
+        }
     }
     let done = submit(context, client, &Governance::Propose { change: change.clone(), ready }).await?;
-    report(context, client, "quorate.member.propose.v1", (done.verified.id, &done), (&known.set, &change))
-        .await
+    let more = json!({ "schema": "quorate.member.propose.v1" });
+    report(context, client, (done.verified.id, &done), (seats::newest(known), &change), more).await
 }
 
 /// Prints the block at which a change takes effect, or says that the change still needs approvals.
-/// `before` holds the members before `change`.
+/// `before` holds the members before `change`, and `more` holds extra fields for the JSON output.
 async fn report(
     context: &Context,
     client: &Client,
-    schema: &str,
-    (proposal, done): (TransactionId, &ProvenOutcome),
+    (id, done): (TransactionId, &ProvenOutcome),
     (before, change): (&MemberSet, &Change),
+    more: Value,
 ) -> Result {
-    let (words, joiner, after) = (in_words(change), joiner_lines(change), arithmetic_after(before, change));
-    let access = client.access().since(done.verified.height.get());
-    // Look the proposal up by its id, because a gateway can leave it out of a list.
-    let waits = access.member_proposal(proposal).await?;
-    let mut known = access.membership().await?;
-    known.proposals = Vec::from_iter(waits.clone().map(|pending| (proposal, pending)));
-    let tally = Tally::of(client, &known).await;
-    let waits = waits.map(|pending| tally.count(&pending));
-    let from = known.next.as_ref().map_or(known.set.after, |next| next.after).next();
-    let document = json!({
-        "schema": schema, "proposal": proposal.to_string(), "height": done.verified.height.get(), "change": words,
-        "arithmetic": after, "approvals": waits, "joiner": joiner_document(change),
-        "approvals_needed": known.approvals, "effective_from": waits.is_none().then_some(from.get()),
+    let (words, after) = (seats::in_words(change), seats::arithmetic_after(before, change));
+    let (joiner, height) = (seats::joiner_lines(change), done.verified.height.get());
+    let pending = Stage::pending(client, id, height).await?;
+    let known = client.access().since(height).membership().await?;
+    let stage = pending.unwrap_or_else(|| Stage::From(wait::effective_from(client, &known, height)));
+    let own = json!({
+        "schema": "quorate.member.approve.v1", "change": words, "arithmetic": after,
+        "joiner": seats::joiner_document(change),
     });
-    context.output.data(&document, || match waits {
-        Some(have) => {
-            let need = known.approvals;
-            format!(
-                "proposed {proposal}: {words}, approved by {have} of {need} operators{joiner}\n  then {after}"
-            )
+    let document = |stage: &Stage| stage.document((id, height), known.approvals, [&own, &more]);
+    if !(context.global.waits && context.output.is_json()) {
+        context.output.data(&document(&stage), || match &stage {
+            Stage::Pending(proposal, voters) => {
+                format!(
+                    "proposed {id}: {words}{joiner}\n  then {after}{}",
+                    what_next(&[id], proposal, voters)
+                )
+            }
+            Stage::From(from) => format!("{words} from block {from} on{joiner}\n  {after}"),
+        });
+    }
+    let from = match (stage, context.global.waits) {
+        (Stage::Pending(..), true) => wait::for_proposals(context, client, &[id], height).await?,
+        (Stage::From(_), true) => wait::for_epoch(context, client, height).await?,
+        (Stage::Pending(..), false) => return Ok(()),
+        (Stage::From(_), false) => {
+            wait::estimate(context, &known, &format!("quorate proposal show {id} --wait"));
+            return Ok(());
         }
-        None => format!("{words} from block {from} on{joiner}\n  {after}"),
+    };
+    context.output.data(&document(&Stage::From(from)), || {
+        format!("{words}: the next epoch has begun with block {from}")
     });
     Ok(())
 }
@@ -233,17 +254,10 @@ async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result 
     })
 }
 
-/// Returns the peer address and the client API address of `seat`. If the ledger's state lacks an
-/// address, takes that address from the genesis.
+/// Returns the peer address and the client API address of `seat`.
 fn addresses(client: &Client, seat: &Seat) -> (String, String) {
-    let trust = client.trust();
-    let in_genesis = trust.genesis().members.iter().find(|member| member.name == seat.member.name);
-    let or = |own: &String, other: Option<&String>| match own.is_empty() {
-        false => own.clone(),
-        true => other.cloned().unwrap_or_default(),
-    };
-    let (peer, api) = (in_genesis.map(|member| &member.peer), in_genesis.map(|member| &member.api));
-    (or(&seat.peer, peer), or(&seat.api, api))
+    let Seat { peer, api, .. } = seats::with_addresses(&client.trust(), seat);
+    (peer, api)
 }
 
 /// Changes the peer address or the client API address of `member`.
@@ -280,31 +294,23 @@ fn store(dir: &Path) -> Result<StoreAt> {
     quorate_node::store_at(dir).map_err(|error| Failure::new(error.code()).what(error.to_string()))
 }
 
-/// Approves the proposal `id`, which may be a membership change or any other operator proposal.
-pub(crate) async fn approve(context: &Context, id: &str, ready: Option<&str>) -> Result {
-    let client = client(context).await?;
-    let proposal = txid(id)?;
-    let proven = recent::newest(&client).await?;
-    let Some(pending) = proven.member_proposal(proposal).await? else {
-        return crate::governance::approve(context, proven, &client, proposal).await;
-    };
-    let known = proven.membership().await?;
-    let send = async |ready| submit(context, &client, &Governance::Approve { proposal, ready }).await;
-    let done = ready::approve_with(context, &client, &pending.change, ready, send).await?;
-    report(context, &client, "quorate.member.approve.v1", (proposal, &done), (&known.set, &pending.change))
-        .await
+/// Approves `proposal`, a change of members that is pending after block `height`.
+pub(super) async fn approve(
+    context: &Context,
+    (client, height): (&Client, u64),
+    (proposal, change): (TransactionId, &Change),
+    ready: Option<&str>,
+    more: Value,
+) -> Result {
+    let known = client.access().since(height).membership().await?;
+    let send = async |ready| submit(context, client, &Governance::Approve { proposal, ready }).await;
+    let done = ready::approve_with(context, client, change, ready, send).await?;
+    report(context, client, (proposal, &done), (seats::newest(&known), change), more).await
 }
 
-/// Withdraws the operator's own proposal `id`, whatever kind of change it contains.
-pub(crate) async fn withdraw(context: &Context, id: &str) -> Result {
-    let client = client(context).await?;
-    let proposal = txid(id)?;
-    let done = submit(context, &client, &Governance::Withdraw { proposal }).await?;
-    let document = json!({
-        "schema": "quorate.member.withdraw.v1", "proposal": id, "height": done.verified.height.get(),
-    });
-    context.output.data(&document, || format!("withdrawn {id}"));
-    Ok(())
+/// Withdraws `proposal`, whatever kind of change it contains. Returns the block that did so.
+pub(super) async fn withdraw(context: &Context, client: &Client, proposal: TransactionId) -> Result<u64> {
+    Ok(submit(context, client, &Governance::Withdraw { proposal }).await?.verified.height.get())
 }
 
 const CHANGE: Fields = &[
@@ -319,7 +325,7 @@ const CHANGE: Fields = &[
 ];
 
 pub(super) const DOCUMENTS: &[Document] = &[
-    ("member.approve", CHANGE, &[]),
+    ("member.approve", CHANGE, &[("kind?", "string"), ("changes?", "objects")]),
     (
         "member.list",
         &[
@@ -332,11 +338,12 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("epoch_ends_after", "any"),
             ("evidence?", "string"),
             ("proposals", "objects"),
+            ("other_proposals?", "strings"),
         ],
         &[],
     ),
     ("member.propose", CHANGE, &[]),
     ("member.ready", &[("ready", "string"), ("height", "integer")], &[]),
     ("member.request", &[("request", "string"), ("name", "string"), ("vote", "string")], &[]),
-    ("member.withdraw", &[("proposal", "hash"), ("height", "integer")], &[]),
+    ("member.withdraw", &[("proposal", "hash"), ("height", "integer")], &[("change?", "string")]),
 ];

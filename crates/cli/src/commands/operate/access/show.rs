@@ -4,14 +4,15 @@ use super::keys;
 use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::council::{persons_of, what_next};
-use crate::governance::{recent, rights_document, rights_text, words};
+use crate::governance::proposal::{Matter, Proposal, pending};
+use crate::governance::voters::Voters;
+use crate::governance::{recent, rights_document, rights_text, seats, words};
 use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
-use quorate_client::{AccessProposal, AccessSettings, ClientKey, OperatorKey};
+use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{ErrorCode, LedgerTime, RegistryMode};
+use quorate_types::{ErrorCode, LedgerTime, MemberSet, RegistryMode};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -72,25 +73,35 @@ pub(super) async fn operators(context: &Context) -> Result {
     let proven = recent::newest(&client).await.ok();
     let access = proven.unwrap_or(client.access());
     let settings = access.settings().await?;
-    let (operators, proposals) = (access.operators().await?, access.proposals().await?);
-    let keys = proposals
-        .iter()
-        .flat_map(|proposal| words::keys_in(&proposal.pending.changes).chain([proposal.pending.proposer]));
+    let operators = access.operators().await?;
+    let mut proposals = match proven {
+        Some(access) => pending(&client, access).await?,
+        None => access.proposals().await?.into_iter().map(Proposal::from).collect(),
+    };
+    let is_other = |proposal: &Proposal| !matches!(proposal.matter, Matter::Access(_));
+    proposals.sort_by_key(is_other);
+    let (own, others) = proposals.split_at(proposals.partition_point(|proposal| !is_other(proposal)));
+    let known = if others.is_empty() { None } else { Some(access.membership().await?) };
+    let keys = proposals.iter().flat_map(Proposal::keys);
     let spares = operators.iter().filter(|operator| operator.person != operator.key);
     let keys = keys.chain(spares.map(|operator| operator.person));
     let names = match proven {
         Some(access) => KeyNames::proven(&client.trust(), access, keys).await?,
         None => KeyNames::of(&client, keys).await,
     };
+    let voters = Voters::new(settings.approvals, operators, names);
     let timeouts = settings.view_timeouts;
     let document = json!({
         "schema": "quorate.operator.list.v1", "height": settings.height,
         "approvals_needed": settings.approvals, "registry": settings.registry.name(),
         "view_timeout_ms": timeouts.first_ms, "view_timeout_max_ms": timeouts.longest_ms,
-        "operators": operators.iter().map(|one| operator_document(one, &names)).collect::<Vec<_>>(),
-        "proposals": proposals.iter().map(|one| proposal_document(one, &names, &operators)).collect::<Vec<_>>(),
+        "operators": voters.operators.iter().map(|one| operator_document(one, &voters.names)).collect::<Vec<_>>(),
+        "proposals": own.iter().map(|one| proposal_document(one, &voters)).collect::<Vec<_>>(),
+        "other_proposals": others.iter().map(|one| voters.describe(one, json!({}))).collect::<Vec<_>>(),
     });
-    context.output.data(&document, || text(&settings, &operators, &proposals, &names));
+    context
+        .output
+        .data(&document, || text(&settings, &voters, &proposals, known.as_ref().map(seats::newest)));
     Ok(())
 }
 
@@ -103,25 +114,19 @@ fn operator_document(operator: &OperatorKey, names: &KeyNames) -> Value {
     })
 }
 
-fn proposal_document(
-    AccessProposal { id, pending, .. }: &AccessProposal,
-    names: &KeyNames,
-    operators: &[OperatorKey],
-) -> Value {
-    let change = |one| words::one_of(one, &pending.changes, names, operators);
-    json!({
-        "id": id.to_string(), "proposer": public_key_to_text(&pending.proposer),
-        "changes": pending.changes.iter().map(change).collect::<Vec<_>>(),
-        "approvals": persons_of(operators, &pending.approvals), "until": time(pending.until.0),
-    })
+fn proposal_document(proposal: &Proposal, voters: &Voters) -> Value {
+    let all = if let Matter::Access(all) = &proposal.matter { &all[..] } else { &[] };
+    let change = |one| words::one_of(one, all, &voters.names, &voters.operators);
+    voters.describe(proposal, json!({ "changes": all.iter().map(change).collect::<Vec<_>>() }))
 }
 
 fn text(
     settings: &AccessSettings,
-    operators: &[OperatorKey],
-    proposals: &[AccessProposal],
-    names: &KeyNames,
+    voters: &Voters,
+    proposals: &[Proposal],
+    members: Option<&MemberSet>,
 ) -> String {
+    let Voters { operators, names, .. } = voters;
     if operators.is_empty() {
         return "there are no operators, so clients, members and settings can never change".to_owned();
     }
@@ -145,17 +150,6 @@ fn text(
         };
         lines.push(format!("{:<12} {}{spare}", word(&operator.name), public_key_to_text(&operator.key)));
     }
-    for AccessProposal { id, pending, .. } in proposals {
-        let have = persons_of(operators, &pending.approvals);
-        lines.push(format!(
-            "proposed {id}: {}\n  by {}, approved by {have} of {need}; {}",
-            words::changes(&pending.changes, names, operators),
-            names.author(&pending.proposer),
-            what_next(*id, usize::from(need).saturating_sub(have), pending.until.0)
-        ));
-        if words::is_abbreviated(&pending.changes) {
-            lines.push("  to see each new client: quorate operator list -o json".to_owned());
-        }
-    }
+    lines.extend(proposals.iter().map(|proposal| voters.entry(proposal, members)));
     lines.join("\n")
 }

@@ -1,0 +1,225 @@
+//! `quorate proposal`: lists, shows, approves and withdraws proposals of every kind.
+
+mod show;
+
+use super::member;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::governance::council::Council;
+use crate::governance::proposal::{Matter, Prefix, Proposal, look};
+use crate::governance::voters::Voters;
+use crate::governance::wait::Wait;
+use crate::governance::{as_operator, details, fate};
+use crate::schema::{Document, Fields};
+use clap::Subcommand;
+use quorate_client::Client;
+use quorate_types::{ErrorCode, Refusal};
+use serde_json::{Value, json};
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the proposals that wait for approvals, and say which of them lack yours
+    List,
+    /// Show everything that a proposal will change, who has approved it, and when it expires
+    ///
+    /// The answer comes from a proven state. With a whole id, the command also says what became of
+    /// a proposal that is no longer pending.
+    Show {
+        /// Id of the proposal, or its first digits
+        id: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Approve a change that another operator proposed
+    ///
+    /// An approval cannot be taken back, so read the proposal first with `proposal show`.
+    #[command(
+        after_help = "Example:\n  quorate proposal show 53c68f2d\n  quorate proposal approve ID --key \
+                      operator.pem --wait"
+    )]
+    Approve {
+        /// Id of the proposal, or at least its first 32 digits
+        id: String,
+        /// Statement that `member ready` printed on a new member's machine. By default, the command
+        /// fetches the statement from the new member's client API
+        #[arg(long, value_name = "TEXT")]
+        ready: Option<String>,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Take back a change that you proposed
+    Withdraw {
+        /// Id of the proposal, or its first digits
+        id: String,
+    },
+}
+
+/// The group whose `approve` or `withdraw` the user called. The groups differ only in their output.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    Proposal,
+    MemberOrOperator,
+}
+
+pub(crate) async fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::List => show::list(context).await,
+        Command::Show { id, wait } => show::one(&wait.onto(context), &id).await,
+        Command::Approve { id, ready, wait } => {
+            approve(&wait.onto(context), &id, ready.as_deref(), Group::Proposal).await
+        }
+        Command::Withdraw { id } => withdraw(context, &id, Group::Proposal).await,
+    }
+}
+
+/// A pending proposal, and what a command needs to act on it.
+struct Found {
+    client: Client,
+    /// The block whose state holds the proposal.
+    height: u64,
+    proposal: Proposal,
+    voters: Voters,
+}
+
+/// Connects as an operator, and finds the pending proposal with the id `prefix`.
+async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
+    let client = as_operator(context).client(None).await?;
+    let height = client.access().newest().await?.height;
+    let id = prefix.resolve(&client, client.access().since(height)).await?;
+    let now = look(&client, id, height).await?;
+    let Some(proposal) = now.pending(&client).cloned() else {
+        return Err(match fate::of_id(context, &client, id, &now).await {
+            Ok(ended) => ended.failure(format!("the proposal {id} is not pending")),
+            Err(failure) if failure.code == ErrorCode::NotFound => failure.recoded(ErrorCode::ChangeRefused),
+            Err(failure) => failure,
+        });
+    };
+    let access = client.access().since(now.height);
+    let voters = Voters::proven(&client, access, std::slice::from_ref(&proposal)).await?;
+    Ok(Found { client, height: now.height, proposal, voters })
+}
+
+/// Prints what the proposal `id` changes, and approves it.
+pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, group: Group) -> Result {
+    let Found { client, height, proposal, voters } = find(context, &Prefix::read_to_approve(id)?).await?;
+    let details = details::of((&client, height), &voters, &proposal, true).await?;
+    let mut more = json!({ "kind": proposal.kind(), "changes": show::documents(&details) });
+    if group == Group::Proposal {
+        more["schema"] = "quorate.proposal.approve.v1".into();
+    }
+    if !context.output.is_json() {
+        let (id, by) = (proposal.id, voters.named(&proposal.proposer));
+        let text = format!("approving {id}, proposed by {by}\n{}", show::changes(&details));
+        match group {
+            Group::Proposal => context.output.data(&Value::Null, || text),
+            Group::MemberOrOperator => context.output.note(text),
+        }
+    }
+    let approved = match &proposal.matter {
+        Matter::Members(change) => {
+            member::approve(context, (&client, height), (proposal.id, change), ready, more).await
+        }
+        Matter::Access(_) => {
+            let council = Council::of(context, client.clone(), client.access().since(height)).await?;
+            council.approve(proposal.id, &voters.words(&proposal), more).await
+        }
+    };
+    approved.map_err(|failure| with_way_out(failure, &proposal, &voters))
+}
+
+/// Withdraws the operator's own proposal `id`.
+pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Result {
+    let Found { client, proposal, voters, .. } = find(context, &Prefix::read(id)?).await?;
+    let withdrawn = match proposal.matter {
+        Matter::Members(_) | Matter::Access(_) => member::withdraw(context, &client, proposal.id).await,
+    };
+    let height = withdrawn.map_err(|failure| with_way_out(failure, &proposal, &voters))?;
+    let schema = match group {
+        Group::Proposal => "quorate.proposal.withdraw.v1",
+        Group::MemberOrOperator => "quorate.member.withdraw.v1",
+    };
+    let (id, words) = (proposal.id.to_string(), voters.words(&proposal));
+    let document = json!({ "schema": schema, "proposal": id, "height": height, "change": words });
+    context.output.data(&document, || format!("withdrawn {id}: {words}"));
+    Ok(())
+}
+
+/// If the ledger has refused to approve or withdraw `proposal`, says who can do what about it.
+fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failure {
+    let id = proposal.id;
+    let mut refusals = (1..).map_while(Refusal::from_code);
+    match refusals.find(|refusal| failure.is_why(refusal)) {
+        None | Some(Refusal::NotReady) => failure,
+        Some(Refusal::AlreadyApproved) => {
+            let failure =
+                failure.what(format!("the proposal has {}, and yours is one", voters.progress(proposal)));
+            voters.next_steps(proposal).into_iter().fold(failure, Failure::fix)
+        }
+        Some(Refusal::NotTheProposer) => failure.fix(voters.way_out(proposal)),
+        Some(Refusal::NoSuchProposal) => {
+            failure.fix(format!("see what became of it: quorate proposal show {id}"))
+        }
+        Some(Refusal::ChangePending) => {
+            failure.fix("approve again once the next epoch has begun; to see when: quorate member list")
+        }
+        Some(Refusal::NotAnOperator) => failure
+            .fix("sign with the key of an operator: --key FILE")
+            .fix(format!("if you did, see which key in the proposal has left: quorate proposal show {id}")),
+        Some(_) => failure
+            .what("the proposal cannot be carried out as the ledger stands, so this approval does not count")
+            .fix(voters.way_out(proposal))
+            .fix("then propose what is still wanted"),
+    }
+}
+
+/// The fields that `proposal show` has in common with each entry of `proposal list`.
+const PROPOSAL: Fields = &[
+    ("id", "hash"),
+    ("kind", "string"),
+    ("change", "string"),
+    ("proposer", "string"),
+    ("proposer_name", "any"),
+    ("approvals", "integer"),
+    ("approvals_needed", "integer"),
+    ("approvers", "objects"),
+    ("not_approved", "objects"),
+    ("needs_your_approval", "any"),
+    ("stuck", "boolean"),
+    ("until", "time"),
+    ("until_ms", "integer"),
+];
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "proposal.approve",
+        &[
+            ("proposal", "hash"),
+            ("kind", "string"),
+            ("height", "integer"),
+            ("change", "string"),
+            ("changes", "objects"),
+            ("approvals", "any"),
+            ("approvals_needed", "integer"),
+            ("effective_from", "any"),
+        ],
+        &[("arithmetic?", "string"), ("joiner?", "any")],
+    ),
+    (
+        "proposal.list",
+        &[("height", "integer"), ("approvals_needed", "integer"), ("proposals", "objects")],
+        &[],
+    ),
+    (
+        "proposal.show",
+        PROPOSAL,
+        &[
+            ("state", "string"),
+            ("height", "integer"),
+            ("changes", "objects"),
+            ("obstacles", "strings"),
+            ("in_force", "boolean"),
+            ("effective_from", "any"),
+        ],
+    ),
+    ("proposal.withdraw", &[("proposal", "hash"), ("height", "integer"), ("change", "string")], &[]),
+];

@@ -1,0 +1,304 @@
+//! Compares a proposal with the proven state: what it would change, from which value to which, and
+//! what stands in its way.
+
+use super::proposal::{Matter, Proposal, prove};
+use super::voters::Voters;
+use super::{seats, words};
+use crate::failure::Result;
+use crate::names::{word, words as list};
+use quorate_client::{AccessSettings, Client, KeyRights};
+use quorate_crypto::public_key_to_text;
+use quorate_types::{
+    AccessChange, Change, Lease, MemberSet, NamedKey, PublicKey, Quorums, Refusal, Seat, StateKey,
+};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How many leaves one proof covers.
+const AT_ONCE: usize = 64;
+
+/// One change of a proposal.
+pub(crate) struct Detail {
+    /// What the change does. Further lines begin with two spaces.
+    pub(crate) text: String,
+    pub(crate) document: Value,
+    /// Whether the state is already as the change would leave it.
+    pub(crate) holds: bool,
+    /// Why the ledger would refuse the change. The ledger has further reasons, and the last word.
+    pub(crate) obstacle: Option<String>,
+}
+
+/// The parts of the state that a proposal touches.
+struct Facts<'v> {
+    voters: &'v Voters,
+    settings: AccessSettings,
+    members: MemberSet,
+    rights: BTreeMap<PublicKey, KeyRights>,
+    leases: BTreeMap<Vec<u8>, Lease>,
+    /// Whether the state is the one before the change, so that its values are the old ones.
+    is_before: bool,
+}
+
+/// Describes each change of `proposal`, from proven states at `height` or later. If the proposal
+/// `is_pending`, also names the values that it replaces.
+pub(crate) async fn of(
+    (client, height): (&Client, u64),
+    voters: &Voters,
+    proposal: &Proposal,
+    is_pending: bool,
+) -> Result<Vec<Detail>> {
+    let access = client.access().since(height);
+    let (mut keys, mut names) = (BTreeSet::new(), BTreeSet::new());
+    match &proposal.matter {
+        Matter::Members(change) => keys.extend(change.add.iter().flat_map(|one| [one.vote, one.transport])),
+        Matter::Access(changes) => {
+            keys.extend(words::keys_in(changes));
+            for change in changes {
+                match change {
+                    AccessChange::AddClient(new) | AccessChange::AddOperator { operator: new, .. } => {
+                        keys.insert(new.key);
+                    }
+                    AccessChange::EndLease(name) => drop(names.insert(name)),
+                    _ => {}
+                }
+            }
+        }
+    }
+    let keys = Vec::from_iter(keys);
+    let (settings, known, rights) =
+        tokio::try_join!(access.settings(), access.membership(), access.rights_of(&keys))?;
+    let mut leases = BTreeMap::new();
+    for some in Vec::from_iter(names).chunks(AT_ONCE) {
+        let read =
+            prove(client, &Vec::from_iter(some.iter().map(|name| StateKey::Lease(name))), height).await?;
+        leases
+            .extend(some.iter().enumerate().filter_map(|(at, name)| Some((name.to_vec(), read.lease(at)?))));
+    }
+    let (trust, mut members) = (client.trust(), seats::newest(&known).clone());
+    members.seats = members.seats.iter().map(|seat| seats::with_addresses(&trust, seat)).collect();
+    let rights = rights.into_iter().map(|rights| (rights.key, rights)).collect();
+    let facts = Facts { voters, settings, members, rights, leases, is_before: is_pending };
+    Ok(match &proposal.matter {
+        Matter::Members(change) => vec![facts.members(change)],
+        Matter::Access(changes) => facts.access(changes),
+    })
+}
+
+impl Facts<'_> {
+    fn seat(&self, name: &str) -> Option<&Seat> {
+        self.members.seats.iter().find(|seat| seat.member.name == name)
+    }
+
+    /// Says why `key` cannot be registered, if it belongs or belonged to a client or an operator.
+    fn taken(&self, key: &PublicKey) -> Option<String> {
+        let name = self.rights.get(key)?.name().filter(|name| !name.is_empty())?;
+        Some(format!("{} is or was the key of {}", public_key_to_text(key), word(name)))
+    }
+
+    fn members(&self, change: &Change) -> Detail {
+        let old = change.remove.as_deref().and_then(|name| self.seat(name));
+        let new = change.add.as_ref().map(seats::seat_of);
+        let holds = match &new {
+            Some(new) => self.members.seats.iter().any(|seat| {
+                (&seat.member.name, seat.member.vote, seat.member.transport)
+                    == (&new.member.name, new.member.vote, new.member.transport)
+            }),
+            None => old.is_none(),
+        };
+        let shown_old = old.filter(|_| self.is_before);
+        let mut lines = vec![seats::in_words(change)];
+        let old_fields = shown_old.map(seats::fields);
+        for (at, (what, value)) in new.as_ref().or(shown_old).into_iter().flat_map(seats::fields).enumerate()
+        {
+            lines.push(format!("{what:<15} {value}"));
+            let before = old_fields.as_ref().map(|fields| &fields[at].1).filter(|before| **before != value);
+            lines.extend(before.map(|before| format!("{:<15} {before}", "  in place of")));
+        }
+        let mut document = json!({
+            "action": "change-members", "text": lines[0], "remove": change.remove,
+            "joiner": seats::joiner_document(change), "faults": change.faults,
+        });
+        let after = seats::names_after(&self.members, change);
+        let quorums = Quorums::declared(u16::try_from(after.len()).unwrap_or(u16::MAX), change.faults);
+        if self.is_before {
+            let before = seats::arithmetic(self.members.seats.len(), self.members.faults);
+            let arithmetic = seats::arithmetic_after(&self.members, change);
+            lines.push(format!("{:<15} {before}", "now"));
+            lines.push(format!("{:<15} {arithmetic}", "afterwards"));
+            lines.push(format!("{:<15} {}", "members then", list(after.iter().copied())));
+            document["leaver"] = shown_old.map(seats::document).into();
+            document["before"] = json!({ "faults": self.members.faults, "arithmetic": before });
+            document["after"] =
+                json!({ "faults": change.faults, "arithmetic": arithmetic, "members": after });
+        } else {
+            lines.push(format!("{:<15} f={}", "tolerates", change.faults));
+        }
+        let obstacle = match (&change.remove, &change.add) {
+            (Some(name), _) if old.is_none() => Some(format!("{} is no member", word(name))),
+            (_, Some(joiner)) if after.iter().filter(|name| **name == joiner.name).count() > 1 => {
+                Some(format!("a member is called {} already", word(&joiner.name)))
+            }
+            _ if quorums.is_err() => Some(Refusal::BadQuorum.to_string()),
+            (_, joiner) => {
+                joiner.iter().flat_map(|one| [one.vote, one.transport]).find_map(|key| self.taken(&key))
+            }
+        };
+        Detail { text: lines.join("\n  "), document, holds, obstacle }
+    }
+
+    fn access(&self, changes: &[AccessChange]) -> Vec<Detail> {
+        let (mut persons, mut need) = (self.voters.persons(), self.voters.need);
+        let (mut details, mut added, mut last_on_operators) = (Vec::new(), BTreeSet::new(), None);
+        for (at, change) in changes.iter().enumerate() {
+            let mut detail = self.one(change, changes);
+            // The state does not know a key that an earlier change of this proposal adds.
+            if words::keys_in(std::slice::from_ref(change)).any(|key| added.contains(&key)) {
+                detail.obstacle = None;
+            }
+            match change {
+                AccessChange::AddClient(new) => drop(added.insert(new.key)),
+                AccessChange::AddOperator { operator, spare_of } => {
+                    let person = spare_of.and_then(|other| persons.get(&other).copied());
+                    persons.insert(operator.key, person.unwrap_or(operator.key));
+                    added.insert(operator.key);
+                    last_on_operators = Some(at);
+                }
+                AccessChange::RemoveOperator(key) => {
+                    persons.remove(key);
+                    last_on_operators = Some(at);
+                }
+                AccessChange::SetApprovals(number) => (need, last_on_operators) = (*number, Some(at)),
+                _ => {}
+            }
+            details.push(detail);
+        }
+        if let Some(at) = last_on_operators.filter(|_| self.is_before) {
+            let (detail, left) = (&mut details[at], persons.values().collect::<BTreeSet<_>>().len());
+            detail.text += &format!("\n  afterwards, a change needs {need} of the {left} operators");
+            detail.document["operators_afterwards"] = left.into();
+            if left < usize::from(need) {
+                detail.obstacle.get_or_insert_with(|| Refusal::TooFewOperators.to_string());
+            }
+        }
+        details
+    }
+
+    /// Describes `change`, which is one of `all`.
+    fn one(&self, change: &AccessChange, all: &[AccessChange]) -> Detail {
+        let text = words::one_of(change, all, &self.voters.names, &self.voters.operators);
+        let mut detail = match change {
+            AccessChange::AddClient(new) => self.new_key("add-client", new),
+            AccessChange::AddOperator { operator, spare_of } => {
+                let mut detail = self.new_key("add-operator", operator);
+                detail.holds = self.rights.get(&operator.key).is_some_and(|rights| rights.operator.is_some());
+                detail.document["spare_of"] = spare_of.as_ref().map(public_key_to_text).into();
+                detail.obstacle = detail.obstacle.or_else(|| self.no_operator(spare_of.as_ref()?));
+                detail
+            }
+            AccessChange::RemoveClient(key) => self.client("remove-client", key, "removed"),
+            AccessChange::FreezeClient(key) => self.client("freeze-client", key, "frozen"),
+            AccessChange::UnfreezeClient(key) => self.client("unfreeze-client", key, "active"),
+            AccessChange::RemoveOperator(key) => {
+                let obstacle = self.no_operator(key);
+                let document = self.key_document("remove-operator", key);
+                Detail { text: String::new(), document, holds: obstacle.is_some(), obstacle }
+            }
+            AccessChange::SetApprovals(number) => {
+                let old = self.settings.approvals;
+                self.setting("set-approvals", (old.into(), (*number).into()), &old.to_string())
+            }
+            AccessChange::SetRegistry(mode) => {
+                let old = self.settings.registry;
+                let told = format!("{}: {}", old.name(), words::meaning(old));
+                self.setting("set-registry", (old.name().into(), mode.name().into()), &told)
+            }
+            AccessChange::SetViewTimeouts { first_ms, longest_ms } => {
+                let value =
+                    |first, longest| json!({ "view_timeout_ms": first, "view_timeout_max_ms": longest });
+                let old = self.settings.view_timeouts;
+                let values = (value(old.first_ms, old.longest_ms), value(*first_ms, *longest_ms));
+                self.setting(
+                    "set-view-timeouts",
+                    values,
+                    &format!("{} ms, up to {} ms", old.first_ms, old.longest_ms),
+                )
+            }
+            AccessChange::SetMemberAddress { member, peer, api } => {
+                self.address(member, peer.as_ref(), api.as_ref())
+            }
+            AccessChange::EndLease(name) => self.lease(name),
+        };
+        detail.document["text"] = text.as_str().into();
+        Detail { text: text + &detail.text, ..detail }
+    }
+
+    fn key_document(&self, action: &str, key: &PublicKey) -> Value {
+        json!({ "action": action, "name": self.voters.names.get(key), "key": public_key_to_text(key) })
+    }
+
+    fn no_operator(&self, key: &PublicKey) -> Option<String> {
+        let is_operator = self.rights.get(key).is_some_and(|rights| rights.operator.is_some());
+        (!is_operator).then(|| format!("{} is no operator", self.voters.named(key)))
+    }
+
+    fn new_key(&self, action: &str, NamedKey { name, key }: &NamedKey) -> Detail {
+        let document = json!({ "action": action, "name": name, "key": public_key_to_text(key) });
+        let holds = self.rights.get(key).is_some_and(|rights| rights.client.as_ref() == Some(name));
+        Detail { text: String::new(), document, holds, obstacle: self.taken(key) }
+    }
+
+    /// Describes a change that leaves the client with `key` in the state `wanted`.
+    fn client(&self, action: &str, key: &PublicKey, wanted: &str) -> Detail {
+        let rights = self.rights.get(key);
+        let state = match rights.and_then(|rights| rights.record.as_ref()) {
+            Some(record) if record.removed => "removed",
+            Some(record) if record.frozen => "frozen",
+            _ => "active",
+        };
+        let mut detail = self.setting(action, (state.into(), wanted.into()), state);
+        detail.document["name"] = self.voters.names.get(key).into();
+        detail.document["key"] = public_key_to_text(key).into();
+        detail.obstacle =
+            (state == "removed").then(|| format!("client {} is removed", self.voters.named(key)));
+        detail
+    }
+
+    /// Describes a change from the value `old`, which reads `told`, to `new`.
+    fn setting(&self, action: &str, (old, new): (Value, Value), told: &str) -> Detail {
+        let holds = old == new;
+        let (mut document, mut text) = (json!({ "action": action, "after": new }), String::new());
+        if self.is_before {
+            document["before"] = old;
+            text = format!("\n  now: {told}");
+        }
+        Detail { text, document, holds, obstacle: None }
+    }
+
+    fn address(&self, member: &str, peer: Option<&String>, api: Option<&String>) -> Detail {
+        let old = self.seat(member).map(|seat| (&seat.peer, &seat.api));
+        let new = (peer.or(old.map(|old| old.0)), api.or(old.map(|old| old.1)));
+        let before = old.map(|(peer, api)| json!({ "peer": peer, "api": api }));
+        let told = old.map_or_else(
+            || "no member".to_owned(),
+            |(peer, api)| format!("members reach it at {}, clients reach it at {}", word(peer), word(api)),
+        );
+        let mut detail =
+            self.setting("set-address", (before.into(), json!({ "peer": new.0, "api": new.1 })), &told);
+        detail.document["name"] = member.into();
+        detail.obstacle = old.is_none().then(|| format!("{} is no member", word(member)));
+        detail
+    }
+
+    fn lease(&self, name: &[u8]) -> Detail {
+        let held = self.leases.get(name);
+        let told = held.map_or_else(
+            || "free".to_owned(),
+            |lease| format!("held by {}, with fence {}", public_key_to_text(&lease.sender), lease.fence),
+        );
+        let mut detail =
+            self.setting("end-lease", (held.map(crate::outcome::lease_document).into(), Value::Null), &told);
+        detail.document["name"] = crate::output::bytes(name);
+        detail.obstacle = held.is_none().then(|| Refusal::NoSuchLease.to_string());
+        detail
+    }
+}

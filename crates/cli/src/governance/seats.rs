@@ -1,0 +1,109 @@
+//! Describes members, and changes of them.
+
+use crate::names::word;
+use quorate_client::{Membership, TrustRoot};
+use quorate_crypto::public_key_to_text;
+use quorate_types::{Change, Joiner, Member, MemberSet, Quorums, Seat};
+use serde_json::{Value, json};
+
+/// The members to which a pending change will apply. The ledger makes no change while another one
+/// waits for the end of the epoch.
+pub(crate) fn newest(known: &Membership) -> &MemberSet {
+    known.next.as_ref().unwrap_or(&known.set)
+}
+
+/// Returns `seat` with its addresses. The state has those of a founding member only once they have
+/// changed. Until then, they stand in the genesis.
+pub(crate) fn with_addresses(trust: &TrustRoot, seat: &Seat) -> Seat {
+    let mut seat = seat.clone();
+    if let Some(founder) = trust.genesis().members.iter().find(|member| member.name == seat.member.name) {
+        for (own, first) in [(&mut seat.peer, &founder.peer), (&mut seat.api, &founder.api)] {
+            if own.is_empty() {
+                own.clone_from(first);
+            }
+        }
+    }
+    seat
+}
+
+/// The seat that `joiner` gets.
+pub(crate) fn seat_of(joiner: &Joiner) -> Seat {
+    let Joiner { name, vote, transport, store, peer, api, .. } = joiner.clone();
+    Seat { member: Member { name, vote, transport, store: Some(store) }, peer, api }
+}
+
+/// Describes the quorum size for `n` members that tolerate `faults` faulty members.
+pub(crate) fn arithmetic(n: usize, faults: u16) -> String {
+    let n = u16::try_from(n).unwrap_or(u16::MAX);
+    Quorums::declared(n, faults).map_or_else(|error| error.to_string(), |quorums| quorums.explain())
+}
+
+/// Describes the quorum size of the members `set` after `change`.
+pub(crate) fn arithmetic_after(set: &MemberSet, change: &Change) -> String {
+    arithmetic(names_after(set, change).len(), change.faults)
+}
+
+/// The names of the members `set` after `change`.
+pub(crate) fn names_after<'a>(set: &'a MemberSet, change: &'a Change) -> Vec<&'a str> {
+    let names = set.seats.iter().map(|seat| &seat.member.name);
+    let staying = names.filter(|name| Some(*name) != change.remove.as_ref());
+    staying.chain(change.add.as_ref().map(|joiner| &joiner.name)).map(String::as_str).collect()
+}
+
+/// The keys and addresses of `seat`, each with its label.
+pub(crate) fn fields(seat: &Seat) -> [(&'static str, String); 5] {
+    let store = seat.member.store.map_or_else(|| "its first".to_owned(), |store| store.to_string());
+    [
+        ("vote key", public_key_to_text(&seat.member.vote)),
+        ("transport key", public_key_to_text(&seat.member.transport)),
+        ("data directory", store),
+        ("peer address", word(&seat.peer)),
+        ("client API", word(&seat.api)),
+    ]
+}
+
+pub(crate) fn document(seat: &Seat) -> Value {
+    json!({
+        "name": seat.member.name, "vote": public_key_to_text(&seat.member.vote),
+        "transport": public_key_to_text(&seat.member.transport),
+        "store": seat.member.store.map(|store| store.to_string()), "peer": seat.peer, "api": seat.api,
+    })
+}
+
+/// Describes the keys and addresses that `change` gives a seat to. Only these tell a member's own
+/// rotation from a takeover of its seat. Each line begins with a line break.
+pub(crate) fn joiner_lines(change: &Change) -> String {
+    let lines = change.add.iter().flat_map(|joiner| fields(&seat_of(joiner)));
+    lines.map(|(what, value)| format!("\n  {what:<15} {value}")).collect()
+}
+
+/// The JSON form of [`joiner_lines`].
+pub(crate) fn joiner_document(change: &Change) -> Value {
+    change.add.as_ref().map_or(Value::Null, |joiner| document(&seat_of(joiner)))
+}
+
+pub(crate) fn in_words(change: &Change) -> String {
+    let joiner = change.add.as_ref().map(|joiner| word(&joiner.name));
+    match (change.remove.as_deref().map(word), joiner) {
+        (Some(name), Some(joiner)) if name == joiner => format!("{name} gets other keys"),
+        (Some(name), Some(joiner)) => format!("{joiner} takes the place of {name}"),
+        (Some(name), None) => format!("{name} leaves"),
+        (None, Some(joiner)) => format!("{joiner} joins"),
+        (None, None) => "nothing changes".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Operators approve a change after reading its description, such as "eve leaves". So a crafted
+    /// member name, such as "eve joins, dave", must not make the description mean something else.
+    #[test]
+    fn the_name_of_a_member_cannot_add_to_the_sentence() {
+        let leaves = |name: &str| in_words(&Change { remove: Some(name.to_owned()), add: None, faults: 1 });
+        assert_eq!(leaves("eve"), "eve leaves");
+        assert_eq!(leaves("eve joins, dave"), r#""eve joins, dave" leaves"#);
+        assert_eq!(leaves("eve\u{1b}[1A"), r#""eve\u001b[1A" leaves"#);
+    }
+}

@@ -1,0 +1,265 @@
+//! `--wait`: waits for the approvals of a proposal, and for the epoch in which a change of members
+//! takes effect.
+//!
+//! A command flattens [`Wait`] into its arguments, and goes on with the context that
+//! [`Wait::onto`] returns. The code that proposes and approves then waits by itself.
+
+mod meter;
+
+use super::fate::{self, Ended};
+use super::proposal::{Matter, Proposal, look};
+use super::voters::Voters;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use clap::Args;
+use meter::Meter;
+use quorate_client::{Client, Membership};
+use quorate_types::{ErrorCode, Quorums, TransactionId};
+use std::time::{Duration, Instant};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// The pause between two looks at the ledger. It grows with the wait, from the first value to the
+/// second, because people can take hours to approve.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+/// While the approvals of a proposal stay the same, the operators are read again after this time.
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(10);
+/// A wait ends once no gateway has given a valid answer for this long.
+const OUTAGE_LIMIT: Duration = Duration::from_secs(3_600);
+/// A wait ends once the gateways have refused the key for this long.
+const REFUSAL_LIMIT: Duration = Duration::from_secs(5);
+/// How long the nodes get to start the new epoch, once its beginning is proven.
+const RESTART_LIMIT: Duration = Duration::from_secs(20);
+/// How many empty blocks an idle ledger makes in a second to reach the end of an epoch.
+const IDLE_BLOCKS_PER_SECOND: u64 = 2;
+/// The exit code of a process that SIGINT has ended, as a shell reports it.
+const INTERRUPTED: u8 = 130;
+
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(crate) struct Wait {
+    /// Wait until enough operators have approved, and the change is in force. Only a --timeout that
+    /// you give limits the wait
+    #[arg(long)]
+    wait: bool,
+}
+
+impl Wait {
+    /// Returns a copy of `context` in which changes are waited for, if the user asks for that.
+    pub(crate) fn onto(self, context: &Context) -> Context {
+        let mut context = context.clone();
+        context.global.waits = self.wait;
+        context
+    }
+}
+
+/// Waits until all of `ids` are carried out and in force. The proposals were made by block `height`.
+/// Returns the first block in which all changes are in force.
+pub(crate) async fn for_proposals(
+    context: &Context,
+    client: &Client,
+    ids: &[TransactionId],
+    height: u64,
+) -> Result<u64> {
+    let mut waiter = Waiter::new(context, client);
+    let wait = async {
+        let mut from = 0;
+        for id in ids {
+            from = from.max(waiter.proposal(*id, height).await?);
+        }
+        Ok(from)
+    };
+    let go_on = ids.iter().map(|id| format!("go on waiting: quorate proposal show {id} --wait"));
+    let why = "the proposal stays as it is, and takes effect once enough operators have approved it";
+    let stopped = go_on.fold(Failure::new(ErrorCode::Unknown).why(why), Failure::fix);
+    let stopped = ids.last().into_iter().fold(stopped, Failure::txid);
+    until_stopped(context, wait, stopped).await
+}
+
+/// Waits until the epoch has begun for which block `height` changed the members. Returns the first
+/// block of that epoch.
+pub(crate) async fn for_epoch(context: &Context, client: &Client, height: u64) -> Result<u64> {
+    let stopped = Failure::new(ErrorCode::Unknown)
+        .why("the change is decided, and takes effect when the epoch ends")
+        .fix("see whether the next epoch has begun: quorate member list");
+    until_stopped(context, Waiter::new(context, client).epoch(height), stopped).await
+}
+
+/// The first block in which the change of members that block `height` made is in force. `known`
+/// comes from that block or a later one.
+pub(crate) fn effective_from(client: &Client, known: &Membership, height: u64) -> u64 {
+    let last = match &known.next {
+        _ if known.set.after.get() >= height => {
+            height.next_multiple_of(client.trust().genesis().parameters.checkpoint_every)
+        }
+        Some(next) => next.after.get(),
+        None => known.set.after.get(),
+    };
+    last + 1
+}
+
+/// Tells a user who does not wait how long the change in `known` will take. `again` is a command
+/// that waits for it.
+pub(crate) fn estimate(context: &Context, known: &Membership, again: &str) {
+    if let Some(next) = known.next.as_ref().filter(|_| !context.output.is_json()) {
+        let left = next.after.get().saturating_sub(known.height.get());
+        context.output.note(format!("the next epoch begins {}; to wait for it: {again}", in_blocks(left)));
+    }
+}
+
+/// Says how soon an epoch begins, if `left` blocks come before it.
+pub(crate) fn in_blocks(left: u64) -> String {
+    let blocks = if left == 1 { "1 block".to_owned() } else { format!("{left} blocks") };
+    format!("in {blocks}, about {} s on an idle ledger", left.div_ceil(IDLE_BLOCKS_PER_SECOND))
+}
+
+/// Awaits `wait`. Fails with `stopped` on Ctrl-C, or after a `--timeout` that the user gave.
+async fn until_stopped(
+    context: &Context,
+    wait: impl Future<Output = Result<u64>>,
+    stopped: Failure,
+) -> Result<u64> {
+    let mut interrupt = signal(SignalKind::interrupt())
+        .map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))?;
+    let timeout = context.global.timeout;
+    tokio::select! {
+        done = wait => done,
+        _ = interrupt.recv() => Err(stopped.what("the wait was interrupted").exiting(INTERRUPTED)),
+        () = tokio::time::sleep(timeout), if context.global.has_timeout_option => {
+            Err(stopped.what(format!("the change is not in force after {}", humantime::format_duration(timeout))))
+        }
+    }
+}
+
+struct Waiter<'a> {
+    context: &'a Context,
+    client: &'a Client,
+    meter: Meter,
+}
+
+impl<'a> Waiter<'a> {
+    fn new(context: &'a Context, client: &'a Client) -> Self {
+        Self { context, client, meter: Meter::new(context.output) }
+    }
+
+    /// Repeats `read` until it succeeds. Gateways restart, and all of them do at the end of an epoch.
+    async fn patiently<T>(&mut self, read: impl AsyncFn() -> Result<T>) -> Result<T> {
+        let begun = Instant::now();
+        loop {
+            let failure = match read().await {
+                Ok(found) => return Ok(found),
+                Err(failure) => failure,
+            };
+            let limit = match failure.code {
+                ErrorCode::MayNotRead | ErrorCode::NotFound => REFUSAL_LIMIT,
+                _ => OUTAGE_LIMIT,
+            };
+            if begun.elapsed() >= limit {
+                let what = "the wait has ended, and the change may or may not be in force";
+                let why = failure.sentence();
+                return Err(failure
+                    .what(what)
+                    .why(why)
+                    .fix("see what became of it: quorate proposal show ID"));
+            }
+            if begun.elapsed() >= REFUSAL_LIMIT {
+                self.meter.outage(&failure.sentence());
+            }
+            pause(begun).await;
+        }
+    }
+
+    /// The newest block that a gateway proves, or `known` if that is newer.
+    async fn newest(&mut self, known: u64) -> Result<u64> {
+        let client = self.client;
+        Ok(self.patiently(async || Ok(client.access().newest().await?)).await?.height.max(known))
+    }
+
+    async fn proposal(&mut self, id: TransactionId, height: u64) -> Result<u64> {
+        let ended = self.approvals(id, height).await?;
+        let Some(height) = ended.made_by() else {
+            return Err(ended.failure(format!("the proposal {id} did not take effect")));
+        };
+        match ended.proposal.matter {
+            Matter::Members(_) => self.epoch(height).await,
+            Matter::Access(_) => {
+                super::settle(self.context, self.client, height).await;
+                Ok(height + 1)
+            }
+        }
+    }
+
+    /// Waits until `id` is no longer pending.
+    async fn approvals(&mut self, id: TransactionId, height: u64) -> Result<Ended> {
+        let (context, client, begun) = (self.context, self.client, Instant::now());
+        let mut now = self.patiently(async || look(client, id, height).await).await?;
+        let (mut last, mut counted): (Option<(Proposal, u64)>, _) = (None, None::<(Instant, u64)>);
+        while let Some(proposal) = now.pending(client).cloned() {
+            let is_same = last.as_ref().is_some_and(|(last, _)| *last == proposal);
+            if !is_same
+                || counted.is_none_or(|(at, height)| height < now.height && at.elapsed() >= RECOUNT_INTERVAL)
+            {
+                let (access, one) = (client.access().since(now.height), std::slice::from_ref(&proposal));
+                let voters = self.patiently(async || Voters::proven(client, access, one).await).await?;
+                let steps =
+                    if voters.is_stuck(&proposal) { voters.next_steps(&proposal) } else { Vec::new() };
+                let text = format!("waiting: the proposal has {}", voters.progress(&proposal));
+                self.meter.approvals((voters.count(&proposal) as u64, voters.need.into()), text, &steps);
+                counted = Some((Instant::now(), now.height));
+            }
+            last = Some((proposal, now.height));
+            pause(begun).await;
+            let height = self.newest(now.height).await?;
+            self.meter.resume();
+            if height > now.height {
+                now = self.patiently(async || look(client, id, height).await).await?;
+            }
+        }
+        self.patiently(async || match last.clone() {
+            Some(last) => fate::since(context, client, last, &now).await,
+            None => fate::of_id(context, client, id, &now).await,
+        })
+        .await
+    }
+
+    async fn epoch(&mut self, height: u64) -> Result<u64> {
+        let client = self.client;
+        let known = self.patiently(async || Ok(client.access().since(height).membership().await?)).await?;
+        let from = effective_from(client, &known, height);
+        let (first, last) = (known.height.get(), from - 1);
+        let mut now = first;
+        while now < last {
+            let text = format!("waiting: the next epoch begins {}", in_blocks(last - now));
+            self.meter.blocks((now - first, last - first), text);
+            tokio::time::sleep(PAUSES.0).await;
+            now = self.newest(now).await?;
+        }
+        // The user's next command needs the nodes, which stop between two epochs.
+        let (epoch, members) = match &known.next {
+            Some(next) if first < last => (known.epoch + 1, next),
+            _ => (known.epoch, &known.set),
+        };
+        let n = u16::try_from(members.seats.len()).unwrap_or(u16::MAX);
+        let quorum = Quorums::declared(n, members.faults).map_or(1, |quorums| quorums.strong());
+        let restarted = async {
+            loop {
+                let mut statuses = super::raising::statuses(client).await;
+                let left = statuses.extract_if(.., |status| {
+                    !members.seats.iter().any(|seat| seat.member.name == status.node)
+                });
+                let staying = client.endpoints().count() - left.count();
+                if statuses.len() >= quorum.min(staying)
+                    && statuses.iter().all(|status| status.epoch >= epoch)
+                {
+                    return;
+                }
+                tokio::time::sleep(PAUSES.0).await;
+            }
+        };
+        // These reports have no proof, so a liar can only use up the limit.
+        let _ = tokio::time::timeout(RESTART_LIMIT, restarted).await;
+        Ok(from)
+    }
+}
+
+async fn pause(begun: Instant) {
+    tokio::time::sleep((begun.elapsed() / 20).clamp(PAUSES.0, PAUSES.1)).await;
+}
