@@ -91,14 +91,32 @@ pub fn identity(file: &[u8]) -> Result<String, String> {
     pem(file)
 }
 
-/// Checks whether a client that connects to `host` would accept the first certificate in `chain`.
-/// Returns the reason if the client would refuse the certificate. The check ignores two errors: an
-/// unknown issuer and an expired certificate.
+/// Says why `certificate` is not valid at `now`, if it has expired or is not valid yet.
+pub(crate) fn out_of_date(certificate: &CertificateDer<'_>, now: UnixTime) -> Option<&'static str> {
+    use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
+    let parsed = ParsedCertificate::try_from(certificate).ok()?;
+    // The library checks the dates before it looks for an issuer, so it needs no authority here.
+    let none = RootCertStore::empty();
+    match rustls::client::verify_server_cert_signed_by_trust_anchor(&parsed, &none, &[], now, &[]).err()? {
+        Error::InvalidCertificate(Expired | ExpiredContext { .. }) => Some("has expired"),
+        Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. }) => Some("is not valid yet"),
+        _ => None,
+    }
+}
+
+/// Checks whether a client that connects to `host` would accept the first certificate in `chain`,
+/// which its issuers follow. Returns the reason if the client would refuse the certificate. The
+/// check ignores an unknown issuer.
 pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) -> Option<String> {
-    use CertificateError::{Expired, ExpiredContext, UnknownIssuer};
     let own = chain.first()?;
     if let Err(why) = usable(own) {
         return Some(why);
+    }
+    if let Some(why) = out_of_date(own, now) {
+        return Some(format!("the certificate {why}"));
+    }
+    if let Some(why) = chain[1..].iter().find_map(|issuer| out_of_date(issuer, now)) {
+        return Some(format!("the certificate of an issuer {why}"));
     }
     let parsed = ParsedCertificate::try_from(own).ok()?;
     let mut roots = RootCertStore::empty();
@@ -114,7 +132,7 @@ pub fn refusal(chain: &[CertificateDer<'_>], host: Option<&str>, now: UnixTime) 
     match signed {
         // An unknown issuer is not an error here. This check knows only the issuers in `chain`,
         // whereas a real client may trust others.
-        Ok(()) | Err(Error::InvalidCertificate(UnknownIssuer | Expired | ExpiredContext { .. })) => {}
+        Ok(()) | Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {}
         Err(error) => return Some(reason(&error)),
     }
     let host = ServerName::try_from(host?).ok()?;
@@ -130,17 +148,17 @@ fn reason(error: &Error) -> String {
     text.strip_prefix("invalid peer certificate: ").unwrap_or(&text).to_owned()
 }
 
-/// A certificate verifier with one pinned certificate, `known`. It accepts `known` for every host,
+/// A certificate verifier that may have a pinned certificate. It accepts `known` for every host,
 /// even after expiry. Any other certificate must come from a trusted authority and match the host.
 #[derive(Debug)]
 pub(crate) struct KnownOrTrusted {
-    known: CertificateDer<'static>,
+    known: Option<CertificateDer<'static>>,
     others: Option<Arc<WebPkiServerVerifier>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl KnownOrTrusted {
-    pub(crate) fn new(known: CertificateDer<'static>, roots: RootCertStore) -> Self {
+    pub(crate) fn new(known: Option<CertificateDer<'static>>, roots: RootCertStore) -> Self {
         let provider = Arc::new(ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
         // `build` fails if `roots` has no usable authority. The verifier then accepts only `known`.
@@ -158,7 +176,7 @@ impl ServerCertVerifier for KnownOrTrusted {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.known == *own {
+        if self.known.as_ref() == Some(own) {
             return Ok(ServerCertVerified::assertion());
         }
         match &self.others {

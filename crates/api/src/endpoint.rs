@@ -1,7 +1,8 @@
 //! Parses the address of a node's client API, and sets up TLS for the connection.
 
-use crate::certificates::{KnownOrTrusted, certificates, identity};
-use rustls::RootCertStore;
+use crate::certificates::{KnownOrTrusted, certificates, identity, private_key};
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::{ClientConfig, RootCertStore};
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
@@ -10,7 +11,7 @@ use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 const DEFAULT_PORT: u16 = 7238;
 
 /// The contents of a client's certificate files. Only `https` connections use them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
     /// The CA or node certificates that the client trusts. The bytes hold either PEM certificates
     /// or a single DER certificate.
@@ -22,6 +23,46 @@ pub struct Tls {
     /// node's certificate without checking the host name. The client also accepts another node's
     /// certificate if a CA in this chain issued it.
     pub known: Option<Vec<u8>>,
+}
+
+impl Tls {
+    /// The settings for a TLS connection that carries gRPC.
+    ///
+    /// # Errors
+    /// If a certificate or the key is unusable, or the key belongs to another certificate.
+    pub fn client_config(&self) -> Result<ClientConfig, String> {
+        let provider =
+            CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .dangerous()
+            .with_custom_certificate_verifier(self.verifier()?);
+        let mut config = match self.identity_text()? {
+            None => builder.with_no_client_auth(),
+            Some(text) => builder
+                .with_client_auth_cert(certificates(text.as_bytes())?, private_key(text.as_bytes())?)
+                .map_err(|error| format!("the client's own certificate: {error}"))?,
+        };
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(config)
+    }
+
+    fn verifier(&self) -> Result<Arc<KnownOrTrusted>, String> {
+        let read = |file: &Option<Vec<u8>>| match file {
+            Some(file) => certificates(file).map_err(|why| format!("the trusted certificates: {why}")),
+            None => Ok(Vec::new()),
+        };
+        let known = read(&self.known)?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(read(&self.trusted)?.into_iter().chain(known.iter().cloned()));
+        Ok(Arc::new(KnownOrTrusted::new(known.into_iter().next(), roots)))
+    }
+
+    fn identity_text(&self) -> Result<Option<String>, String> {
+        let text = self.identity.as_deref().map(identity).transpose();
+        text.map_err(|why| format!("the client's own certificate: {why}"))
+    }
 }
 
 /// Why an address cannot be used.
@@ -66,22 +107,12 @@ pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), Endpoint
         return Err(EndpointError::NothingTrusted(url));
     }
     let refused = |why: String| EndpointError::Tls(url.clone(), why);
-    let read = |file: &Option<Vec<u8>>| match file {
-        Some(file) => certificates(file).map_err(|why| refused(format!("the trusted certificates: {why}"))),
-        None => Ok(Vec::new()),
-    };
-    let known = read(&tls.known)?;
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(read(&tls.trusted)?.into_iter().chain(known.iter().cloned()));
     let mut config = ClientTlsConfig::new();
-    if let Some(file) = &tls.identity {
-        let text = identity(file).map_err(|why| refused(format!("the client's own certificate: {why}")))?;
+    let verifier = tls.verifier().map_err(refused)?;
+    if let Some(text) = tls.identity_text().map_err(refused)? {
         config = config.identity(Identity::from_pem(&text, &text));
     }
-    let endpoint = match known.into_iter().next() {
-        None => endpoint.tls_config(config.trust_anchors(roots.roots)),
-        Some(own) => endpoint.tls_config_with_verifier(config, Arc::new(KnownOrTrusted::new(own, roots))),
-    };
+    let endpoint = endpoint.tls_config_with_verifier(config, verifier);
     Ok((url.clone(), endpoint.map_err(|error| refused(causes(&error)))?))
 }
 

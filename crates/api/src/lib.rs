@@ -3,6 +3,7 @@
 mod certificates;
 mod convert;
 mod endpoint;
+mod tls_files;
 
 /// Generated from `proto/quorate/v1/ledger.proto`.
 #[allow(clippy::all, unreachable_pub, missing_docs, clippy::wildcard_imports)]
@@ -20,6 +21,7 @@ pub use convert::{
 
 pub use certificates::{certificates, identity, private_key, refusal, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
+pub use tls_files::TlsFiles;
 
 /// The maximum size of an answer, for both the node and the client. The limit leaves room for one
 /// block with all its transactions and their outputs. Those outputs are bounded: the transactions

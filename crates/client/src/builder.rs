@@ -2,12 +2,12 @@
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::gateways::{Api, Credentials, Gateway, HANDSHAKE_TIMEOUT, Handshake, Pool, Trust};
+use crate::gateways::{Api, Certificates, Credentials, Gateway, HANDSHAKE_TIMEOUT, Handshake, Pool, Trust};
 use crate::read::{Freshness, read_keys};
 use crate::session::{Session, SessionError, Warn};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::{EndpointError, Tls, certificates, identity, v1};
+use quorate_api::{EndpointError, Tls, TlsFiles, certificates, identity, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{TrustRoot, genesis_file};
 use quorate_types::{LedgerId, RegistryMode, StateKey};
@@ -29,6 +29,7 @@ const GENESIS_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Builder {
     endpoints: Vec<String>,
     tls: Tls,
+    tls_files: TlsFiles,
     trust: Option<TrustRoot>,
     trusted_hash: Option<LedgerId>,
     key: Option<Ed25519Signer>,
@@ -83,36 +84,60 @@ impl Builder {
     #[must_use]
     pub fn tls_trust(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.tls.trusted = Some(pem.into());
+        self.tls_files.trusted = None;
         self
     }
 
-    /// Like [`Builder::tls_trust`], but reads the certificates from the PEM file at `path`.
+    /// Like [`Builder::tls_trust`], but reads the certificates from the PEM file at `path`. The
+    /// client reads the file again for each new connection. While the file is missing or unusable,
+    /// the client keeps the certificates that it has.
     ///
     /// # Errors
     /// If the file cannot be read, or has no certificate.
     pub fn tls_trust_file(mut self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        self.tls.trusted = Some(certificate_file(path.as_ref(), |file| certificates(file).map(|_| ()))?);
+        self.tls.trusted = Some(certificate_file(&[path.as_ref()], |file| certificates(file).map(|_| ()))?);
+        self.tls_files.trusted = Some(absolute(path.as_ref()));
         Ok(self)
     }
 
     /// Pins the TLS certificate in the file at `path`: the client accepts this certificate for
     /// every host name, and does not verify who issued it. Use this method for a gateway that runs
-    /// on this machine.
+    /// on this machine. The client reads the file again for each new connection.
     ///
     /// # Errors
     /// If the file cannot be read, or has no certificate.
     pub fn tls_known_file(mut self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        self.tls.known = Some(certificate_file(path.as_ref(), |file| certificates(file).map(|_| ()))?);
+        self.tls.known = Some(certificate_file(&[path.as_ref()], |file| certificates(file).map(|_| ()))?);
+        self.tls_files.known = Some(absolute(path.as_ref()));
         Ok(self)
     }
 
     /// Reads the client's own TLS certificate and key from a PEM file, for gateways that demand a
-    /// client certificate.
+    /// client certificate. The client reads the file again for each new connection, so you can renew
+    /// the certificate while the client runs. A file that is missing, half written, expired or not
+    /// valid yet does not replace a valid certificate.
     ///
     /// # Errors
     /// If the file cannot be read, or lacks a usable certificate or key.
-    pub fn tls_identity_file(mut self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        self.tls.identity = Some(certificate_file(path.as_ref(), |file| identity(file).map(|_| ()))?);
+    pub fn tls_identity_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
+        self.identity_from(&[path.as_ref()])
+    }
+
+    /// Like [`Builder::tls_identity_file`], for a certificate and a key in separate PEM files.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or the certificate or the key is unusable.
+    pub fn tls_identity_files(
+        self,
+        certificate: impl AsRef<Path>,
+        key: impl AsRef<Path>,
+    ) -> Result<Self, ClientError> {
+        self.identity_from(&[certificate.as_ref(), key.as_ref()])
+    }
+
+    fn identity_from(mut self, paths: &[&Path]) -> Result<Self, ClientError> {
+        self.tls.identity = Some(certificate_file(paths, |file| identity(file).map(|_| ()))?);
+        self.tls_files.identity = paths.iter().copied().map(absolute).collect();
         Ok(self)
     }
 
@@ -121,6 +146,7 @@ impl Builder {
     #[must_use]
     pub fn tls_identity(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.tls.identity = Some(pem.into());
+        self.tls_files.identity.clear();
         self
     }
 
@@ -222,7 +248,8 @@ impl Builder {
     /// # Panics
     /// If this is called outside of a Tokio runtime.
     pub async fn connect(self) -> Result<Client, ClientError> {
-        let trust = self.trust_root().await?;
+        let certificates = self.certificates();
+        let trust = self.trust_root(&certificates).await?;
         let mut endpoints = self.endpoints;
         if endpoints.is_empty() {
             endpoints = trust.genesis().members.iter().map(|member| member.api.clone()).collect();
@@ -235,7 +262,7 @@ impl Builder {
             .map_or_else(Credentials::default, |key| Credentials::new(key, trust.ledger(), private));
         let gateways: Vec<Gateway> = endpoints
             .iter()
-            .map(|one| Gateway::new(one, &self.tls, &credentials))
+            .map(|one| Gateway::new(one, &certificates, &credentials))
             .collect::<Result<_, _>>()?;
         if gateways.is_empty() {
             return Err(ClientError::NoEndpoint);
@@ -280,15 +307,19 @@ impl Builder {
     /// # Errors
     /// Says why the node gave none.
     pub async fn ready_of(&self, address: &str) -> Result<v1::Ready, String> {
-        let node =
-            Gateway::new(address, &self.tls, &Credentials::default()).map_err(|error| error.to_string())?;
+        let node = Gateway::new(address, &self.certificates(), &Credentials::default())
+            .map_err(|error| error.to_string())?;
         let ask = |mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await };
         node.ask(READY_TIMEOUT, ask).await
     }
 
+    fn certificates(&self) -> Arc<Certificates> {
+        Certificates::new(self.tls.clone(), self.tls_files.clone())
+    }
+
     /// Returns the configured genesis. If only its hash is configured, fetches the genesis from a
     /// gateway.
-    async fn trust_root(&self) -> Result<TrustRoot, ClientError> {
+    async fn trust_root(&self, certificates: &Arc<Certificates>) -> Result<TrustRoot, ClientError> {
         if let Some(trust) = &self.trust {
             return Ok(trust.clone());
         }
@@ -298,7 +329,7 @@ impl Builder {
         let gateways: Vec<Gateway> = self
             .endpoints
             .iter()
-            .map(|one| Gateway::new(one, &self.tls, &credentials))
+            .map(|one| Gateway::new(one, certificates, &credentials))
             .collect::<Result<_, _>>()?;
         // Ask all gateways concurrently, so that an unresponsive one causes no delay.
         let mut asked: FuturesUnordered<_> =
@@ -317,15 +348,22 @@ impl Builder {
     }
 }
 
-/// Reads the file at `path`, and validates its contents with `check`.
+/// Joins the files at `paths`, and validates their contents with `check`.
 fn certificate_file(
-    path: &Path,
+    paths: &[&Path],
     check: impl Fn(&[u8]) -> Result<(), String>,
 ) -> Result<Vec<u8>, ClientError> {
-    let name = || path.display().to_string();
-    let file = std::fs::read(path).map_err(|error| ClientError::Io(name(), error))?;
-    check(&file).map_err(|why| ClientError::Endpoint(EndpointError::File(name(), why)))?;
+    let name = |path: &Path| path.display().to_string();
+    let read = |path: &&Path| std::fs::read(path).map_err(|error| ClientError::Io(name(path), error));
+    let file = paths.iter().map(read).collect::<Result<Vec<_>, _>>()?.join(&b'\n');
+    let names = || paths.iter().copied().map(name).collect::<Vec<_>>().join(" with ");
+    check(&file).map_err(|why| ClientError::Endpoint(EndpointError::File(names(), why)))?;
     Ok(file)
+}
+
+/// A path that still names the same file after the program has changed its working directory.
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// Fetches the genesis from `gateway`, and checks it against `hash`.

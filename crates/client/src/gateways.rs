@@ -2,6 +2,8 @@
 
 mod auth;
 mod clock;
+mod connector;
+mod first_bytes;
 mod gateway;
 mod handshake;
 mod hedging;
@@ -14,6 +16,7 @@ pub(crate) use auth::{Api, Credentials};
 #[cfg(test)]
 pub(crate) use clock::Clock;
 pub(crate) use clock::wall_ms;
+pub(crate) use connector::Certificates;
 pub(crate) use gateway::{Gateway, Limit, needs_token};
 pub(crate) use handshake::{HANDSHAKE_TIMEOUT, Handshake};
 pub(crate) use hedging::straggler_wait;

@@ -57,3 +57,16 @@ fn a_certificate_that_clients_refuse_is_named() {
     assert!(why(VERSION_1).unwrap().contains("version 1"));
     assert!(identity(VERSION_1.as_bytes()).unwrap_err().contains("version 1"));
 }
+
+#[test]
+fn the_dates_of_every_certificate_in_a_chain_count() {
+    let until = |year| {
+        let mut params = rcgen::CertificateParams::default();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der().clone()
+    };
+    let why = |chain: &[CertificateDer<'_>]| refusal(chain, None, UnixTime::now());
+    assert_eq!(why(&[until(3000)]), None);
+    assert_eq!(why(&[until(2000)]).unwrap(), "the certificate has expired");
+    assert_eq!(why(&[until(3000), until(2000)]).unwrap(), "the certificate of an issuer has expired");
+}

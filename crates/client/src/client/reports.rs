@@ -13,6 +13,13 @@ impl Client {
         self.pool.statuses().await
     }
 
+    /// Says why the client cannot connect to a gateway, if TLS is the cause: for example, one side
+    /// refuses the other's certificate. Unlike an outage, such a problem lasts until somebody
+    /// replaces a file. The answer describes the latest attempts to connect, and sends no request.
+    pub fn tls_problem(&self) -> Option<String> {
+        self.pool.gateways.iter().find_map(|gateway| gateway.tls_problem())
+    }
+
     /// Asks each gateway what it is waiting for, such as missing votes. The answers help to explain
     /// why nothing commits.
     pub async fn waits(&self) -> Vec<(String, Result<v1::Waits, String>)> {

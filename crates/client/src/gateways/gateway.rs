@@ -1,19 +1,19 @@
 //! One gateway: its connection, and how many invalid answers it has sent.
 
 use super::auth::{Api, Credentials};
+use super::connector::{Certificates, Connector};
+use super::first_bytes::Refusal;
 use super::meter::{Meter, Metered};
-use super::reason::reason;
+use super::reason::{explained, reason};
 use crate::error::ClientError;
 use quorate_api::v1::ledger_client::LedgerClient;
-use quorate_api::{MAX_MESSAGE_BYTES, Tls, endpoint};
+use quorate_api::{MAX_MESSAGE_BYTES, endpoint};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tonic::transport::Channel;
+use tonic::transport::{Channel, Endpoint};
 
-/// How long a connection may take to open.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between keep-alive pings. The client also closes a connection if a ping goes
 /// unanswered for this long.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
@@ -72,28 +72,43 @@ pub(crate) struct Gateway {
     downloads: Meter,
     pub(crate) credentials: Credentials,
     invalid_answers: Arc<AtomicU32>,
+    refusal: Refusal,
 }
 
 impl Gateway {
     /// A gateway at `address`. The connection opens with the first request.
-    pub(crate) fn new(address: &str, tls: &Tls, credentials: &Credentials) -> Result<Self, ClientError> {
-        let (url, endpoint) = endpoint(address, tls)?;
-        let endpoint = endpoint
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
+    pub(crate) fn new(
+        address: &str,
+        certificates: &Arc<Certificates>,
+        credentials: &Credentials,
+    ) -> Result<Self, ClientError> {
+        let (url, endpoint) = endpoint(address, &certificates.tls())?;
+        let (gateway, refusal) = (endpoint.uri().clone(), Refusal::default());
+        // The connector ignores the address of this endpoint. It sets up TLS itself, which `tonic`
+        // would do a second time for an `https` address.
+        let endpoint = Endpoint::from_static("http://gateway")
+            .origin(gateway.clone())
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE)
             .keep_alive_while_idle(true);
+        let connector = Connector { gateway, certificates: certificates.clone(), refusal: refusal.clone() };
+        let channel = || endpoint.connect_with_connector_lazy(connector.clone());
         Ok(Self {
             url,
-            channel: endpoint.connect_lazy(),
-            waiting: endpoint.connect_lazy(),
-            streams: endpoint.connect_lazy(),
+            channel: channel(),
+            waiting: channel(),
+            streams: channel(),
             places: Arc::new(Semaphore::new(WAITING_PLACES)),
             downloads: Meter::default(),
             credentials: credentials.clone(),
             invalid_answers: Arc::default(),
+            refusal,
         })
+    }
+
+    /// Says why the latest attempt to connect failed, if TLS was the cause.
+    pub(crate) fn tls_problem(&self) -> Option<String> {
+        self.refusal.get().map(|why| format!("{}: {}", self.url, explained(&self.url, why)))
     }
 
     /// The API for short-lived calls.
@@ -107,7 +122,12 @@ impl Gateway {
     }
 
     fn api_on(&self, channel: &Channel, meter: Option<&Meter>) -> Api {
-        let channel = Metered { channel: channel.clone(), meter: meter.cloned() };
+        let channel = Metered {
+            channel: channel.clone(),
+            meter: meter.cloned(),
+            url: self.url.clone(),
+            refusal: self.refusal.clone(),
+        };
         LedgerClient::with_interceptor(channel, self.credentials.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)

@@ -3,11 +3,14 @@
 //! Other clients decide how large a block, a page or a value is, so no fixed deadline suits every
 //! link. The client instead waits for as long as the answer keeps arriving.
 
+use super::first_bytes::Refusal;
+use super::reason::{explained, reason};
 use http_body_util::BodyExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
@@ -72,24 +75,39 @@ impl Meter {
     }
 }
 
-/// A connection that adds the bytes of its answers to a meter, if it has one.
+/// A connection that adds the bytes of its answers to a meter, if it has one. Its errors say why
+/// the connection failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Metered {
     pub(super) channel: Channel,
     pub(super) meter: Option<Meter>,
+    pub(super) url: String,
+    pub(super) refusal: Refusal,
+}
+
+/// Turns the error of a connection to `url` into a status whose message names the cause.
+fn failure(url: &str, refusal: &Refusal, error: tonic::transport::Error) -> Status {
+    let plain = Status::from_error(Box::new(error));
+    if let Some(why) = refusal.get() {
+        return Status::unavailable(explained(url, why));
+    }
+    let mut status = Status::new(plain.code(), reason(url, &plain));
+    status.set_source(Arc::new(plain));
+    status
 }
 
 impl Service<Request<Body>> for Metered {
     type Response = Response<Body>;
-    type Error = tonic::transport::Error;
+    type Error = Status;
     type Future = BoxFuture<Self::Response, Self::Error>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.channel.poll_ready(context)
+        self.channel.poll_ready(context).map_err(|error| failure(&self.url, &self.refusal, error))
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let response = self.channel.call(request);
+        let (response, url, refusal) = (self.channel.call(request), self.url.clone(), self.refusal.clone());
+        let response = async move { response.await.map_err(|error| failure(&url, &refusal, error)) };
         let Some(meter) = self.meter.clone() else { return Box::pin(response) };
         let counted = |body: Body| {
             Body::new(body.map_frame(move |frame| {

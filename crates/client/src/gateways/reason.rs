@@ -2,9 +2,16 @@
 
 use std::error::Error;
 
+/// The error of a client without TLS whose gateway answers with TLS.
+pub(super) const USES_TLS: &str = "it answers with a TLS alert";
+
 /// Describes why a request to the gateway at `url` failed. The text includes the errors that caused
 /// `status`, because the status message alone does not say why a connection broke.
 pub(crate) fn reason(url: &str, status: &tonic::Status) -> String {
+    if status.source().is_some_and(|cause| cause.is::<tonic::Status>()) {
+        // The connection has described this failure already.
+        return status.message().to_owned();
+    }
     let mut texts = vec![status.message().to_owned()];
     let mut cause = status.source();
     while let Some(error) = cause {
@@ -17,10 +24,14 @@ pub(crate) fn reason(url: &str, status: &tonic::Status) -> String {
     if texts.len() > 1 {
         texts.retain(|text| text != "transport error");
     }
-    let text = texts.join(": ");
+    explained(url, texts.join(": "))
+}
+
+/// Puts an explanation before `text`, an error of a connection to `url`, if it needs one.
+pub(super) fn explained(url: &str, text: String) -> String {
     match hint(url.starts_with("https://"), &text) {
-        Some(hint) => format!("{hint} ({text})"),
-        None => text,
+        Some(hint) if !text.starts_with("the gateway") => format!("{hint} ({text})"),
+        _ => text,
     }
 }
 
@@ -30,6 +41,17 @@ fn hint(has_tls: bool, text: &str) -> Option<&'static str> {
     match has_tls {
         true if says(&["InvalidContentType"]) => Some("the gateway does not use TLS: write http://"),
         true if says(&["CertificateRequired"]) => Some("the gateway demands a client certificate"),
+        true if says(&["alert: CertificateExpired"]) => {
+            Some("the gateway refuses the client certificate, which has expired or is not valid yet")
+        }
+        true if says(&[
+            "alert: ProtocolVersion",
+            "alert: NoApplicationProtocol",
+            "alert: HandshakeFailure",
+        ]) =>
+        {
+            None
+        }
         true if says(&["CaUsedAsEndEntity"]) => {
             Some("the gateway's certificate is marked as that of an authority")
         }
@@ -39,7 +61,9 @@ fn hint(has_tls: bool, text: &str) -> Option<&'static str> {
         true if says(&["broken pipe", "reset", "canceled"]) => {
             Some("the gateway ended the connection; it may demand a client certificate")
         }
-        false if says(&["frame with invalid size"]) => Some("the gateway may use TLS: write https://"),
+        false if says(&[USES_TLS, "frame with invalid size"]) => {
+            Some("the gateway may use TLS: write https://")
+        }
         _ => None,
     }
 }

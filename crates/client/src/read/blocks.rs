@@ -198,7 +198,8 @@ impl Blocks {
         } else if count(Code::OutOfRange) == gateways {
             Err(ClientError::NotFound(why))
         } else if failures.len() == gateways {
-            Err(ClientError::Unreachable(why))
+            let lasting = self.pool.gateways.iter().find_map(|gateway| gateway.tls_problem());
+            Err(ClientError::Unreachable(lasting.unwrap_or(why)))
         } else {
             Ok(())
         }

@@ -155,7 +155,8 @@ impl SubmitTask {
     }
 
     /// Handles the closing of the stream to gateway `index`. If a transaction was waiting only for
-    /// that gateway, sends the transaction to another gateway immediately.
+    /// that gateway, sends the transaction to another gateway immediately. If all have just failed,
+    /// waits for the first backoff to end, or the client would reconnect without a pause.
     fn on_closed(&mut self, index: usize, why: &str) {
         let route = &mut self.routes[index];
         route.avoid();
@@ -165,7 +166,12 @@ impl SubmitTask {
             if attempts.waiting.remove(&index).is_some() {
                 attempts.problem.clone_from(&why);
                 if attempts.waiting.is_empty() {
-                    attempts.send_to_another(&mut self.routes, self.preferred);
+                    let willing =
+                        (0..self.routes.len()).filter(|other| !attempts.refused.contains_key(other));
+                    match willing.map(|other| self.routes[other].avoid_until).min() {
+                        Some(first) if first > Instant::now() => attempts.next = first,
+                        _ => attempts.send_to_another(&mut self.routes, self.preferred),
+                    }
                 }
             }
         }

@@ -110,7 +110,7 @@ fn watcher(trust: TrustRoot) -> Watcher {
 
 fn pool(trust: TrustRoot, addresses: &[String]) -> Pool {
     let gateway = |address: &String| {
-        Gateway::new(address, &quorate_api::Tls::default(), &Credentials::default()).expect("an address")
+        Gateway::new(address, &Arc::default(), &Credentials::default()).expect("an address")
     };
     Pool::new(addresses.iter().map(gateway).collect(), 0, Trust::new(trust), Clock::default())
 }

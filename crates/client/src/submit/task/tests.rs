@@ -75,3 +75,19 @@ async fn a_caller_whose_deadline_passes_learns_that_no_gateway_has_answered() {
     task.on_command(Command::GiveUp { id, reply });
     assert_eq!(why.try_recv().as_deref(), Ok("the gateways asked so far have not answered yet"));
 }
+
+#[tokio::test]
+async fn during_an_outage_the_client_pauses_between_attempts() {
+    let (mut routes, _waiting) = routes(2);
+    routes.iter_mut().for_each(|route| route.avoidance = Duration::from_secs(3_600));
+    let mut task = task(routes);
+    let (id, mut attempts) = (TransactionId([1; 32]), attempts());
+    attempts.waiting.insert(0, Instant::now());
+    task.submissions.insert(id, vec![Submission { attempts, reply: oneshot::channel().0 }]);
+    task.on_closed(0, "refused");
+    assert!(task.submissions[&id][0].attempts.waiting.contains_key(&1), "the other gateway is asked at once");
+    task.on_closed(1, "refused");
+    let attempts = &task.submissions[&id][0].attempts;
+    assert!(attempts.waiting.is_empty());
+    assert_eq!(attempts.next, task.routes[0].avoid_until);
+}
