@@ -25,6 +25,8 @@ use std::time::Instant;
 /// The log truncates a name or path to this many characters. No valid name is long enough to be
 /// truncated.
 const MAX_CHARS: usize = 1_024;
+/// How many characters the log keeps of the path that a refused caller asked for.
+const MAX_REFUSED_CHARS: usize = 128;
 
 tokio::task_local! {
     /// The API call that the current task is handling.
@@ -76,20 +78,20 @@ impl AccessLog {
 
     /// Logs that a TLS handshake failed.
     pub(crate) fn refused_handshake(&self, from: SocketAddr, why: &str) {
-        self.caller(from).write("refused-handshake", json!({ "why": cut(why) }));
+        self.0.append_refusal(self.caller(from).line("refused-handshake", json!({ "why": cut(why) })));
     }
 }
 
 impl Caller {
-    /// Appends one JSON object to the access log. The object has the fields `time`, `event` and
+    /// Makes one JSON object for the access log. The object has the fields `time`, `event` and
     /// `from`, followed by the non-null fields of the argument `line`.
-    fn write(&self, event: &str, line: Value) {
+    fn line(&self, event: &str, line: Value) -> String {
         let time = time_text(LedgerTime(wall_millis()));
         let mut whole = json!({ "time": time, "event": event, "from": self.from.to_string() });
         if let (Value::Object(whole), Value::Object(line)) = (&mut whole, line) {
             whole.extend(line.into_iter().filter(|(_, value)| !value.is_null()));
         }
-        self.log.0.append(escaped_json(&whole.to_string()));
+        escaped_json(&whole.to_string())
     }
 }
 
@@ -118,13 +120,22 @@ pub(crate) async fn record(State(caller): State<Caller>, request: Request, next:
     };
     let noted = std::mem::take(&mut *call.noted.lock().unwrap_or_else(PoisonError::into_inner));
     let event = if noted.refused.is_some() { "refused-token" } else { "read" };
+    // Some requests fail before the node looks at their token, for example when it is full.
+    let is_stranger = noted.reader.is_none() && noted.read.is_none() && !["Ok", "200"].contains(&&*result);
+    let is_refused = noted.refused.is_some() || is_stranger;
+    let called = cut_at(&called, if is_refused { MAX_REFUSED_CHARS } else { MAX_CHARS });
     let (key, name) = noted.reader.map_or((None, None), |(key, name)| (Some(public_key_to_text(&key)), name));
     let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     let line = json!({
-        "key": key, "name": name, "call": cut(&called), "read": noted.read, "result": result,
+        "key": key, "name": name, "call": called, "read": noted.read, "result": result,
         "why": noted.refused, "ms": ms,
     });
-    call.caller.write(event, line);
+    let (file, line) = (&call.caller.log.0, call.caller.line(event, line));
+    if is_refused {
+        file.append_refusal(line);
+    } else {
+        file.append(line);
+    }
     response
 }
 
@@ -152,7 +163,7 @@ pub(crate) fn refused(why: &str) {
 pub(crate) fn refused_sender(sender: &PublicKey, name: impl FnOnce() -> Option<String>) {
     let _ = CALL.try_with(|call| {
         let line = json!({ "key": public_key_to_text(sender), "name": name(), "why": "not registered" });
-        call.caller.write("refused-sender", line);
+        call.caller.log.0.append_refusal(call.caller.line("refused-sender", line));
     });
 }
 
@@ -213,7 +224,11 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 }
 
 fn cut(text: &str) -> String {
-    match text.char_indices().nth(MAX_CHARS) {
+    cut_at(text, MAX_CHARS)
+}
+
+fn cut_at(text: &str, chars: usize) -> String {
+    match text.char_indices().nth(chars) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text.to_owned(),
     }

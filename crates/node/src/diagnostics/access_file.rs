@@ -1,13 +1,13 @@
 //! Writes the access log to a file. A dedicated thread does the writing, so that a slow or full
 //! disk does not delay requests.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How many lines may be queued for writing. Further lines are dropped.
@@ -16,6 +16,12 @@ const QUEUE_LEN: usize = 4_096;
 const MAX_WRITE_BYTES: usize = 256 * 1024;
 /// How often the writer checks whether a program such as logrotate has moved the file.
 const MOVED_CHECK: Duration = Duration::from_secs(1);
+/// Refusals may take this part of the size limit at once, and as much again in each
+/// `REFUSAL_PERIOD`. Anyone can cause them, and must not push the reads out of the log.
+const REFUSAL_SHARE: u64 = 8;
+const REFUSAL_PERIOD: Duration = Duration::from_secs(24 * 60 * 60);
+/// The shortest time between two lines that count omitted refusals.
+const OMITTED_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Appends lines to a file from a dedicated thread. The thread exits when the last clone of the
 /// `AccessFile` is dropped.
@@ -23,12 +29,49 @@ const MOVED_CHECK: Duration = Duration::from_secs(1);
 pub(crate) struct AccessFile {
     lines: SyncSender<String>,
     lost: Arc<AtomicU64>,
+    refusals: Arc<Mutex<Refusals>>,
+}
+
+/// How much room the lines about refused callers have.
+#[derive(Debug)]
+struct Refusals {
+    share: u64,
+    /// When the lines so far will have been paid for, at one share in each period.
+    paid: Instant,
+    omitted: u64,
+    /// When the log may next say how many were omitted.
+    next_count: Instant,
+}
+
+impl Refusals {
+    fn new(max_bytes: u64, now: Instant) -> Self {
+        Self { share: (max_bytes / REFUSAL_SHARE).max(1), paid: now, omitted: 0, next_count: now }
+    }
+
+    /// Takes room for a line of `bytes`, or counts it as omitted.
+    fn admit(&mut self, bytes: usize, now: Instant) -> bool {
+        let paid = self.paid.max(now) + REFUSAL_PERIOD.mul_f64(bytes as f64 / self.share as f64);
+        let fits = paid <= now + REFUSAL_PERIOD;
+        if fits {
+            self.paid = paid
+        } else {
+            self.omitted += 1
+        }
+        fits
+    }
+
+    /// The line that counts the omitted refusals, if one is due.
+    fn count(&mut self, now: Instant) -> Option<String> {
+        (self.omitted > 0 && now >= self.next_count).then(|| {
+            self.next_count = now + OMITTED_INTERVAL;
+            format!("{{\"event\":\"omitted\",\"refusals\":{}}}", std::mem::take(&mut self.omitted))
+        })
+    }
 }
 
 impl AccessFile {
     /// Opens the file at `path`. If a write would grow the file beyond `max_bytes`, the writer
-    /// first appends `.1` to the file's name and starts a new file. Any existing `.1` file is
-    /// replaced.
+    /// first renames the file and starts a new one: see [`Writer::rotate`].
     ///
     /// # Errors
     /// If the file cannot be opened.
@@ -36,11 +79,12 @@ impl AccessFile {
         let writer = Writer::open(path, max_bytes)?;
         let (lines, waiting) = sync_channel(QUEUE_LEN);
         let lost = Arc::<AtomicU64>::default();
-        let counter = lost.clone();
+        let refusals = Arc::new(Mutex::new(Refusals::new(max_bytes, Instant::now())));
+        let counters = (lost.clone(), refusals.clone());
         std::thread::Builder::new()
             .name("access-log".to_owned())
-            .spawn(move || run(writer, &waiting, &counter))?;
-        Ok(Self { lines, lost })
+            .spawn(move || run(writer, &waiting, &counters.0, &counters.1))?;
+        Ok(Self { lines, lost, refusals })
     }
 
     /// Appends `line`, which must not contain a newline. If the queue is full, the line is dropped
@@ -50,11 +94,26 @@ impl AccessFile {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
+
+    /// Like [`AccessFile::append`], for a line about a caller who needed no right to cause it. If
+    /// there are too many of these, the log only counts them.
+    pub(crate) fn append_refusal(&self, line: String) {
+        if self.refusals.lock().unwrap_or_else(PoisonError::into_inner).admit(line.len() + 1, Instant::now())
+        {
+            self.append(line);
+        }
+    }
 }
 
-fn run(mut writer: Writer, lines: &Receiver<String>, lost: &AtomicU64) {
+fn run(mut writer: Writer, lines: &Receiver<String>, lost: &AtomicU64, refusals: &Mutex<Refusals>) {
     let mut is_failing = false;
-    while let Ok(first) = lines.recv() {
+    loop {
+        let omitted = refusals.lock().unwrap_or_else(PoisonError::into_inner).count(Instant::now());
+        let first = match omitted.map_or_else(|| lines.recv_timeout(MOVED_CHECK), Ok) {
+            Ok(first) => first,
+            Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
         let (mut text, mut count) = (String::new(), 0);
         let mut next = Some(first);
         while let Some(line) = next {
@@ -85,48 +144,105 @@ struct Writer {
     path: PathBuf,
     max_bytes: u64,
     file: File,
-    len: u64,
     /// When the writer last checked whether `path` still refers to `file`.
     checked: Instant,
+    /// Whether the last attempt to rename the full file failed.
+    is_stuck: bool,
 }
 
 /// Opens the file at `path` for appending. A new file is readable only by its owner.
-fn open(path: &Path) -> io::Result<(File, u64)> {
-    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
-    let len = file.metadata()?.len();
-    Ok((file, len))
+fn open(path: &Path) -> io::Result<File> {
+    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+}
+
+fn identity(found: io::Result<Metadata>) -> Option<(u64, u64)> {
+    found.map(|data| (data.dev(), data.ino())).ok()
+}
+
+/// `path` with `before` and `after` around its last part.
+fn beside(path: &Path, before: &str, after: &str) -> PathBuf {
+    let parts = [before.as_ref(), path.file_name().unwrap_or_default(), after.as_ref()];
+    path.with_file_name(parts.into_iter().collect::<std::ffi::OsString>())
+}
+
+/// Text that tells the file at `path` from any that takes its place. `None` if there is no file.
+fn stamp(path: &Path) -> Option<String> {
+    let data = std::fs::symlink_metadata(path).ok()?;
+    Some(format!("{} {} {}.{}\n", data.ino(), data.len(), data.mtime(), data.mtime_nsec()))
 }
 
 impl Writer {
     fn open(path: &Path, max_bytes: u64) -> io::Result<Self> {
-        let (file, len) = open(path)?;
-        Ok(Self { path: path.to_owned(), max_bytes, file, len, checked: Instant::now() })
+        Ok(Self {
+            path: path.to_owned(),
+            max_bytes,
+            file: open(path)?,
+            checked: Instant::now(),
+            is_stuck: false,
+        })
     }
 
     /// Appends `lines`, which must be complete lines. If the write fails, any partly written data
     /// is removed from the file.
     fn append(&mut self, lines: &[u8]) -> io::Result<()> {
-        let size = lines.len() as u64;
-        if self.len > 0 && self.len.saturating_add(size) > self.max_bytes {
-            let mut old = self.path.clone().into_os_string();
-            old.push(".1");
-            std::fs::rename(&self.path, old)?;
-            (self.file, self.len) = open(&self.path)?;
-        } else if self.checked.elapsed() >= MOVED_CHECK && self.was_moved() {
-            (self.file, self.len) = open(&self.path)?;
+        let is_full = |writer: &Self| {
+            writer.len() > 0 && writer.len().saturating_add(lines.len() as u64) > writer.max_bytes
+        };
+        if (self.checked.elapsed() >= MOVED_CHECK || is_full(self)) && self.was_moved() {
+            self.file = open(&self.path)?;
         }
-        if let Err(error) = self.file.write_all(lines) {
-            // If this truncation fails too, a part of a line can stay in the file.
-            let _ = self.file.set_len(self.len);
-            return Err(error);
+        if is_full(self) && self.is_own() {
+            let rotated = self.rotate();
+            if let Err(error) = &rotated
+                && !self.is_stuck
+            {
+                let path = self.path.display();
+                tracing::warn!(event = "access_log_failed", %error, "cannot rename {path}: {error}; the access log grows beyond api.access-log-mib");
+            }
+            self.is_stuck = rotated.is_err();
         }
-        self.len += size;
+        let len = self.len();
+        self.file.write_all(lines).inspect_err(|_| {
+            if self.is_own() && self.len() > len {
+                // If this truncation fails too, a part of a line can stay in the file.
+                let _ = self.file.set_len(len);
+            }
+        })
+    }
+
+    /// Asks the file each time, because logrotate may have truncated it.
+    fn len(&self) -> u64 {
+        self.file.metadata().map_or(0, |data| data.len())
+    }
+
+    /// Whether the log is a regular file that the node may rename. It is not if it is a device, a
+    /// pipe, or the file to which somebody has redirected the node's output.
+    fn is_own(&self) -> bool {
+        let own = identity(self.file.metadata());
+        let is_output =
+            ["/dev/stdout", "/dev/stderr"].iter().any(|output| identity(std::fs::metadata(output)) == own);
+        let is_descriptor = self.path.starts_with("/dev/fd") || self.path.starts_with("/proc");
+        self.file.metadata().is_ok_and(|data| data.is_file()) && !is_output && !is_descriptor
+    }
+
+    /// Renames the file to NAME.1, and begins a new one. If another program has made a NAME.1, the
+    /// file becomes NAME.full instead. A hidden file records which NAME.1 is the node's own.
+    fn rotate(&mut self) -> io::Result<()> {
+        let path = self.path.canonicalize()?;
+        let (first, record) = (beside(&path, "", ".1"), beside(&path, ".", ".rotated"));
+        if stamp(&first).is_none_or(|found| std::fs::read_to_string(&record).is_ok_and(|own| own == found)) {
+            std::fs::rename(&path, &first)?;
+            // Without the record, the node merely takes this file for another program's.
+            let _ = std::fs::write(&record, stamp(&first).unwrap_or_default());
+        } else {
+            std::fs::rename(&path, beside(&path, "", ".full"))?;
+        }
+        self.file = open(&path)?;
         Ok(())
     }
 
     fn was_moved(&mut self) -> bool {
         self.checked = Instant::now();
-        let identity = |found: io::Result<std::fs::Metadata>| found.map(|data| (data.dev(), data.ino())).ok();
         identity(std::fs::metadata(&self.path)) != identity(self.file.metadata())
     }
 }

@@ -117,3 +117,27 @@ fn names_that_are_no_text_or_too_long_are_shortened() {
     assert_eq!(text(&[b'a'; 5_000]).len(), MAX_CHARS + 3);
     assert_eq!(state_key(&StateKey::Lease(b"backup").to_bytes()), json!({ "lock": "backup" }));
 }
+
+#[tokio::test]
+async fn refused_callers_cannot_push_a_read_out_of_the_log() {
+    let place = tempfile::tempdir().unwrap();
+    let path = place.path().join("access.jsonl");
+    let log = AccessLog(AccessFile::open(&path, 8 * 1_024).unwrap());
+    let app = Router::new().route("/v1/kv/a", get(|| async { "1" })).fallback(|| async {
+        refused("there is no access token");
+        axum::http::StatusCode::UNAUTHORIZED
+    });
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let server = tokio::spawn(serve(Limited::new(listener, 9).logged(Some(log)), app, pending()));
+    ask(address, "/v1/kv/a").await;
+    for _ in 0..100 {
+        ask(address, &format!("/v1/kv/{}", "x".repeat(2_000))).await;
+    }
+    // Three refusals fit, and one line counts others.
+    let found = lines(place.path(), 5).await;
+    let events: Vec<&str> = found.iter().map(|line| line["event"].as_str().unwrap()).collect();
+    assert_eq!(events.iter().filter(|event| **event == "refused-token").count(), 3, "{events:?}");
+    assert!(events[0] == "read" && events.contains(&"omitted"), "{events:?}");
+    server.abort();
+}

@@ -55,6 +55,69 @@ fn a_full_disk_loses_lines_and_nothing_else() {
     let (lines, waiting) = sync_channel(8);
     lines.send("after".to_owned()).unwrap();
     drop(lines);
-    run(writer, &waiting, &AtomicU64::new(1));
+    run(writer, &waiting, &AtomicU64::new(1), &Mutex::new(Refusals::new(100, Instant::now())));
     assert_eq!(text(&path), "{\"event\":\"lost\",\"lines\":1}\nafter\n");
+}
+
+#[test]
+fn the_copy_that_logrotate_has_made_is_never_replaced() {
+    let place = tempfile::tempdir().unwrap();
+    let path = place.path().join("access.jsonl");
+    let (copy, full) = (beside(&path, "", ".1"), beside(&path, "", ".full"));
+    let mut writer = Writer::open(&path, 10).unwrap();
+    for line in ["sunday\n", "monday\n"] {
+        writer.append(line.as_bytes()).unwrap();
+    }
+    // This is what logrotate does with `copytruncate`.
+    std::fs::rename(&copy, beside(&path, "", ".2")).unwrap();
+    std::fs::copy(&path, &copy).unwrap();
+    File::create(&path).unwrap();
+    writer.append(b"tuesday\n").unwrap();
+    assert_eq!([&path, &copy, &full].map(|path| text(path)), ["tuesday\n", "monday\n", ""]);
+    writer.append(b"wednesday\n").unwrap();
+    assert_eq!([&path, &copy, &full].map(|path| text(path)), ["wednesday\n", "monday\n", "tuesday\n"]);
+}
+
+#[test]
+fn a_link_stays_and_its_file_is_rotated_across_restarts() {
+    let place = tempfile::tempdir().unwrap();
+    let (link, file) = (place.path().join("link"), place.path().join("file"));
+    std::os::unix::fs::symlink(&file, &link).unwrap();
+    for line in ["one\n", "two\n", "three\n"] {
+        Writer::open(&link, 5).unwrap().append(line.as_bytes()).unwrap();
+    }
+    assert!(link.is_symlink());
+    assert_eq!([text(&file), text(&beside(&file, "", ".1"))], ["three\n", "two\n"]);
+}
+
+#[test]
+fn a_file_that_may_not_or_cannot_be_renamed_loses_no_lines() {
+    use std::os::fd::AsRawFd;
+    let place = tempfile::tempdir().unwrap();
+    let (redirected, stuck) = (place.path().join("output"), place.path().join("stuck"));
+    let output = File::create(&redirected).unwrap();
+    for name in [".1", ".full"] {
+        std::fs::create_dir(beside(&stuck, "", name)).unwrap();
+    }
+    for (path, file) in
+        [(format!("/dev/fd/{}", output.as_raw_fd()).into(), redirected), (stuck.clone(), stuck)]
+    {
+        let mut writer = Writer::open(&path, 5).unwrap();
+        for line in ["one\n", "two\n", "three\n"] {
+            writer.append(line.as_bytes()).unwrap();
+        }
+        assert_eq!(text(&file), "one\ntwo\nthree\n");
+    }
+}
+
+#[test]
+fn refusals_get_an_eighth_of_the_file_a_day_and_the_rest_is_counted() {
+    let now = Instant::now();
+    let mut refusals = Refusals::new(8 * 1_024, now);
+    let mut flood = |at| (0..100).filter(|_| refusals.admit(128, at)).count();
+    assert_eq!([flood(now), flood(now + REFUSAL_PERIOD / 2), flood(now + REFUSAL_PERIOD * 9)], [8, 4, 8]);
+    assert_eq!(refusals.count(now).unwrap(), r#"{"event":"omitted","refusals":280}"#);
+    assert!(!refusals.admit(128, now));
+    assert_eq!(refusals.count(now), None);
+    assert!(refusals.count(now + OMITTED_INTERVAL).is_some());
 }
