@@ -29,6 +29,11 @@
 
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
+// The command line needs Linux too, and depends on this crate. So its build ends here, with one
+// clear error instead of many about missing system calls.
+#[cfg(not(target_os = "linux"))]
+compile_error!("the quorate program runs on Linux only; elsewhere, use a container or a virtual machine");
+
 pub mod chaos;
 mod clock;
 pub mod control;
