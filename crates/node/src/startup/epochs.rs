@@ -12,7 +12,7 @@ use crate::error::NodeError;
 use crate::pipeline::shared::Shared;
 use crate::startup::identity::Keys;
 use quorate_api::v1::ledger_client::LedgerClient;
-use quorate_api::{Tls, causes, endpoint, handover_from, v1};
+use quorate_api::{Tls, TlsFiles, causes, endpoint, handover_from, v1};
 use quorate_proof::TrustRoot;
 use quorate_storage::{Handovers, RealDisk};
 use quorate_types::{Handover, MemberSet};
@@ -56,18 +56,21 @@ fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec
     found
 }
 
-/// Loads the certificates for connecting to gateways over TLS. Skips a file that cannot be read.
+/// The files with the certificates for connecting to gateways over TLS.
+fn tls_files(config: &FileConfig) -> TlsFiles {
+    let mut files = TlsFiles::default();
+    files.trusted.clone_from(&config.peer.gateways_trust);
+    files
+        .identity
+        .extend(config.shown_certificate().into_iter().flat_map(|(own, key)| [own.clone(), key.clone()]));
+    files
+}
+
+/// Loads the certificates for connecting to gateways over TLS. Skips a file that cannot be used.
 /// The problem shows up later: TLS connections to gateways fail, and the node logs the reason.
 /// The files can be renewed at any time, so call this for each attempt.
 pub(super) fn tls(config: &FileConfig) -> Tls {
-    let read = |path: &PathBuf| std::fs::read(path).ok();
-    Tls {
-        trusted: config.peer.gateways_trust.as_ref().and_then(read),
-        identity: config
-            .shown_certificate()
-            .and_then(|(certificate, key)| Some([read(certificate)?, b"\n".to_vec(), read(key)?].concat())),
-        known: None,
-    }
+    tls_files(config).read_again(&Tls::default())
 }
 
 /// Predicts whether gateways will refuse this node's TLS client certificate, and if so returns the
@@ -122,17 +125,39 @@ fn keep_valid(trust: &TrustRoot, handovers: &[Handover], directory: &Path) -> Re
 }
 
 /// The gateways other than this node. Their addresses can change during an epoch (A9).
-fn other_gateways(config: &FileConfig, shared: &Shared) -> Vec<String> {
-    let seats = shared.seats();
-    let mut gateways = gateways_of(config, &shared.trust, &seats);
-    // Leave out this node's own address, because a node learns nothing by asking itself.
-    let own = seats.seats.get(shared.me.index()).map(|seat| seat.api.as_str());
-    // But keep the node's own address if it is the only one. That address may still lead to other
-    // nodes, for example if all members are behind one load balancer.
-    if gateways.iter().any(|gateway| Some(gateway.as_str()) != own) {
-        gateways.retain(|gateway| Some(gateway.as_str()) != own);
+fn other_gateways(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet, me: usize) -> Vec<String> {
+    let mut gateways = gateways_of(config, trust, seats);
+    let Some(seat) = seats.seats.get(me) else { return gateways };
+    // Leave out this node's own addresses, because a node learns nothing by asking itself. Its
+    // address in the genesis counts too, unless another member has taken that over.
+    let first = trust.genesis().members.iter().find(|member| member.name == seat.member.name);
+    let first =
+        first.map(|member| &member.api).filter(|api| seats.seats.iter().all(|seat| seat.api != **api));
+    let is_other = |gateway: &String| *gateway != seat.api && Some(gateway) != first;
+    // But keep them if there is no other address. They may still lead to other nodes, for example
+    // if all members are behind one load balancer.
+    if gateways.iter().any(is_other) {
+        gateways.retain(is_other);
     }
     gateways
+}
+
+/// Decides when a node asks which gateway.
+struct Turns {
+    questions: usize,
+    last_asked: Instant,
+}
+
+impl Turns {
+    /// The gateway to ask at `now`, if a question is due.
+    fn next<'g>(&mut self, gateways: &'g [String], is_connected: bool, now: Instant) -> Option<&'g String> {
+        if is_connected && now.duration_since(self.last_asked) < CONNECTED_ASK_INTERVAL {
+            return None;
+        }
+        let turn = self.questions.checked_rem(gateways.len())?;
+        (self.questions, self.last_asked) = (self.questions + 1, now);
+        gateways.get(turn)
+    }
 }
 
 /// Polls the gateways in turn. When a handover proves that a later epoch has begun, this task ends
@@ -150,19 +175,17 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
     let handovers = config.node.dir.join("handovers");
     let mut ended = std::pin::pin!(shared.ended());
     let needed = shared.trust.members().quorums().strong();
-    let mut last_asked = Instant::now();
-    for turn in 0_usize.. {
+    let mut turns = Turns { questions: 0, last_asked: Instant::now() };
+    let (files, mut tls) = (tls_files(&config), tls(&config));
+    loop {
         if tokio::time::timeout(ASK_INTERVAL, &mut ended).await.is_ok() {
             return;
         }
         let is_connected = shared.published().rtts.len() + 1 >= needed;
-        if is_connected && last_asked.elapsed() < CONNECTED_ASK_INTERVAL {
-            continue;
-        }
-        last_asked = Instant::now();
-        let gateways = other_gateways(&config, &shared);
-        let Some(gateway) = gateways.get(turn % gateways.len().max(1)) else { continue };
-        match ask(gateway, &tls(&config), &shared.trust, &handovers).await {
+        let gateways = other_gateways(&config, &shared.trust, &shared.seats(), shared.me.index());
+        let Some(gateway) = turns.next(&gateways, is_connected, Instant::now()) else { continue };
+        tls = files.read_again(&tls);
+        match ask(gateway, &tls, &shared.trust, &handovers).await {
             Ok(false) => failures = 0,
             Ok(true) => {
                 tracing::info!(

@@ -59,3 +59,24 @@ fn a_certificate_for_servers_only_cannot_be_shown_to_gateways() {
     config.api.tls_clients = both;
     assert_eq!(refusal(&config), None);
 }
+
+#[test]
+fn a_connected_node_asks_every_other_gateway_and_never_itself() {
+    let mut genesis = genesis_and_handovers().0.genesis().clone();
+    for (number, member) in genesis.members.iter_mut().enumerate() {
+        member.api = format!("http://first{number}:7238");
+    }
+    let trust = TrustRoot::from_genesis(genesis).unwrap();
+    let mut seats = trust.seats().clone();
+    seats.seats[0].api = "http://moved0:7238".to_owned();
+    seats.seats[1].api = "http://moved1:7238".to_owned();
+    let gateways = other_gateways(&FileConfig::default(), &trust, &seats, 0);
+    assert_eq!(gateways.len(), 4, "{gateways:?}");
+    assert!(gateways.iter().all(|gateway| !gateway.contains("0:")), "{gateways:?}");
+    let start = Instant::now();
+    let mut turns = Turns { questions: 0, last_asked: start };
+    let asked: Vec<String> = (1..=40)
+        .filter_map(|tick| turns.next(&gateways, true, start + ASK_INTERVAL * tick).cloned())
+        .collect();
+    assert_eq!(asked, gateways);
+}
