@@ -5,10 +5,12 @@
 
 pub(crate) mod access;
 pub(crate) mod access_log;
+pub(crate) mod admitted;
 pub(crate) mod auth;
 pub(crate) mod blocks;
 pub(crate) mod budget;
 pub(crate) mod certificate;
+pub(crate) mod chain;
 pub(crate) mod connections;
 pub(crate) mod delivery;
 pub(crate) mod expiring;
@@ -29,5 +31,6 @@ pub(crate) mod state;
 pub(crate) mod status;
 pub(crate) mod submit;
 pub(crate) mod tls;
+pub(crate) mod tls_setup;
 pub(crate) mod topics;
 pub(crate) mod waiting;

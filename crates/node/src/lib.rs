@@ -26,6 +26,7 @@ mod signals;
 mod startup;
 
 pub use api::certificate::certificate_warning;
+pub use api::chain::certificate_expiry_ms;
 pub use api::status::VOTES_FROM;
 pub use api::waiting::{WAITS_TO_JOIN, waiting_at};
 pub use config::FileConfig;

@@ -136,9 +136,7 @@ pub async fn run_with(
             shared.request_repair();
         }
         tokio::spawn(epochs::run(config.clone(), shared.clone()));
-        if let Some(tls) = &tls {
-            tokio::spawn(certificate::run(tls.clone(), shared.clone()));
-        }
+        tokio::spawn(certificate::run(tls.clone(), config.clone(), shared.clone()));
         let max_bytes = config.storage.max_disk_bytes();
         tokio::spawn(disk_space::run(config.node.dir.clone(), max_bytes, shared.clone()));
         let end = tokio::select! {

@@ -66,5 +66,6 @@ fn a_ledger_behind_tls() {
     until("running nodes serve the renewed certificate", || {
         put("renewed", &["--tls-trust", "trust.pem"]).status.success()
     });
-    place.succeed(&["node", "status", "--dir", "alice"]);
+    // Each node reads its files at its own time.
+    until("alice serves it too", || place.run(&["node", "status", "--dir", "alice"]).status.success());
 }

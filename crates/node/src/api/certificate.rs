@@ -1,49 +1,36 @@
-//! The TLS certificate of the client API. A node loads renewed certificate files without a restart,
-//! and warns the operator before its certificate expires.
+//! The certificate files of a node. It loads renewed files without a restart, keeps what works, and
+//! warns the operator before a certificate expires.
 
-use crate::api::tls;
-use crate::config::ApiSection;
+use crate::api::chain::{Chain, authorities_expiry_ms};
+use crate::api::tls_setup::{Served, read_certificates, read_own};
+use crate::config::{ApiSection, FileConfig};
 use crate::error::TlsError;
 use crate::pipeline::shared::{Shared, wall_millis};
-use quorate_api::refusal;
 use quorate_proof::genesis_file::time_text;
 use quorate_types::LedgerTime;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use rustls::pki_types::CertificateDer;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio_rustls::TlsAcceptor;
+use tokio::sync::watch;
 
 /// How often the node checks whether the TLS files have changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The node starts to warn this many days before its certificate expires.
+/// The node starts to warn this many days before a certificate expires.
 const WARNING_DAYS: u64 = 30;
 
-/// A certificate with its key, ready for connections.
-pub(crate) struct Served {
-    pub(crate) acceptor: TlsAcceptor,
-    /// When the certificate expires, in milliseconds since 1970. `None` if the expiry time cannot
-    /// be read.
-    pub(crate) expires_ms: Option<u64>,
-    /// The certificate, followed by any issuer certificates in the same file.
-    pub(crate) chain: Vec<CertificateDer<'static>>,
-}
-
-/// A TLS setup that is loaded from the configured certificate, key and client CA files. If the
-/// files change and become unusable, the node keeps the setup that it loaded earlier.
+/// The TLS settings of the client API, which follow the configured files.
 pub(crate) struct RenewedTls {
-    api: ApiSection,
-    state: Mutex<State>,
-}
-
-struct State {
-    served: Served,
-    /// The [`fingerprint`] of the files that the node read last.
-    files: u64,
-    /// When the node last logged the expiry time of this certificate.
-    logged_ms: Option<u64>,
+    certificate: PathBuf,
+    key: PathBuf,
+    clients: Option<PathBuf>,
+    served: watch::Sender<Served>,
+    /// When the first certificate expires that the node depends on, in milliseconds since 1970.
+    /// `u64::MAX` if no date can be read.
+    expires_ms: AtomicU64,
 }
 
 impl RenewedTls {
@@ -52,80 +39,168 @@ impl RenewedTls {
     /// # Errors
     /// If the files are unusable, or one is missing.
     pub(crate) fn load(api: &ApiSection) -> Result<Option<Arc<Self>>, TlsError> {
-        let files = fingerprint(api);
-        let served = tls::acceptor(api)?;
-        let state = |served| Mutex::new(State { served, files, logged_ms: None });
-        Ok(served.map(|served| Arc::new(Self { api: api.clone(), state: state(served) })))
+        let (certificate, key) = match (api.tls_cert.clone(), api.tls_key.clone()) {
+            (Some(certificate), Some(key)) => (certificate, key),
+            (None, None) if api.tls_clients.is_none() => return Ok(None),
+            _ => return Err(TlsError::Half),
+        };
+        let (own, clients) = (read_own(&certificate, &key)?, api.tls_clients.clone());
+        let expires_ms = AtomicU64::new(Chain::of(&own.cert).map_or(u64::MAX, |chain| chain.expires_ms()));
+        let served = Served::new(own, clients.as_deref().map(read_certificates).transpose()?)?;
+        Ok(Some(Arc::new(Self { certificate, key, clients, served: watch::Sender::new(served), expires_ms })))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The current settings, and later ones.
+    pub(crate) fn served(&self) -> watch::Receiver<Served> {
+        self.served.subscribe()
     }
 
-    /// Returns a TLS acceptor that presents the current certificate to clients.
-    pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        self.state().served.acceptor.clone()
-    }
-
-    /// When the current certificate expires, in milliseconds since 1970.
+    /// When the first certificate expires that the node depends on, in milliseconds since 1970.
     pub(crate) fn expires_ms(&self) -> Option<u64> {
-        self.state().served.expires_ms
+        Some(self.expires_ms.load(Ordering::Relaxed)).filter(|ms| *ms != u64::MAX)
     }
 
-    /// Reads the TLS files again if they have changed.
-    fn renew(&self) {
-        let files = fingerprint(&self.api);
-        if self.state().files == files {
-            return;
+    /// Serves the certificate that is in the file now, unless clients would refuse it. `host` and
+    /// `trusted` are as in [`Chain::objection`].
+    fn renew_own(
+        &self,
+        host: Option<&str>,
+        trusted: &[CertificateDer<'_>],
+        now_ms: u64,
+    ) -> Result<(), String> {
+        let served = self.served.borrow().clone();
+        let own = read_own(&self.certificate, &self.key).map_err(|error| error.to_string())?;
+        if own.cert == served.own.cert {
+            return Ok(());
         }
-        let renewed = tls::acceptor(&self.api);
-        let mut state = self.state();
-        state.files = files;
-        match renewed {
-            Ok(Some(served)) => {
-                state.served = served;
-                state.logged_ms = None;
-            }
-            Ok(None) => {}
-            Err(error) => {
-                tracing::warn!(
-                    event = "old_certificate",
-                    %error,
-                    "the new certificate cannot be used, so the node keeps the old one: {error}"
-                );
-            }
+        let chains = Chain::of(&own.cert).zip(Chain::of(&served.own.cert));
+        if let Some(why) = chains.and_then(|(new, old)| new.objection(&old, host, trusted, now_ms)) {
+            return Err(why);
         }
+        self.served.send_replace(Served::new(own, served.authorities).map_err(|error| error.to_string())?);
+        Ok(())
     }
 
-    /// Logs the expiry time of the certificate. Warns if the certificate expires soon or has
-    /// expired. Also warns if clients would refuse the certificate when they connect to `api`, the
-    /// URL of this node. A warning is repeated once a day. A certificate that causes no warning is
-    /// logged only once.
-    fn log_state(&self, now_ms: u64, api: &str) {
-        let mut state = self.state();
-        let Some(expires_ms) = state.served.expires_ms else { return };
-        let warning = certificate_warning(expires_ms, now_ms);
-        let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
-        let refusal = refusal(&state.served.chain, host(api), now);
-        let warns = warning.is_some() || refusal.is_some();
-        let is_due = |logged_ms| warns && now_ms.saturating_sub(logged_ms) >= DAY_MS;
-        if !state.logged_ms.is_none_or(is_due) {
-            return;
+    /// Accepts the clients of the authorities that are in the file `clients` now.
+    fn renew_clients(&self, clients: &Path) -> Result<(), TlsError> {
+        let served = self.served.borrow().clone();
+        let authorities = Some(read_certificates(clients)?);
+        if authorities != served.authorities {
+            self.served.send_replace(Served::new(served.own, authorities)?);
         }
-        state.logged_ms = Some(now_ms);
-        let file = self.api.tls_cert.as_deref().unwrap_or(Path::new("")).display();
-        let expires = time_text(LedgerTime(expires_ms));
-        match warning {
-            Some(warning) => tracing::warn!(event = "certificate_expires", %expires, "{file}: {warning}"),
-            None => tracing::info!(event = "certificate", %expires, "{file} is valid until {expires}"),
-        }
-        if let Some(why) = refusal {
-            tracing::warn!(
+        Ok(())
+    }
+}
+
+/// Something that the log says about a certificate file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Note {
+    /// The file expires at this time, in milliseconds since 1970, which is not soon.
+    Valid(u64),
+    /// It expires at this time, which is soon or past. The text says so.
+    Expires(u64, String),
+    /// The node does not use what is in the file, for this reason.
+    Ignored(String),
+    /// Clients refuse the certificate that the node serves, for this reason.
+    Refused(String),
+}
+
+impl Note {
+    fn log(&self, file: &Path) {
+        let (file, time) = (file.display(), |ms: &u64| time_text(LedgerTime(*ms)));
+        match self {
+            Self::Valid(ms) => {
+                let expires = time(ms);
+                tracing::info!(event = "certificate", %expires, "{file} is valid until {expires}");
+            }
+            Self::Expires(ms, warning) => {
+                tracing::warn!(event = "certificate_expires", expires = %time(ms), "{file}: {warning}");
+            }
+            Self::Ignored(error) => tracing::warn!(
+                event = "old_certificate",
+                error,
+                "{file} cannot be used, so the node keeps the certificates that it has: {error}"
+            ),
+            Self::Refused(why) => tracing::warn!(
                 event = "certificate_refused",
                 why,
-                "clients refuse {file}: {why}; to create a certificate that they accept, run: quorate tls new"
-            );
+                "clients refuse {file}: {why}; to create a certificate that they accept, run: quorate tls add"
+            ),
         }
+    }
+}
+
+/// Watches all certificate files of a node.
+struct Watcher {
+    tls: Option<Arc<RenewedTls>>,
+    gateways_cert: Option<(PathBuf, PathBuf)>,
+    gateways_trust: Option<PathBuf>,
+    /// What held at the last check, and when the log last said so.
+    logged: BTreeMap<(PathBuf, Note), u64>,
+}
+
+impl Watcher {
+    fn new(tls: Option<Arc<RenewedTls>>, config: &FileConfig) -> Self {
+        let peer = config.peer.clone();
+        let gateways_cert = peer.gateways_cert.zip(peer.gateways_key);
+        Self { tls, gateways_cert, gateways_trust: peer.gateways_trust, logged: BTreeMap::new() }
+    }
+
+    /// Loads renewed files, and returns what the log must say. It says everything once, and repeats
+    /// a warning daily. `api` is the URL at which clients reach this node.
+    fn check(&mut self, api: &str, now_ms: u64) -> Vec<(PathBuf, Note)> {
+        let notes = self.renew(host(api), now_ms);
+        let before = std::mem::take(&mut self.logged);
+        let mut due = Vec::new();
+        for note in notes {
+            let is_recent =
+                |at: &u64| matches!(note.1, Note::Valid(_)) || now_ms.saturating_sub(*at) < DAY_MS;
+            let logged_ms = before.get(&note).copied().filter(is_recent);
+            if self.logged.insert(note.clone(), logged_ms.unwrap_or(now_ms)).is_none() && logged_ms.is_none()
+            {
+                due.push(note);
+            }
+        }
+        due
+    }
+
+    /// Treats each file on its own, so that a bad certificate cannot keep a removed authority in
+    /// force.
+    fn renew(&self, host: Option<&str>, now_ms: u64) -> Vec<(PathBuf, Note)> {
+        let (mut notes, mut dates, mut trusted) = (Vec::new(), Vec::new(), Vec::new());
+        let ignored = |file: &PathBuf, why: &dyn ToString| (file.clone(), Note::Ignored(why.to_string()));
+        if let Some(file) = &self.gateways_trust {
+            match read_certificates(file) {
+                Ok(authorities) => trusted = authorities,
+                Err(error) => notes.push(ignored(file, &error)),
+            }
+            dates.push((file, authorities_expiry_ms(&trusted)));
+        }
+        if let Some((file, key)) = &self.gateways_cert {
+            match read_own(file, key) {
+                Ok(own) => dates.push((file, Chain::of(&own.cert).map(|chain| chain.expires_ms()))),
+                Err(error) => notes.push(ignored(file, &error)),
+            }
+        }
+        if let Some(tls) = &self.tls {
+            if let Some(file) = &tls.clients {
+                notes.extend(tls.renew_clients(file).err().map(|error| ignored(file, &error)));
+                dates
+                    .push((file, tls.served.borrow().authorities.as_deref().and_then(authorities_expiry_ms)));
+            }
+            let file = &tls.certificate;
+            notes.extend(tls.renew_own(host, &trusted, now_ms).err().map(|why| ignored(file, &why)));
+            let chain = Chain::of(&tls.served.borrow().own.cert);
+            let refusal = chain.as_ref().and_then(|chain| chain.refusal(host, now_ms));
+            notes.extend(refusal.map(|why| (file.clone(), Note::Refused(why))));
+            dates.push((file, chain.map(|chain| chain.expires_ms())));
+            let first = dates.iter().filter_map(|(_, ms)| *ms).min();
+            tls.expires_ms.store(first.unwrap_or(u64::MAX), Ordering::Relaxed);
+        }
+        let note =
+            |ms| certificate_warning(ms, now_ms).map_or(Note::Valid(ms), |text| Note::Expires(ms, text));
+        notes.extend(dates.into_iter().filter_map(|(file, ms)| Some((file.clone(), note(ms?)))));
+        notes
     }
 }
 
@@ -145,54 +220,40 @@ fn own_api(shared: &Shared) -> String {
     member.map_or(&seat.api, |member| &member.api).clone()
 }
 
-/// Checks for renewed TLS files every `CHECK_INTERVAL`, until the epoch ends or the node stops.
-pub(crate) async fn run(tls: Arc<RenewedTls>, shared: Arc<Shared>) {
-    let mut ended = std::pin::pin!(shared.ended());
+/// Runs [`watch_files`] until the epoch ends or the node stops.
+pub(crate) async fn run(tls: Option<Arc<RenewedTls>>, config: FileConfig, shared: Arc<Shared>) {
+    tokio::select! {
+        () = watch_files(tls, &config, || own_api(&shared)) => {}
+        () = shared.ended() => {}
+    }
+}
+
+/// Checks the certificate files every `CHECK_INTERVAL`. `api` returns the URL at which clients reach
+/// this node, or an empty string if that is not known.
+pub(crate) async fn watch_files(tls: Option<Arc<RenewedTls>>, config: &FileConfig, api: impl Fn() -> String) {
+    let mut watcher = Watcher::new(tls, config);
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            () = &mut ended => return,
-        }
-        let (tls, api) = (tls.clone(), own_api(&shared));
+        ticks.tick().await;
+        let api = api();
         let checked = tokio::task::spawn_blocking(move || {
-            tls.renew();
-            tls.log_state(wall_millis(), &api);
+            watcher.check(&api, wall_millis()).iter().for_each(|(file, note)| note.log(file));
+            watcher
         });
-        if checked.await.is_err() {
-            return;
-        }
+        let Ok(checked) = checked.await else { return };
+        watcher = checked;
     }
 }
 
-/// A hash of the TLS files' contents, used to detect changes.
-fn fingerprint(api: &ApiSection) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    for path in [&api.tls_cert, &api.tls_key, &api.tls_clients].into_iter().flatten() {
-        std::fs::read(path).ok().hash(&mut hasher);
-    }
-    hasher.finish()
-}
-
-/// When `certificate` expires, in milliseconds since 1970. `None` if the certificate cannot be
-/// parsed.
-pub(crate) fn expiry_ms(certificate: &[u8]) -> Option<u64> {
-    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-    let seconds = certificate.validity().not_after.timestamp();
-    // The result is unsigned, so an expiry time before 1970 becomes 0.
-    Some(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000))
-}
-
-/// Returns a warning for the operator if the client API's certificate has expired or expires within
-/// 30 days. `expires_ms` and `now_ms` are in milliseconds since 1970.
+/// Returns a warning for the operator if a certificate of a node has expired or expires within 30
+/// days. `expires_ms` and `now_ms` are in milliseconds since 1970.
 pub fn certificate_warning(expires_ms: u64, now_ms: u64) -> Option<String> {
     let expires = time_text(LedgerTime(expires_ms));
     let left_ms = expires_ms.saturating_sub(now_ms);
     if left_ms == 0 {
-        return Some(format!("the certificate of the client API expired at {expires}, so clients refuse it"));
+        return Some(format!("a TLS certificate expired at {expires}, so connections that need it fail"));
     }
-    (left_ms <= WARNING_DAYS * DAY_MS)
-        .then(|| format!("the certificate of the client API expires at {expires}"))
+    (left_ms <= WARNING_DAYS * DAY_MS).then(|| format!("a TLS certificate expires at {expires}"))
 }
 
 #[cfg(test)]

@@ -300,7 +300,7 @@ impl Metrics {
             certificate_left: seconds(
                 r,
                 "api_certificate_left_seconds",
-                "time until the certificate of the client API expires; infinite without TLS",
+                "time until the first certificate in the node's TLS files expires; infinite without TLS",
             ),
             streams: gauge(r, "api_streams", "open SubmitStream calls and block subscriptions"),
             lost_log_lines: counter(r, "log_lost_lines", "log lines that could not be written"),

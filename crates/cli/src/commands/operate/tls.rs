@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use quorate_crypto::KeyError;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose,
+    KeyPair, KeyUsagePurpose, SerialNumber,
 };
 use serde_json::json;
 use std::io::Write;
@@ -46,7 +46,7 @@ pub(crate) struct NodeCertificate {
     /// Directory of the authority's ca.pem and ca-key.pem
     #[arg(long, default_value = ".", value_name = "DIR")]
     pub(crate) ca: PathBuf,
-    /// How many days the certificate of the node is valid
+    /// How many days the certificate of the node is valid. It never outlasts the authority
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
     pub(crate) days: u16,
 }
@@ -113,6 +113,11 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
             )
         })?
     };
+    if authority.expires_ms() <= now_ms {
+        let why = format!("it expired at {}", crate::output::time(authority.expires_ms()));
+        return Err(unusable(&ca, &why)
+            .fix("renew the authority, or create another in an empty directory: quorate tls new"));
+    }
     create_dir(&options.out)?;
     let own_key = if key.exists() {
         KeyPair::from_pem(&read(&key)?).map_err(|error| unusable(&key, &error))?
@@ -130,6 +135,12 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
         "schema": format!("quorate.tls.{name}.v1"), "files": files, "hosts": options.hosts, "expires": expires,
     });
     context.output.data(&document, || files.join("\n"));
+    if expires_ms == authority.expires_ms() {
+        context.output.note(format!(
+            "warning: the authority in {} expires at {expires}, so the certificate does too; renew the authority before then",
+            ca.display()
+        ));
+    }
     context.output.note(format!(
         "{} is valid until {expires}. Clients and other nodes need {}; keep the keys secret",
         certificate.display(),
@@ -144,7 +155,12 @@ impl Authority {
     fn new(host: &str, now_ms: u64) -> Result<(Self, String)> {
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
         let key_pem = key.serialize_pem();
-        let mut params = params(&format!("Quorate authority of {host}"), &[], now_ms, AUTHORITY_DAYS)?;
+        let mut params = params(
+            &format!("Quorate authority of {host}"),
+            &[],
+            now_ms,
+            now_ms + millis(DAY * AUTHORITY_DAYS),
+        )?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let pem = params.self_signed(&key).map_err(|error| failed(&error))?.pem();
@@ -168,6 +184,11 @@ impl Authority {
         Ok(Self { pem, issuer })
     }
 
+    /// When the authority's certificate expires, or an issuer's that follows it in the file.
+    fn expires_ms(&self) -> u64 {
+        quorate_node::certificate_expiry_ms(self.pem.as_bytes()).unwrap_or(u64::MAX)
+    }
+
     /// Issues a node certificate for `key`. Returns the certificate chain in PEM, and the expiry
     /// time in Unix milliseconds. In the chain, the node certificate precedes the CA certificate.
     fn issue(&self, options: &NodeCertificate, key: &KeyPair, now_ms: u64) -> Result<(String, u64)> {
@@ -175,7 +196,8 @@ impl Authority {
         hosts.extend(LOCAL_HOSTS.map(str::to_owned));
         hosts.sort_unstable();
         hosts.dedup();
-        let mut params = params(&options.hosts[0], &hosts, now_ms, options.days.into())?;
+        let expires_ms = self.expires_ms().min(now_ms + millis(DAY * u32::from(options.days)));
+        let mut params = params(&options.hosts[0], &hosts, now_ms, expires_ms)?;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Allow `ClientAuth` too: a node uses the same certificate when it connects to other nodes
@@ -183,20 +205,24 @@ impl Authority {
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let issued = params.signed_by(key, &self.issuer).map_err(|error| failed(&error))?;
-        let expires_ms = now_ms + millis(DAY * u32::from(options.days));
         Ok((format!("{}{}", issued.pem(), self.pem), expires_ms))
     }
 }
 
-/// The parameters of a certificate that expires in `days` days. The certificate is backdated by one
+/// The parameters of a certificate that expires at `expires_ms`. The certificate is backdated by one
 /// day, since the clocks of clients may be slow.
-fn params(name: &str, hosts: &[String], now_ms: u64, days: u32) -> Result<CertificateParams> {
+fn params(name: &str, hosts: &[String], now_ms: u64, expires_ms: u64) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(hosts).map_err(|error| failed(&error))?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
-    let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_millis(now_ms);
-    params.not_before = now - DAY;
-    params.not_after = now + DAY * days;
+    let time = |ms| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_millis(ms);
+    params.not_before = time(now_ms) - DAY;
+    params.not_after = time(expires_ms);
+    // The library would derive the number from the key, which a renewal keeps. But an authority may
+    // use each number only once (RFC 5280, 4.1.2.2).
+    let mut serial = [0; 16];
+    getrandom::fill(&mut serial).expect("the operating system must have random bytes");
+    params.serial_number = Some(SerialNumber::from_slice(&serial));
     Ok(params)
 }
 
@@ -267,6 +293,26 @@ mod tests {
         assert_eq!(own.validity().not_after.timestamp() * 1_000, i64::try_from(expires_ms).unwrap());
         let names = &own.subject_alternative_name().unwrap().unwrap().value.general_names;
         assert_eq!(names.len(), 1 + LOCAL_HOSTS.len());
+    }
+
+    #[test]
+    fn a_renewal_has_its_own_serial_number_and_never_outlasts_the_authority() {
+        let now_ms = 1_800_000_000_000;
+        let (authority, _) = Authority::new("a", now_ms).unwrap();
+        let options =
+            NodeCertificate { hosts: vec!["a".to_owned()], out: ".".into(), ca: ".".into(), days: 30 };
+        let (key, end_ms) = (KeyPair::generate().unwrap(), now_ms + millis(DAY * AUTHORITY_DAYS));
+        let issue = || {
+            let (pem, expires_ms) = authority.issue(&options, &key, end_ms - millis(DAY * 2)).unwrap();
+            let (_, own) = x509_parser::pem::parse_x509_pem(pem.as_bytes()).unwrap();
+            let own = own.parse_x509().unwrap();
+            assert_eq!(
+                (expires_ms, own.validity().not_after.timestamp().unsigned_abs() * 1_000),
+                (end_ms, end_ms)
+            );
+            own.raw_serial().to_vec()
+        };
+        assert_ne!(issue(), issue());
     }
 
     #[test]

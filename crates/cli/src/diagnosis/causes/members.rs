@@ -147,8 +147,8 @@ impl Snapshot<'_> {
     pub(super) fn of_certificates(&self) -> Vec<Finding> {
         let of_status = |status: &v1::Status| {
             let warning = quorate_node::certificate_warning(status.certificate_expires_ms?, status.wall_ms)?;
-            let action =
-                "renew the files api.tls-cert and api.tls-key: see TLS in docs/operate/tls-and-keys.md";
+            let action = "renew api.tls-cert, or the file that the node's log names in the event certificate_expires: see \
+                 docs/operate/tls-and-keys.md";
             let member = index(status.member);
             Some(finding(
                 member,

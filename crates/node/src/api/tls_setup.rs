@@ -1,0 +1,76 @@
+//! Makes the settings of a TLS server from the files that the configuration names.
+
+use crate::error::TlsError;
+use quorate_api::{certificates, private_key, usable};
+use rustls::RootCertStore;
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use std::path::Path;
+use std::sync::Arc;
+use tokio_rustls::TlsAcceptor;
+
+/// The settings for new connections.
+#[derive(Clone)]
+pub(crate) struct Served {
+    pub(crate) acceptor: TlsAcceptor,
+    /// The node's certificate, any issuer certificates in the same file, and the key.
+    pub(crate) own: Arc<CertifiedKey>,
+    /// The contents of `api.tls-clients`, if that is set.
+    pub(crate) authorities: Option<Vec<CertificateDer<'static>>>,
+    /// Checks a client's certificate against `authorities`.
+    pub(crate) clients: Option<Arc<dyn ClientCertVerifier>>,
+}
+
+fn refused(error: impl ToString) -> TlsError {
+    TlsError::Refused(error.to_string())
+}
+
+fn read<T>(path: &Path, parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<T, TlsError> {
+    let file = std::fs::read(path).map_err(|error| error.to_string());
+    file.and_then(|file| parse(&file)).map_err(|why| TlsError::File(path.to_owned(), why))
+}
+
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    read(path, certificates)
+}
+
+/// Reads a certificate and its key, and checks that they belong together.
+pub(crate) fn read_own(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
+    let (key, chain) = (read(key, private_key)?, read_certificates(certificate)?);
+    usable(&chain[0]).map_err(refused)?;
+    CertifiedKey::from_der(chain, key, &default_provider()).map(Arc::new).map_err(refused)
+}
+
+impl Served {
+    pub(crate) fn new(
+        own: Arc<CertifiedKey>,
+        authorities: Option<Vec<CertificateDer<'static>>>,
+    ) -> Result<Self, TlsError> {
+        let clients = authorities.as_deref().map(verifier).transpose()?;
+        let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(default_provider()))
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .map_err(refused)?
+            .with_client_cert_verifier(clients.clone().unwrap_or_else(WebPkiClientVerifier::no_client_auth))
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        if clients.is_some() {
+            // A client that resumes a session shows no certificate, so an expired one would do.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+        }
+        Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), own, authorities, clients })
+    }
+}
+
+fn verifier(authorities: &[CertificateDer<'static>]) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for authority in authorities {
+        roots.add(authority.clone()).map_err(refused)?;
+    }
+    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(default_provider()))
+        .build()
+        .map_err(refused)
+}
