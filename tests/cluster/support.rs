@@ -9,6 +9,7 @@ pub(crate) mod machines;
 pub(crate) mod needs;
 pub(crate) mod pages;
 pub(crate) mod promql;
+pub(crate) mod relay;
 pub(crate) mod scrape;
 pub(crate) mod shown;
 pub(crate) mod turns;

@@ -3,7 +3,8 @@
 //! this module groups the tests by giving their names a common prefix.
 
 mod causes;
-mod faults;
+mod connections;
+pub(crate) mod faults;
 mod health;
 pub(crate) mod held_commands;
 mod in_process;

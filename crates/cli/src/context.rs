@@ -281,12 +281,14 @@ impl Context {
         if let Some(path) = &self.global.tls_identity {
             builder = builder.tls_identity_file(path).map_err(|error| refused(path, error, identity))?;
         } else if let Some((certificate, key)) = &node.identity
-            && let (Ok(certificate), Ok(key)) = (std::fs::read(certificate), std::fs::read(key))
+            && [certificate, key].iter().all(|file| std::fs::File::open(file).is_ok())
         {
             // Use the local node's certificate and key as the client's TLS identity. Unreadable
             // files are not an error: the client then connects without a certificate, which only
             // some gateways require.
-            builder = builder.tls_identity([certificate, b"\n".to_vec(), key].concat());
+            builder = builder
+                .tls_identity_files(certificate, key)
+                .map_err(|error| refused(certificate, error, identity))?;
         }
         Ok(builder)
     }

@@ -2,6 +2,9 @@
 //! description, a cause and a suggested fix.
 
 mod testnet;
+mod tls;
+
+pub(crate) use tls::tls_fix;
 
 use crate::escape::{escaped, harmless, shell_word};
 use quorate_client::ClientError;
@@ -177,6 +180,7 @@ impl From<ClientError> for Failure {
                     .fix("ask another replica with --endpoint URL, or try again later")
             }
             ClientError::Unreachable(why) => failure.fix(unreachable_fix(&why)).why(why),
+            ClientError::Endpoint(error) => error.into(),
             ClientError::NoKey => failure
                 .what("there is no key to sign with")
                 .why("no key was given, and there is no testnet here")
@@ -272,23 +276,8 @@ impl From<NodeError> for Failure {
 /// Suggests a fix for the case that no gateway answered. `why` contains the client's error
 /// messages.
 fn unreachable_fix(why: &str) -> &'static str {
-    let fixes = [
-        ("UnknownIssuer", "trust the authority that issued the certificate: --tls-trust FILE"),
-        (
-            "not valid for name",
-            "use a host name that the certificate contains, or create a certificate for this host: \
-             quorate tls add",
-        ),
-        ("certificate expired", "renew the certificate on the node's machine: quorate tls add"),
-        ("of an authority", "create a certificate for the node: quorate tls new"),
-        ("client certificate", "present a client certificate that the node accepts: --tls-identity FILE"),
-        ("write http", "correct the address: --endpoint URL"),
-    ];
-    let found = fixes.iter().find(|(cause, _)| why.contains(cause));
-    found.map_or(
-        "check the addresses, and start the replicas: quorate testnet up, or quorate node run",
-        |(_, fix)| fix,
-    )
+    tls_fix(why)
+        .unwrap_or("check the addresses, and start the replicas: quorate testnet up, or quorate node run")
 }
 
 /// Says which process already listens on `port`. Returns a generic text if that process cannot be

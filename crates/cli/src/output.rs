@@ -146,6 +146,11 @@ impl Output {
         self.labelled(&failure.text(self.is_json()));
     }
 
+    /// The same output without `--quiet`, for a problem that would otherwise go unnoticed for ever.
+    pub(crate) fn loud(self) -> Self {
+        Self { quiet: false, ..self }
+    }
+
     /// Writes a note for people to stderr, unless `--quiet` is given. A line's label, such as
     /// `warning:`, is coloured.
     pub(crate) fn note(self, text: impl AsRef<str>) {

@@ -1,11 +1,11 @@
 //! Follows the ledger, for `kv watch`, `topic watch` and `block watch`.
 
 use crate::context::Context;
-use crate::failure::Result;
+use crate::failure::{Result, tls_fix};
 use crate::key_names::KeyNames;
 use clap::Args;
 use quorate_client::{Client, ClientError, PublicKey, VerifiedBlock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, Args)]
 #[group(skip)]
@@ -20,6 +20,8 @@ pub(crate) struct Watch {
 
 /// How long to wait before trying again when no gateway can be reached.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How often a watch says again that no gateway can be reached.
+const REMINDER: Duration = Duration::from_secs(60);
 
 /// The height of the first block to look at.
 pub(crate) async fn first_height(client: &Client, watch: Watch) -> Result<u64> {
@@ -67,19 +69,25 @@ pub(crate) async fn blocks<T>(
 }
 
 /// Calls `next` and returns its result, retrying every second while no gateway is reachable.
-/// Nothing is lost: after the outage, the client's stream resumes where it stopped.
+/// Nothing is lost: after the outage, the client's stream resumes where it stopped. A problem
+/// with TLS does not pass by itself, so it is reported even with `--quiet`.
 pub(crate) async fn after_outages<T>(
     context: &Context,
     mut next: impl AsyncFnMut() -> Result<T, ClientError>,
 ) -> Result<T> {
-    let mut outage_noted = false;
+    let mut noted: Option<(Instant, Option<&str>)> = None;
     loop {
         match next().await {
             Err(ClientError::Unreachable(why)) => {
-                if !std::mem::replace(&mut outage_noted, true) {
-                    context
-                        .output
-                        .note(format!("no gateway is sending blocks ({why}); trying again every second"));
+                let fix = tls_fix(&why);
+                if noted.is_none_or(|(at, known)| at.elapsed() >= REMINDER || (fix.is_some() && fix != known))
+                {
+                    noted = Some((Instant::now(), fix));
+                    let text = format!("no gateway is sending blocks ({why}); trying again every second");
+                    match fix {
+                        Some(fix) => context.output.loud().note(format!("{text}\n  fix: {fix}")),
+                        None => context.output.note(text),
+                    }
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }

@@ -57,7 +57,7 @@ fn table() -> BTreeMap<&'static str, Row> {
 }
 
 /// The name and the expression of each alert.
-fn alerts() -> Vec<(&'static str, &'static str)> {
+pub(crate) fn alerts() -> Vec<(&'static str, &'static str)> {
     let rules = include_str!("../../../deploy/prometheus/alerts.yml");
     let alerts = rules.split("- alert: ").skip(1).map(|rule| {
         let (name, rest) = rule.split_once('\n').unwrap();

@@ -8,13 +8,13 @@ use crate::clock::{millis, wall_ms};
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::escape::shown;
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, tls_fix};
 use crate::governance::wait::Wait;
 use crate::guarded::{catch_signals, code, reap_orphans};
 use crate::key_names::KeyNames;
 use crate::options::duration;
 use crate::outcome::lease_document;
-use crate::output::time;
+use crate::output::{Output, time};
 use crate::schema::Document;
 use clap::{Args, Subcommand};
 use nix::sys::signal::Signal;
@@ -144,7 +144,7 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
         let candidate = candidate(&client, hold, &about)?;
         let grace = grace(hold.ttl, hold.grace);
         let held = tokio::select! {
-            held = acquire(context, hold, grace, &candidate) => held,
+            held = acquire(context, &client, hold, grace, &candidate) => held,
             number = end_signal(&mut signals) => {
                 // A signal tells this process to exit. Its request for the lease may still be in
                 // flight, and the ledger may grant it. Release the lease, so that other processes
@@ -160,8 +160,13 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
             Err(failure) if failure.code == ErrorCode::LeaseHeld => return Err(failure),
             Err(failure) => Err(failure),
         };
-        give_back(&candidate).await;
+        let refusal = give_back(&candidate).await;
         let end = end?;
+        if end.code.is_none()
+            && let Some(why) = tls_problem(&client).or(refusal)
+        {
+            note_on(context.output.loud(), format!("lost     {}: {why}", hold.name));
+        }
         if end.signalled || !restart {
             return Ok(end.code.unwrap_or(LEASE_LOST_EXIT));
         }
@@ -200,17 +205,29 @@ fn failure(error: LeaseError) -> Failure {
         LeaseError::Client(error) => error.into(),
         LeaseError::Duration { .. } => Failure::input("--ttl is too short or too long", error.to_string())
             .fix("choose another --ttl, such as 15s"),
-        LeaseError::Undecided(outcome) => Failure::new(outcome.code().unwrap_or(ErrorCode::Unknown))
-            .what("the ledger did not decide who holds the lock")
-            .fix("try again"),
+        LeaseError::Undecided(outcome) => match outcome.code().unwrap_or(ErrorCode::Unknown) {
+            code if is_temporary(code) => Failure::new(code).fix("try again"),
+            code => Failure::new(code),
+        }
+        .what("the ledger did not decide who holds the lock")
+        .why(format!("the transaction {outcome}")),
     }
+}
+
+/// Describes the client's problem with TLS, if it has one, and its fix.
+fn tls_problem(client: &Client) -> Option<String> {
+    let why = client.tls_problem()?;
+    Some(tls_fix(&why).map_or_else(|| why.clone(), |fix| format!("{why}\n  fix: {fix}")))
 }
 
 /// Writes `text` to stderr. The write runs on a separate thread, because a stopped terminal or a
 /// full pipe can block it. Meanwhile, this process must remain able to stop the command before the
 /// lease ends.
 fn note(context: &Context, text: String) {
-    let output = context.output;
+    note_on(context.output, text);
+}
+
+fn note_on(output: Output, text: String) {
     let (done, written) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         output.note(text);
@@ -277,14 +294,17 @@ fn candidate(client: &Client, hold: &Hold, about: &str) -> Result<Candidate> {
 }
 
 /// Releases the lease, so that other processes can take the lock at once. If the release fails,
-/// other processes must wait until the lease ends.
-async fn give_back(candidate: &Candidate) {
-    let _ = tokio::time::timeout(GIVE_BACK_LIMIT, candidate.give_back()).await;
+/// other processes must wait until the lease ends. Returns the reason if the ledger refuses this
+/// client for good, for example because its key was revoked.
+async fn give_back(candidate: &Candidate) -> Option<String> {
+    let error = tokio::time::timeout(GIVE_BACK_LIMIT, candidate.give_back()).await.ok()?.err()?;
+    (!is_temporary(error.code())).then(|| failure(error).sentence())
 }
 
 /// Waits until this process holds a lease with enough time left to start the command.
 async fn acquire(
     context: &Context,
+    client: &Client,
     hold: &Hold,
     grace: Duration,
     candidate: &Candidate,
@@ -337,6 +357,10 @@ async fn acquire(
                 // quorum. In that case no other process can take the lock, so this process loses
                 // nothing by waiting.
                 note(context, format!("waiting  {}", failure.sentence()));
+                // A problem with TLS does not pass by itself, so report it even with `--quiet`.
+                if let Some(why) = tls_problem(client) {
+                    note_on(context.output.loud(), format!("waiting  {why}"));
+                }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
