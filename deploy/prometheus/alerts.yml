@@ -1,51 +1,54 @@
 # Alert rules. For each alert, docs/operate/monitoring.md says what to do. The test
 # tests/cluster/waiting/faults.rs causes faults and checks that the right alerts fire.
+#
+# One Prometheus may scrape several ledgers. So a rule that compares replicas first takes the labels
+# `ledger` and `id` from quorate_ledger_info, and then groups by them.
 groups:
   - name: quorate
     rules:
       - alert: NoMetrics
-        expr: absent(quorate_consensus_members)
+        expr: max by (ledger, id) (max_over_time(quorate_ledger_info[1d]) * on (job, instance) group_left () up) == 0 or on () absent(quorate_consensus_members)
         for: 30s
         labels: {severity: page}
-        annotations: {summary: "Prometheus gets metrics from no replica: all are down, or it cannot reach them"}
+        annotations: {summary: "Prometheus gets metrics from no replica{{ with $labels.ledger }} of {{ . }}{{ end }}: all are down, or it cannot reach them"}
       - alert: NodeDown
-        expr: up{job="quorate"} == 0
+        expr: up{job="quorate"} == 0 or (up == 0 and on (job, instance) max_over_time(quorate_ledger_info[1d]))
         for: 1m
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }} gives Prometheus no metrics: it is down, or its client API is out of reach"}
       - alert: NoQuorum
-        expr: max(quorate_consensus_connected_members) < max(quorate_consensus_quorum_size)
+        expr: max by (ledger, id) (quorate_consensus_connected_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) < max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
         for: 15s
         labels: {severity: page}
-        annotations: {summary: "no scraped replica reaches enough members to commit; the best one is connected to {{ $value }}, itself included: see quorate why"}
+        annotations: {summary: "{{ $labels.ledger }}: no scraped replica reaches enough members to commit; the best one is connected to {{ $value }}, itself included: see quorate why"}
       - alert: NoCommits
-        expr: max(quorate_mempool_txs) > 0 and max(increase(quorate_blocks_total[30s])) == 0
+        expr: max by (ledger, id) (quorate_mempool_txs * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 0 and max by (ledger, id) (increase(quorate_blocks_total[30s]) * on (job, instance) group_left (ledger, id) quorate_ledger_info) == 0
         for: 15s
         labels: {severity: page}
-        annotations: {summary: "transactions wait, but no block is made: see quorate why"}
+        annotations: {summary: "{{ $labels.ledger }}: transactions wait, but no block is made: see quorate why"}
       - alert: TwoResults
-        expr: max(quorate_consensus_sequence_two_results) > 0
+        expr: max by (ledger, id) (quorate_consensus_sequence_two_results * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 0
         labels: {severity: page}
-        annotations: {summary: "replicas computed different results for block {{ $value }}, and nothing commits: see quorate why"}
+        annotations: {summary: "{{ $labels.ledger }}: replicas computed different results for block {{ $value }}, and nothing commits: see quorate why"}
       - alert: NoCertificates
-        expr: max(quorate_consensus_sequence_executed) > max(quorate_consensus_sequence_certified) and max(delta(quorate_consensus_sequence_certified[1m])) == 0
+        expr: max by (ledger, id) (quorate_consensus_sequence_executed * on (job, instance) group_left (ledger, id) quorate_ledger_info) > max by (ledger, id) (quorate_consensus_sequence_certified * on (job, instance) group_left (ledger, id) quorate_ledger_info) and max by (ledger, id) (delta(quorate_consensus_sequence_certified[1m]) * on (job, instance) group_left (ledger, id) quorate_ledger_info) == 0
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "blocks are executed, but no quorum certifies them: see quorate why"}
+        annotations: {summary: "{{ $labels.ledger }}: blocks are executed, but no quorum certifies them: see quorate why"}
       - alert: NoFaultTolerated
-        expr: max(quorate_consensus_connected_members) == max(quorate_consensus_quorum_size) and max(quorate_consensus_members) > max(quorate_consensus_quorum_size)
+        expr: max by (ledger, id) (quorate_consensus_connected_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) == max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info) and max by (ledger, id) (quorate_consensus_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) > max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "the ledger works, but stops if one more replica fails: see quorate status"}
+        annotations: {summary: "{{ $labels.ledger }}: the ledger works, but stops if one more replica fails: see quorate status"}
       - alert: MemberSilent
-        expr: sum by (peer) (quorate_peer_connected) == 0
+        expr: sum by (ledger, id, peer) (quorate_peer_connected * on (job, instance) group_left (ledger, id) quorate_ledger_info) == 0
         for: 1m
         labels: {severity: warn}
-        annotations: {summary: "no replica is connected to {{ $labels.peer }}"}
+        annotations: {summary: "{{ $labels.ledger }}: no replica is connected to {{ $labels.peer }}"}
       - alert: KeysUsedTwice
-        expr: max by (peer) (quorate_peer_rivals) > 0
+        expr: max by (ledger, id, peer) (quorate_peer_rivals * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 0
         labels: {severity: page}
-        annotations: {summary: "two nodes use the keys of {{ $labels.peer }}: see quorate why"}
+        annotations: {summary: "{{ $labels.ledger }}: two nodes use the keys of {{ $labels.peer }}: see quorate why"}
       - alert: EvidenceFound
         expr: increase(quorate_consensus_evidence_total[10m]) > 0
         labels: {severity: page}
@@ -60,11 +63,11 @@ groups:
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }} has lost its votes and follows without voting: see quorate why"}
       - alert: ViewChangesFrequent
-        expr: max(changes(quorate_consensus_view[15m])) > 4
+        expr: max by (ledger, id) (changes(quorate_consensus_view[15m]) * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 4
         labels: {severity: warn}
-        annotations: {summary: "the primary changed more than four times in 15 minutes: check load, network and clocks"}
+        annotations: {summary: "{{ $labels.ledger }}: the primary changed more than four times in 15 minutes: check load, network and clocks"}
       - alert: ClockWrong
-        expr: abs(quorate_clock_seconds - timestamp(quorate_clock_seconds) - scalar(quantile(0.5, quorate_clock_seconds - timestamp(quorate_clock_seconds)))) > 0.5
+        expr: abs((quorate_clock_seconds - timestamp(quorate_clock_seconds)) * on (job, instance) group_left (ledger, id) quorate_ledger_info - on (ledger, id) group_left () quantile by (ledger, id) (0.5, (quorate_clock_seconds - timestamp(quorate_clock_seconds)) * on (job, instance) group_left (ledger, id) quorate_ledger_info)) > 0.5
         for: 5m
         labels: {severity: warn}
         annotations: {summary: "the clock of {{ $labels.instance }} differs from the others by {{ $value }} s: let NTP set it"}
@@ -86,7 +89,7 @@ groups:
       - alert: CertificateExpires
         expr: quorate_api_certificate_left_seconds < 2592000
         labels: {severity: warn}
-        annotations: {summary: "{{ $labels.instance }}: the certificate of the client API expires in {{ $value | humanizeDuration }}"}
+        annotations: {summary: "{{ $labels.instance }}: a TLS certificate expires in {{ $value | humanizeDuration }}"}
       - alert: SyncSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(quorate_storage_fsync_duration_seconds_bucket{file="wal"}[5m]))) > 0.025
         for: 5m

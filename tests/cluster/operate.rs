@@ -14,3 +14,4 @@ mod requests;
 mod rules;
 mod saved_files;
 mod tls;
+mod two_ledgers;

@@ -65,7 +65,7 @@ impl Value {
 /// least one such series.
 pub(crate) fn evaluate(expression: &str, scrapes: &[Scrape]) -> Vector {
     let mut parser = Parser { rest: expression, scrapes };
-    let value = parser.both();
+    let value = parser.either();
     assert!(parser.rest.is_empty(), "{expression}: cannot read {}", parser.rest);
     value.vector()
 }
@@ -74,6 +74,23 @@ pub(crate) fn evaluate(expression: &str, scrapes: &[Scrape]) -> Vector {
 struct Parser<'t> {
     rest: &'t str,
     scrapes: &'t [Scrape],
+}
+
+/// Which series of two vectors belong together.
+struct Matching {
+    /// The labels that must be equal; `None` for all.
+    on: Option<Vec<String>>,
+    /// The labels that the result takes from the right side.
+    copied: Vec<String>,
+}
+
+impl Matching {
+    fn partner<'v>(&self, labels: &Labels, others: &'v Vector) -> Option<&'v (Labels, f64)> {
+        others.iter().find(|(other, _)| match &self.on {
+            Some(names) => names.iter().all(|name| labels.get(name) == other.get(name)),
+            None => other == labels,
+        })
+    }
 }
 
 const OPERATORS: [&str; 6] = ["==", "!=", "<", ">", "+", "-"];
@@ -98,11 +115,35 @@ impl<'t> Parser<'t> {
         word.trim()
     }
 
+    /// Reads label names up to a closing parenthesis, if the text goes on with `opening`.
+    fn names(&mut self, opening: &str) -> Option<Vec<String>> {
+        self.takes(opening).then(|| {
+            let names = self.word(&[')']).split(',').map(|name| name.trim().to_owned()).collect();
+            self.needs(")");
+            names
+        })
+    }
+
+    fn matching(&mut self) -> Matching {
+        Matching { on: self.names("on ("), copied: self.names("group_left (").unwrap_or_default() }
+    }
+
+    fn either(&mut self) -> Value {
+        let mut left = self.both();
+        while self.takes("or ") {
+            let (matching, mut right, mut all) = (self.matching(), self.both().vector(), left.vector());
+            right.retain(|(labels, _)| matching.partner(labels, &all).is_none());
+            all.extend(right);
+            left = Value::Vector(all);
+        }
+        left
+    }
+
     fn both(&mut self) -> Value {
         let mut left = self.compared();
         while self.takes("and ") {
-            let right = self.compared().vector();
-            let is_in = |labels: &Labels| right.iter().any(|(other, _)| other == labels);
+            let (matching, right) = (self.matching(), self.compared().vector());
+            let is_in = |labels: &Labels| matching.partner(labels, &right).is_some();
             left = Value::Vector(left.vector().into_iter().filter(|(labels, _)| is_in(labels)).collect());
         }
         left
@@ -112,22 +153,30 @@ impl<'t> Parser<'t> {
         let left = self.sum();
         let operator = OPERATORS[..4].iter().find(|operator| self.takes(operator));
         match operator {
-            Some(operator) => combine(left, operator, self.sum()),
+            Some(operator) => combine(left, operator, &self.matching(), self.sum()),
             None => left,
         }
     }
 
     fn sum(&mut self) -> Value {
-        let mut left = self.single();
+        let mut left = self.product();
         while let Some(operator) = OPERATORS[4..].iter().find(|operator| self.takes(operator)) {
-            left = combine(left, operator, self.single());
+            left = combine(left, operator, &self.matching(), self.product());
+        }
+        left
+    }
+
+    fn product(&mut self) -> Value {
+        let mut left = self.single();
+        while self.takes("*") {
+            left = combine(left, "*", &self.matching(), self.single());
         }
         left
     }
 
     fn single(&mut self) -> Value {
         if self.takes("(") {
-            let value = self.both();
+            let value = self.either();
             self.needs(")");
             return value;
         }
@@ -135,11 +184,7 @@ impl<'t> Parser<'t> {
         if let Ok(number) = word.parse() {
             return Value::Scalar(number);
         }
-        let by = self.takes("by (").then(|| {
-            let names = self.word(&[')']).split(',').map(|name| name.trim().to_owned()).collect::<Vec<_>>();
-            self.needs(")");
-            names
-        });
+        let by = self.names("by (");
         if !self.takes("(") {
             return self.selected(word);
         }
@@ -207,6 +252,12 @@ impl<'t> Parser<'t> {
                 let count = samples.windows(2).filter(|pair| pair[0].1 != pair[1].1).count();
                 f64::from(u32::try_from(count).unwrap())
             }),
+            "max_over_time" => {
+                let Value::Range(series) = last else { panic!("{function} needs a range") };
+                let most =
+                    |samples: Vec<(f64, f64)>| samples.iter().map(|sample| sample.1).fold(f64::MIN, f64::max);
+                Value::Vector(series.into_iter().map(|(labels, samples)| (labels, most(samples))).collect())
+            }
             "predict_linear" => {
                 let (ahead, range) = (last.scalar(), arguments.pop().unwrap());
                 let Value::Range(series) = range else { panic!("{function} needs a range") };
@@ -272,19 +323,24 @@ fn quantile_of_buckets(quantile: f64, buckets: &[(Labels, f64)]) -> f64 {
 }
 
 /// Applies `operator`. A comparison keeps those samples of `left` that satisfy it.
-fn combine(left: Value, operator: &str, right: Value) -> Value {
+fn combine(left: Value, operator: &str, matching: &Matching, right: Value) -> Value {
     let of = |a: f64, b: f64| match operator {
         "+" => Some(a + b),
         "-" => Some(a - b),
+        "*" => Some(a * b),
         "==" => (a == b).then_some(a),
         "!=" => (a != b).then_some(a),
         "<" => (a < b).then_some(a),
         _ => (a > b).then_some(a),
     };
-    let samples = left.vector().into_iter().filter_map(|(labels, a)| {
+    let samples = left.vector().into_iter().filter_map(|(mut labels, a)| {
         let b = match &right {
             Value::Scalar(value) => *value,
-            Value::Vector(others) => others.iter().find(|(other, _)| *other == labels)?.1,
+            Value::Vector(others) => {
+                let (other, b) = matching.partner(&labels, others)?;
+                labels.extend(other.clone().into_iter().filter(|(name, _)| matching.copied.contains(name)));
+                *b
+            }
             Value::Range(_) => panic!("a range cannot be compared"),
         };
         Some((labels, of(a, b)?))
