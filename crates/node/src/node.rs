@@ -207,8 +207,11 @@ async fn outside(
     // The server ends when `_serving` is dropped.
     let (_serving, dropped) = tokio::sync::oneshot::channel::<()>();
     let ended = async { drop(dropped.await) };
-    server::start_with(listener, routes, socket.tls, socket.log, ended).map_err(failed)?;
-    epochs::catch_up(config, &trust, true).await
+    server::start_with(listener, routes, socket.tls.clone(), socket.log, ended).map_err(failed)?;
+    tokio::select! {
+        caught_up = epochs::catch_up(config, &trust, true) => caught_up,
+        never = certificate::run_outside(socket.tls, config) => match never {},
+    }
 }
 
 fn accepting(listener: std::net::TcpListener) -> std::io::Result<tokio::net::TcpListener> {

@@ -8,8 +8,8 @@ use crate::error::TlsError;
 use crate::pipeline::shared::{Shared, wall_millis};
 use quorate_proof::genesis_file::time_text;
 use quorate_types::LedgerTime;
-use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -60,21 +60,16 @@ impl RenewedTls {
         Some(self.expires_ms.load(Ordering::Relaxed)).filter(|ms| *ms != u64::MAX)
     }
 
-    /// Serves the certificate that is in the file now, unless clients would refuse it. `host` and
-    /// `trusted` are as in [`Chain::objection`].
-    fn renew_own(
-        &self,
-        host: Option<&str>,
-        trusted: &[CertificateDer<'_>],
-        now_ms: u64,
-    ) -> Result<(), String> {
+    /// Serves the certificate that is in the file now, unless `objection` has a reason to prefer the
+    /// old one. It gets the new chain first.
+    fn renew_own(&self, objection: impl Fn(&Chain, &Chain) -> Option<String>) -> Result<(), String> {
         let served = self.served.borrow().clone();
         let own = read_own(&self.certificate, &self.key).map_err(|error| error.to_string())?;
         if own.cert == served.own.cert {
             return Ok(());
         }
         let chains = Chain::of(&own.cert).zip(Chain::of(&served.own.cert));
-        if let Some(why) = chains.and_then(|(new, old)| new.objection(&old, host, trusted, now_ms)) {
+        if let Some(why) = chains.and_then(|(new, old)| objection(&new, &old)) {
             return Err(why);
         }
         self.served.send_replace(Served::new(own, served.authorities).map_err(|error| error.to_string())?);
@@ -135,6 +130,8 @@ struct Watcher {
     tls: Option<Arc<RenewedTls>>,
     gateways_cert: Option<(PathBuf, PathBuf)>,
     gateways_trust: Option<PathBuf>,
+    /// A node that is no member has no clients to lose, so it may change its hosts and issuers.
+    is_member: bool,
     /// What held at the last check, and when the log last said so.
     logged: BTreeMap<(PathBuf, Note), u64>,
 }
@@ -143,7 +140,13 @@ impl Watcher {
     fn new(tls: Option<Arc<RenewedTls>>, config: &FileConfig) -> Self {
         let peer = config.peer.clone();
         let gateways_cert = peer.gateways_cert.zip(peer.gateways_key);
-        Self { tls, gateways_cert, gateways_trust: peer.gateways_trust, logged: BTreeMap::new() }
+        Self {
+            tls,
+            gateways_cert,
+            gateways_trust: peer.gateways_trust,
+            is_member: true,
+            logged: BTreeMap::new(),
+        }
     }
 
     /// Loads renewed files, and returns what the log must say. It says everything once, and repeats
@@ -189,7 +192,11 @@ impl Watcher {
                     .push((file, tls.served.borrow().authorities.as_deref().and_then(authorities_expiry_ms)));
             }
             let file = &tls.certificate;
-            notes.extend(tls.renew_own(host, &trusted, now_ms).err().map(|why| ignored(file, &why)));
+            let objection = |new: &Chain, old: &Chain| match self.is_member {
+                true => new.objection(old, host, &trusted, now_ms),
+                false => new.lost_validity(old, now_ms),
+            };
+            notes.extend(tls.renew_own(objection).err().map(|why| ignored(file, &why)));
             let chain = Chain::of(&tls.served.borrow().own.cert);
             let refusal = chain.as_ref().and_then(|chain| chain.refusal(host, now_ms));
             notes.extend(refusal.map(|why| (file.clone(), Note::Refused(why))));
@@ -220,18 +227,23 @@ fn own_api(shared: &Shared) -> String {
     member.map_or(&seat.api, |member| &member.api).clone()
 }
 
-/// Runs [`watch_files`] until the epoch ends or the node stops.
+/// Watches the certificate files until the epoch ends or the node stops.
 pub(crate) async fn run(tls: Option<Arc<RenewedTls>>, config: FileConfig, shared: Arc<Shared>) {
     tokio::select! {
-        () = watch_files(tls, &config, || own_api(&shared)) => {}
+        () = watch_files(Watcher::new(tls, &config), || own_api(&shared)) => {}
         () = shared.ended() => {}
     }
 }
 
-/// Checks the certificate files every `CHECK_INTERVAL`. `api` returns the URL at which clients reach
-/// this node, or an empty string if that is not known.
-pub(crate) async fn watch_files(tls: Option<Arc<RenewedTls>>, config: &FileConfig, api: impl Fn() -> String) {
-    let mut watcher = Watcher::new(tls, config);
+/// Watches the certificate files of a node that waits to join.
+pub(crate) async fn run_outside(tls: Option<Arc<RenewedTls>>, config: &FileConfig) -> Infallible {
+    watch_files(Watcher { is_member: false, ..Watcher::new(tls, config) }, String::new).await;
+    std::future::pending().await
+}
+
+/// Checks the files every `CHECK_INTERVAL`. `api` returns the URL at which clients reach this node,
+/// or an empty string if that is not known.
+async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     loop {
         ticks.tick().await;

@@ -124,11 +124,16 @@ impl Chain {
         // A certificate that Quorate's clients refuse is hardly worth keeping. But some others
         // accept it as long as its dates are right.
         if old.refusal(None, now_ms).is_some() {
-            return self.out_of_date(now_ms).filter(|_| old.out_of_date(now_ms).is_none());
+            return self.lost_validity(old, now_ms);
         }
         self.refusal(None, now_ms)
             .or_else(|| self.lost_host(old, host))
             .or_else(|| self.lost_issuer(old, authorities))
+    }
+
+    /// Says why this chain is not valid at `now_ms`, if `old` is.
+    pub(crate) fn lost_validity(&self, old: &Self, now_ms: u64) -> Option<String> {
+        self.out_of_date(now_ms).filter(|_| old.out_of_date(now_ms).is_none())
     }
 
     fn lost_host(&self, old: &Self, host: Option<&str>) -> Option<String> {

@@ -157,6 +157,8 @@ fn a_node_that_moves_gets_a_certificate_for_its_new_address() {
         watcher.check(api, now_ms);
         assert_eq!(serves(&tls, &new), is_taken, "{api}");
         assert!(serves(&node.start().0, &new), "a restart takes what is in the files");
+        Watcher { is_member: false, ..watcher }.check("", NOW_MS);
+        assert!(serves(&tls, &new), "a node that waits to join may correct its hosts");
     }
 }
 
