@@ -4,6 +4,7 @@ mod at_rest;
 mod audit;
 mod backup;
 pub(crate) mod by_hand;
+mod client_lists;
 mod consortium;
 pub(crate) mod members;
 mod new_disk;

@@ -67,6 +67,17 @@ fn whatever_verifies_is_restored_onto_a_new_disk() {
     });
     net.succeed(&["testnet", "down"]);
 
+    // This node's keys are newer than the backup.
+    net.succeed(&["key", "new", "--role", "replica", "--name", "node0", "--out", "rotated"]);
+    copy(&path("whole-node"), &path("later"));
+    for key in ["vote.pem", "transport.pem"] {
+        std::fs::rename(path("rotated").join(key), path("later").join(key)).unwrap();
+    }
+    net.succeed(&["node", "set-aside", "--dir", "later"]);
+    let restored = net.run(&["backup", "restore", "bare", "--dir", "later"]);
+    let notes = String::from_utf8_lossy(&restored.stderr);
+    assert!(restored.status.success() && notes.contains("not among the members"), "{notes}");
+
     // A real mount point in a read-only directory, and a `lost+found` that the node may not read.
     if needs::lacks(&["unshare", "mount", "setpriv"]) {
         return;

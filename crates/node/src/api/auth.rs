@@ -15,7 +15,7 @@ use futures_util::stream;
 use http_body::{Body as _, Frame};
 use http_body_util::StreamBody;
 use quorate_proof::AccessToken;
-use quorate_types::{ErrorCode, PublicKey, RegistryMode};
+use quorate_types::{ErrorCode, KeyRecord, PublicKey, RegistryMode, StateKey};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
@@ -179,11 +179,21 @@ fn verify(shared: &Shared, token: Option<&HeaderValue>) -> Result<Reader, String
     let token = AccessToken::from_header(value).map_err(|error| error.to_string())?;
     token.verify(&shared.trust.ledger(), wall_millis()).map_err(|error| error.to_string())?;
     // Look up the key in the latest executed state, so that a removed key loses its access at once.
-    if !shared.state.read().is_registered(&token.key) {
-        return Err(format!(
-            "the ledger has not registered the key {}",
-            quorate_crypto::public_key_to_text(&token.key)
-        ));
+    let state = shared.state.read();
+    if !state.is_registered(&token.key) {
+        let record =
+            state.get(&StateKey::KeyRecord(token.key)).and_then(|leaf| KeyRecord::from_bytes(leaf).ok());
+        let key = quorate_crypto::public_key_to_text(&token.key);
+        return Err(match record {
+            Some(record) if record.removed => {
+                format!("an operator has removed the client with the key {key}")
+            }
+            Some(record) if record.ends.is_some_and(|ends| ends <= state.time()) => {
+                format!("the client has replaced the key {key}")
+            }
+            Some(record) if record.frozen => format!("an operator has frozen the client with the key {key}"),
+            _ => format!("the ledger has not registered the key {key}"),
+        });
     }
     Ok((token.key, token.until_ms))
 }

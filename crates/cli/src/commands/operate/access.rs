@@ -4,6 +4,7 @@ mod add;
 mod file;
 mod keys;
 mod show;
+mod taken_names;
 
 use super::proposal::{self, Group};
 use crate::clock::millis;
@@ -30,7 +31,8 @@ pub(crate) enum Access {
     #[command(
         after_help = "Examples:\n  quorate client add shop qpk1... --key operator.pem\n  quorate client add \
                             --file clients.csv --key operator.pem\n\nThe file has a client on each line: \
-                            NAME,KEY. Spreadsheets save such files as CSV."
+                            NAME,KEY. Spreadsheets save such files as CSV. It may have a title, headings \
+                            and further columns. A line that begins with # adds nobody."
     )]
     Add {
         /// Name of the client
@@ -40,9 +42,12 @@ pub(crate) enum Access {
         #[arg(value_name = "KEY")]
         public: Option<String>,
         /// File with one NAME,KEY line for each client, or - to read stdin. Clients that are
-        /// already registered are skipped
+        /// already registered are skipped, even if they are frozen or have replaced their key
         #[arg(long, conflicts_with = "name")]
         file: Option<PathBuf>,
+        /// Accept a name that another client has, or that looks the same
+        #[arg(long)]
+        allow_same_name: bool,
         #[command(flatten)]
         wait: Wait,
     },
@@ -86,7 +91,7 @@ pub(crate) enum Access {
         #[arg(long)]
         at_once: bool,
     },
-    /// List the keys of all clients
+    /// List the keys of all clients, sorted by name
     List {
         /// List former keys: the keys of removed clients, and keys that were replaced
         #[arg(long)]
@@ -118,6 +123,9 @@ pub(crate) enum Operators {
         /// approves with several keys counts only once
         #[arg(long, value_name = "OPERATOR")]
         spare_of: Option<String>,
+        /// Accept a name that another operator has, or that looks the same
+        #[arg(long)]
+        allow_same_name: bool,
         #[command(flatten)]
         wait: Wait,
     },
@@ -205,13 +213,13 @@ impl From<Registry> for RegistryMode {
 
 pub(crate) async fn run(context: &Context, command: Access) -> Result {
     match command {
-        Access::Add { name, public, file, wait } => {
-            let clients = match (name, public, file) {
-                (Some(name), Some(public), _) => vec![named_key(context, name, &public)?],
+        Access::Add { name, public, file, allow_same_name, wait } => {
+            let list = match (name, public, file) {
+                (Some(name), Some(public), _) => file::List::of(vec![named_key(context, name, &public)?]),
                 (_, _, Some(file)) => file::read(&file)?,
                 _ => unreachable!("clap requires a name with a key, or a file"),
             };
-            add::run(&wait.onto(context), clients).await
+            add::run(&wait.onto(context), &list, allow_same_name).await
         }
         Access::Remove { client, wait } => {
             change_client(&wait.onto(context), &client, AccessChange::RemoveClient).await
@@ -235,12 +243,19 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
             proposal::approve(&wait.onto(context), &id, None, Group::MemberOrOperator).await
         }
         Operators::Withdraw { id } => proposal::withdraw(context, &id, Group::MemberOrOperator).await,
-        Operators::Add { name, public, spare_of, wait } => {
+        Operators::Add { name, public, spare_of, allow_same_name, wait } => {
             let context = &wait.onto(context);
             let operator = named_key(context, name, &public)?;
             let council = Council::meet(context).await?;
             let other = spare_of.map(|other| keys::operator(context, &council.operators, &other));
-            let change = AccessChange::AddOperator { operator, spare_of: other.transpose()? };
+            let spare_of = other.transpose()?;
+            if !allow_same_name {
+                taken_names::check_operator(&council, &operator, spare_of).await?;
+            }
+            let new = std::slice::from_ref(&operator);
+            let clients = taken_names::clients_like(context, council.access(), new).await?;
+            taken_names::warn_of_shared(context, new, clients.iter().map(|client| &client.name));
+            let change = AccessChange::AddOperator { operator, spare_of };
             council.decide(change).await
         }
         Operators::Remove { operator, all_keys, wait } => {
@@ -360,6 +375,9 @@ pub(super) const DOCUMENTS: &[Document] = &[
         &[
             ("clients?", "integer"),
             ("skipped?", "integer"),
+            ("frozen?", "strings"),
+            ("replaced?", "strings"),
+            ("skipped_lines?", "objects"),
             ("proposals?", "strings"),
             ("remaining_keys?", "strings"),
             ("kind?", "string"),

@@ -13,7 +13,7 @@ use clap::Subcommand;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
 use quorate_ledger::genesis_header;
-use quorate_node::NodeError;
+use quorate_node::{Keys, NodeError};
 use quorate_proof::TrustRoot;
 use quorate_storage::RealDisk;
 use quorate_storage::backup::{Backup, BackupError, lock_for_reading, newest_certificate, newest_height};
@@ -299,6 +299,12 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
         "the node will follow the ledger without voting; to let the node vote, run this once it has \
          caught up: quorate node recover",
     );
+    if Keys::load(&config)?.seat(trust).is_err() {
+        context.output.note(
+            "warning: this node's keys are not among the members in the backup, so the node serves no \
+             client until it reaches a member that knows them",
+        );
+    }
     Ok(())
 }
 

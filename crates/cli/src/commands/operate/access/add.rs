@@ -1,15 +1,19 @@
 //! `quorate client add`: registers one client, or all clients listed in a file.
 
+use super::file::{List, some_of};
+use super::taken_names::{self, Waiting};
 use crate::context::Context;
+use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{Council, proposed_already};
 use crate::governance::words;
 use crate::key_names::KeyNames;
+use crate::lookalikes::look;
 use crate::names::word;
-use quorate_client::KeyRights;
+use quorate_client::{Access, ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, TransactionId, rules};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An upper bound on the size of a transaction in bytes, excluding its list of changes.
@@ -24,25 +28,64 @@ const FEW: usize = 8;
 /// What the ledger knows about the key of a new client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Known {
-    /// The key already belongs to a client. The field is the client's name.
-    Client(String),
+    /// The key belongs to a client, or did until that client replaced it.
+    Client { name: String, is_replaced: bool, is_frozen: bool },
     /// A pending proposal would register the key. The field is the proposal's id.
     Proposed(TransactionId),
     /// No client can ever register the key. The text says why.
     Never(String),
 }
 
-pub(super) async fn run(context: &Context, clients: Vec<NamedKey>) -> Result {
+/// The clients of a list, sorted by what the ledger knows about them.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Sorted<'l> {
+    /// Those that still need adding.
+    new: Vec<NamedKey>,
+    /// Those that are registered under a newer key, and not frozen.
+    replaced: Vec<&'l NamedKey>,
+    frozen: Vec<&'l NamedKey>,
+    /// One of the pending proposals that add some of the others.
+    waiting: Option<TransactionId>,
+}
+
+pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -> Result {
+    list.notes().iter().for_each(|note| context.output.note(note));
     let council = Council::meet(context).await?;
-    let known = known(&council, &clients).await?;
-    let total = clients.len();
-    let (new, waiting) = sort(clients, &known)?;
+    let waiting = council.waiting().await?;
+    let registered = match list.clients.len() {
+        ..=FEW if allow_same_name => Vec::new(),
+        ..=FEW => taken_names::clients_like(context, council.access(), &list.clients).await?,
+        _ => council.access().clients().await?,
+    };
+    let known = known(&council, &list.clients, &registered, &waiting).await?;
+    let sorted = sort(list, &known)?;
+    if !allow_same_name {
+        taken_names::check_clients(list, &sorted.new, &registered, &waiting)?;
+    }
+    let (new, total) = (&sorted.new, list.clients.len());
+    taken_names::warn_of_shared(context, new, council.operators.iter().map(|operator| &operator.name));
     let skipped = total - new.len();
+    let names = |clients: &[&NamedKey]| clients.iter().map(|client| client.name.clone()).collect::<Value>();
+    let mut more = json!({
+        "clients": new.len(), "skipped": skipped, "frozen": names(&sorted.frozen),
+        "replaced": names(&sorted.replaced), "skipped_lines": list.skipped_lines(),
+    });
+    if list.is_from_file() {
+        for (clients, why) in [
+            (&sorted.replaced, "are registered under a newer key"),
+            (&sorted.frozen, "are frozen, and cannot write before quorate client unfreeze NAME"),
+        ] {
+            if !clients.is_empty() {
+                let told = some_of(clients.iter().map(|client| list.told(client)));
+                context.output.note(format!("skipped clients that {why}: {told}"));
+            }
+        }
+    }
     if new.is_empty() {
-        return nothing_to_do(context, &council, total, waiting);
+        return nothing_to_do(context, &council, &sorted, total, more);
     }
     let most = council.client.trust().genesis().parameters.max_transaction_bytes as usize;
-    let chunks = chunks(&new, most);
+    let chunks = chunks(new, most);
     let (mut last, mut proposals) = (None, Vec::new());
     let mut done_before = skipped;
     for some in &chunks {
@@ -56,7 +99,6 @@ pub(super) async fn run(context: &Context, clients: Vec<NamedKey>) -> Result {
         last = Some(done);
     }
     let done = last.expect("there is at least one chunk");
-    let mut more = json!({ "clients": new.len(), "skipped": skipped });
     let text = if proposals.len() == 1 {
         let changes: Vec<AccessChange> = new.iter().cloned().map(AccessChange::AddClient).collect();
         words::changes(&changes, &KeyNames::default(), &[])
@@ -82,44 +124,59 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     }
 }
 
-/// Returns the `clients` that still need adding. A client needs no adding if it is already
-/// registered, or if a pending proposal would add it. If any client is waiting for a proposal, the
-/// second return value is the id of one such proposal.
-fn sort(
-    clients: Vec<NamedKey>,
-    known: &BTreeMap<PublicKey, Known>,
-) -> Result<(Vec<NamedKey>, Option<TransactionId>)> {
-    let (mut new, mut waiting) = (Vec::new(), None);
-    for client in clients {
+/// Sorts the clients of `list`. Fails if one of them can never get its key.
+fn sort<'l>(list: &'l List, known: &BTreeMap<PublicKey, Known>) -> Result<Sorted<'l>> {
+    let mut sorted = Sorted::default();
+    for client in &list.clients {
         let why = match known.get(&client.key) {
             None => {
-                new.push(client);
+                sorted.new.push(client.clone());
                 continue;
             }
-            Some(Known::Client(name)) if *name == client.name => continue,
             Some(Known::Proposed(id)) => {
-                waiting = Some(*id);
+                sorted.waiting = Some(*id);
                 continue;
             }
-            Some(Known::Client(name)) => format!("it belongs to client {}", word(name)),
+            // An open ledger can freeze a key that has no name.
+            Some(Known::Client { name, is_replaced, is_frozen })
+                if look(name) == look(&client.name) || (name.is_empty() && *is_frozen) =>
+            {
+                if *is_frozen {
+                    sorted.frozen.push(client);
+                } else if *is_replaced {
+                    sorted.replaced.push(client);
+                }
+                continue;
+            }
+            Some(Known::Client { name, is_replaced: false, .. }) => {
+                format!("it belongs to client {}", word(name))
+            }
+            Some(Known::Client { name, .. }) => {
+                format!(
+                    "client {} has replaced this key, and a replaced key can never be registered again",
+                    word(name)
+                )
+            }
             Some(Known::Never(why)) => why.clone(),
         };
         let key = public_key_to_text(&client.key);
         return Err(Failure::new(ErrorCode::ChangeRefused)
-            .what(format!("{key} cannot become the key of client {}", word(&client.name)))
+            .what(format!("{key} cannot become the key of client {}", list.told(client)))
             .why(why)
-            .fix("let the client create another key: quorate key new --out FILE; or leave this client out"));
+            .fix("leave this client out; or, if it is a new one, let it create its own key: quorate key new --out FILE"));
     }
-    Ok((new, waiting))
+    Ok(sorted)
 }
 
+/// Says why none of the `total` clients needs adding. `document` has the counts.
 fn nothing_to_do(
     context: &Context,
     council: &Council,
+    sorted: &Sorted<'_>,
     total: usize,
-    waiting: Option<TransactionId>,
+    mut document: Value,
 ) -> Result {
-    if let Some(id) = waiting {
+    if let Some(id) = sorted.waiting {
         let what = if total == 1 {
             "the client is proposed already"
         } else {
@@ -127,24 +184,55 @@ fn nothing_to_do(
         };
         return Err(proposed_already(what, id));
     }
-    let text =
-        if total == 1 { "the client may write already" } else { "all these clients may write already" };
-    let document = json!({
-        "schema": "quorate.access.change.v1", "proposal": null, "height": council.settings.height,
-        "approvals": null, "approvals_needed": council.settings.approvals,
-        "effective_from": council.settings.height + 1, "change": text, "clients": 0, "skipped": total,
-    });
-    context.output.data(&document, || text.to_owned());
+    let text = match (total, &sorted.frozen[..]) {
+        (1, [client]) => {
+            return Err(Failure::new(ErrorCode::ChangeRefused)
+                .what(format!("client {} is frozen", word(&client.name)))
+                .why("the ledger knows its key already, and adding it again would not let it write")
+                .fix(format!(
+                    "to let it write again: quorate client unfreeze {}",
+                    public_key_to_text(&client.key)
+                )));
+        }
+        (1, _) if sorted.replaced.is_empty() => "the client may write already".to_owned(),
+        (1, _) => format!(
+            "the client has replaced this key, and may write with its newer one: quorate client show {}",
+            shell_word(sorted.replaced[0].name.as_bytes())
+        ),
+        (_, []) => "all these clients may write already".to_owned(),
+        (_, frozen) => {
+            format!("all these clients are registered already; frozen: {} of {total}", frozen.len())
+        }
+    };
+    let height = council.settings.height;
+    for (field, value) in [
+        ("schema", json!("quorate.access.change.v1")),
+        ("proposal", Value::Null),
+        ("height", json!(height)),
+        ("approvals", Value::Null),
+        ("approvals_needed", json!(council.settings.approvals)),
+        ("effective_from", json!(height + 1)),
+        ("change", json!(text)),
+    ] {
+        document[field] = value;
+    }
+    context.output.data(&document, || text);
     Ok(())
 }
 
-/// Looks up what the ledger already knows about the keys of `clients`.
-async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<PublicKey, Known>> {
+/// Looks up what the ledger already knows about the keys of `clients`. If they are more than
+/// [`FEW`], `registered` must be the list of all clients.
+async fn known(
+    council: &Council,
+    clients: &[NamedKey],
+    registered: &[ClientKey],
+    waiting: &Waiting,
+) -> Result<BTreeMap<PublicKey, Known>> {
     let access = council.access();
     let mut known = BTreeMap::new();
-    for (id, changes) in council.waiting().await? {
-        let added = changes.into_iter().filter_map(|change| match change {
-            AccessChange::AddClient(client) => Some((client.key, Known::Proposed(id))),
+    for (id, changes) in waiting {
+        let added = changes.iter().filter_map(|change| match change {
+            AccessChange::AddClient(client) => Some((client.key, Known::Proposed(*id))),
             _ => None,
         });
         known.extend(added);
@@ -154,23 +242,43 @@ async fn known(council: &Council, clients: &[NamedKey]) -> Result<BTreeMap<Publi
         // If the lists lack a key that is taken, the ledger refuses the proposal.
         let mut listed: BTreeSet<PublicKey> = council.operators.iter().map(|operator| operator.key).collect();
         listed.extend(access.former_clients("").await?.iter().map(|client| client.key));
-        listed.extend(access.clients().await?.iter().map(|client| client.key));
+        listed.extend(registered.iter().map(|client| client.key));
         keys.retain(|key| listed.contains(key));
     }
     let rights = access.rights_of(&keys).await?;
-    known.extend(rights.iter().filter_map(|rights| Some((rights.key, by_rights(rights)?))));
+    let newest = newest_of(access, &rights).await?;
+    for rights in &rights {
+        let newest = rights.record.as_ref().and_then(|record| newest.get(&record.first));
+        known.extend(by_rights(rights, newest.unwrap_or(rights)).map(|found| (rights.key, found)));
+    }
     Ok(known)
+}
+
+/// For each client that has replaced one of the keys in `rights`, returns its first key and the
+/// rights of its newest. Only the newest key's record is sure to show a freeze or a removal.
+async fn newest_of(access: Access<'_>, rights: &[KeyRights]) -> Result<BTreeMap<PublicKey, KeyRights>> {
+    let records = rights.iter().filter_map(|rights| rights.record.as_ref());
+    let first: BTreeSet<PublicKey> =
+        records.filter(|record| record.ends.is_some()).map(|record| record.first).collect();
+    let first = access.rights_of(&Vec::from_iter(first)).await?;
+    let newest: Vec<PublicKey> =
+        first.iter().filter_map(|rights| Some(rights.record.as_ref()?.newest)).collect();
+    let newest = access.rights_of(&newest).await?.into_iter();
+    Ok(newest.filter_map(|rights| Some((rights.record.as_ref()?.first, rights))).collect())
 }
 
 fn is_of_operator(name: &str) -> String {
     format!("it is the key of operator {}, who may write without being a client", word(name))
 }
 
-fn by_rights(rights: &KeyRights) -> Option<Known> {
+/// Judges a key by its `rights`, and by those of its client's `newest` key, which may be the same.
+fn by_rights(rights: &KeyRights, newest: &KeyRights) -> Option<Known> {
     let name = word(rights.name().unwrap_or_default());
-    let record = rights.record.as_ref();
-    if let Some(client) = &rights.client {
-        return Some(Known::Client(client.clone()));
+    let record = newest.record.as_ref();
+    let is_frozen = record.is_some_and(|record| record.frozen && !record.removed);
+    if newest.client.is_some() || is_frozen {
+        let name = newest.client.clone().unwrap_or_default();
+        return Some(Known::Client { name, is_replaced: rights.key != newest.key, is_frozen });
     }
     if rights.operator.is_some() {
         return Some(Known::Never(is_of_operator(rights.name().unwrap_or_default())));

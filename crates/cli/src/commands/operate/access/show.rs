@@ -8,6 +8,7 @@ use crate::governance::proposal::{Matter, Proposal, pending};
 use crate::governance::voters::Voters;
 use crate::governance::{recent, rights_document, rights_text, seats, words};
 use crate::key_names::KeyNames;
+use crate::lookalikes::look;
 use crate::names::word;
 use crate::output::time;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
@@ -21,7 +22,8 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let client = context.client(None).await?;
     let access = recent::newest(&client).await.unwrap_or(client.access());
     let settings = access.settings().await?;
-    let clients = if former { access.former_clients("").await? } else { access.clients().await? };
+    let mut clients = if former { access.former_clients("").await? } else { access.clients().await? };
+    clients.sort_by_cached_key(|client| look(&client.name));
     let now = LedgerTime(wall_ms());
     let entry = |client: &ClientKey| {
         let record = client.record.as_ref();
@@ -73,7 +75,8 @@ pub(super) async fn operators(context: &Context) -> Result {
     let proven = recent::newest(&client).await.ok();
     let access = proven.unwrap_or(client.access());
     let settings = access.settings().await?;
-    let operators = access.operators().await?;
+    let mut operators = access.operators().await?;
+    operators.sort_by_cached_key(|operator| look(&operator.name));
     let mut proposals = match proven {
         Some(access) => pending(&client, access).await?,
         None => access.proposals().await?.into_iter().map(Proposal::from).collect(),

@@ -38,19 +38,20 @@ fn every_part_fits_into_one_transaction() {
 #[test]
 fn a_command_that_is_repeated_goes_on_with_the_rest() {
     let clients: Vec<NamedKey> = (0..4).map(client).collect();
-    let id = TransactionId([1; 32]);
+    let (id, list) = (TransactionId([1; 32]), List::of(clients.clone()));
+    let client = |name: &str| Known::Client { name: name.to_owned(), is_replaced: false, is_frozen: false };
     let known = BTreeMap::from([
-        (clients[0].key, Known::Client(clients[0].name.clone())),
+        (clients[0].key, client(&clients[0].name.to_uppercase())),
         (clients[2].key, Known::Proposed(id)),
     ]);
-    let (new, waiting) = sort(clients.clone(), &known).unwrap();
-    assert_eq!((new, waiting), (vec![clients[1].clone(), clients[3].clone()], Some(id)));
+    let new = vec![clients[1].clone(), clients[3].clone()];
+    assert_eq!(sort(&list, &known).unwrap(), Sorted { new, waiting: Some(id), ..Sorted::default() });
 
     for (found, why) in [
-        (Known::Client("other".to_owned()), "belongs to client other"),
+        (client("other"), "belongs to client other"),
         (Known::Never("client other had it".to_owned()), "client other had it"),
     ] {
-        let refused = sort(clients.clone(), &[(clients[1].key, found)].into()).unwrap_err().sentence();
+        let refused = sort(&list, &[(clients[1].key, found)].into()).unwrap_err().sentence();
         assert!(refused.contains(why), "{refused}");
     }
 }
