@@ -2,3 +2,4 @@
 
 pub(crate) mod commands;
 mod references;
+pub(crate) mod terminal;

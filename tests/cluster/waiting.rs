@@ -11,3 +11,4 @@ mod in_process;
 mod links;
 mod locks;
 mod memory;
+mod unseen;

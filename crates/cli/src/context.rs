@@ -245,6 +245,12 @@ impl Context {
     /// user has not made it.
     fn not_connected(&self, error: ClientError) -> Failure {
         let failure = Failure::from(error);
+        if let Some(dir) = self.whole_network().filter(|_| failure.is_silence()) {
+            return failure.only_fix(match control::is_up(&dir) {
+                true => format!("see which replicas run: quorate testnet status {}", dir.display()),
+                false => format!("start the replicas: quorate testnet up {}", dir.display()),
+            });
+        }
         match self.network().filter(|_| failure.code == ErrorCode::WrongLedger) {
             Some(dir) if self.global.genesis.is_none() => failure
                 .why(format!(
@@ -328,12 +334,21 @@ impl Context {
         })
     }
 
-    /// Connects a client as [`Self::client`] does. If no replica can be reached, fails with
-    /// [`ErrorCode::NoQuorum`], and says why.
-    pub(crate) async fn client_or_no_quorum(&self) -> Result<Client> {
-        self.client(None).await.map_err(|failure| match failure.code {
-            ErrorCode::Unreachable => failure.recoded(ErrorCode::NoQuorum),
-            _ => failure,
+    /// Connects a client that only reads to one more gateway of the ledger `trust`. The error says why
+    /// that gateway cannot be used.
+    pub(crate) async fn client_at(&self, endpoint: &str, trust: &TrustRoot) -> Result<Client, String> {
+        let builder =
+            Client::builder().endpoints([endpoint]).genesis(trust.clone()).timeout(self.global.timeout);
+        let mut builder = self.with_tls(builder).map_err(|failure| failure.sentence())?;
+        // The first client has reported any problem with the key.
+        if let Ok(Some(key)) = self.needed_key(Some(true)) {
+            builder = builder.key(key);
+        }
+        builder.connect().await.map_err(|error| match error {
+            ClientError::Unreachable(why) => {
+                why.split_once(": ").map_or(&*why, |(_, cause)| cause).to_owned()
+            }
+            other => other.to_string(),
         })
     }
 

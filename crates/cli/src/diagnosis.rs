@@ -1,6 +1,7 @@
 //! Judges a ledger by what its replicas report, for `status`, `health` and `why`. Nothing here
 //! prints.
 //!
+//! - `survey` asks the members, and tells silence from refusal.
 //! - `quorum` counts the replicas that vote, and notices if they have computed different results.
 //! - `clocks` compares the replicas' clocks with each other and with the ledger's time.
 //! - `causes` asks each replica twice what it waits for. It names the replica and the protocol phase
@@ -9,3 +10,4 @@
 pub(crate) mod causes;
 pub(crate) mod clocks;
 pub(crate) mod quorum;
+pub(crate) mod survey;

@@ -1,6 +1,7 @@
 //! Describes errors to the user, as text or as one JSON document. Each error has a code, a
 //! description, a cause and a suggested fix.
 
+mod silence;
 mod testnet;
 mod tls;
 
@@ -13,6 +14,7 @@ use quorate_node::NodeError;
 use quorate_node::config::ConfigError;
 use quorate_types::ErrorCode;
 use serde_json::json;
+pub(crate) use silence::is_silence;
 use std::net::SocketAddr;
 
 /// Why a command failed. Each error code has default texts for `what`, `why` and `fix`. The default
@@ -73,6 +75,16 @@ impl Failure {
     /// Whether this failure has the given reason. Compares the two reasons as text.
     pub(crate) fn is_why(&self, why: impl ToString) -> bool {
         self.why.as_ref() == Some(&why.to_string())
+    }
+
+    /// Whether this failure is that no gateway answered, and none refused either.
+    pub(crate) fn is_silence(&self) -> bool {
+        self.code == ErrorCode::Unreachable && self.why.as_deref().is_none_or(is_silence)
+    }
+
+    /// What happened, without the cause.
+    pub(crate) fn headline(&self) -> &str {
+        self.what.as_deref().unwrap_or(self.code.text().what)
     }
 
     /// Creates the failure for an I/O error on `path`.
@@ -179,6 +191,9 @@ impl From<ClientError> for Failure {
                     .why(why)
                     .fix("ask another replica with --endpoint URL, or try again later")
             }
+            ClientError::Unreachable(why) if why.contains(ErrorCode::MayNotRead.text().what) => {
+                Self::new(ErrorCode::MayNotRead).why(why)
+            }
             ClientError::Unreachable(why) => failure.fix(unreachable_fix(&why)).why(why),
             ClientError::Endpoint(error) => error.into(),
             ClientError::NoKey => failure
@@ -275,9 +290,15 @@ impl From<NodeError> for Failure {
 
 /// Suggests a fix for the case that no gateway answered. `why` contains the client's error
 /// messages.
-fn unreachable_fix(why: &str) -> &'static str {
-    tls_fix(why)
-        .unwrap_or("check the addresses, and start the replicas: quorate testnet up, or quorate node run")
+pub(crate) fn unreachable_fix(why: &str) -> &'static str {
+    tls_fix(why).unwrap_or(if why.contains(quorate_node::WAITS_TO_JOIN) {
+        "ask a member; to see what that node lacks, run on its machine: quorate node status --dir DIR"
+    } else if is_silence(why) {
+        "check the addresses, and start the replicas: quorate node run"
+    } else {
+        "something listens there, but turns this client away: check the address and its scheme, http:// or \
+         https://; if they are right, see the node's log, or try again later"
+    })
 }
 
 /// Says which process already listens on `port`. Returns a generic text if that process cannot be

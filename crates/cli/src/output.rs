@@ -64,7 +64,6 @@ impl Output {
     }
 
     /// Like [`Output::data`], for text in several tones.
-    #[expect(dead_code)]
     pub(crate) fn lines(self, document: &Value, lines: &[Line]) {
         let text =
             |is_coloured| lines.iter().map(|line| line.text(is_coloured)).collect::<Vec<_>>().join("\n");
@@ -109,7 +108,6 @@ impl Output {
     }
 
     /// Like [`Output::table`], for cells that each have a tone.
-    #[expect(dead_code)]
     pub(crate) fn toned_table(self, document: &Value, columns: &[&str], rows: &[Vec<(Tone, String)>]) {
         let texts: Vec<Vec<String>> =
             rows.iter().map(|row| row.iter().map(|(_, text)| cell(text)).collect()).collect();

@@ -42,7 +42,8 @@ fn main() -> ExitCode {
     }
     a_panic_fails_one_transaction_on_every_replica();
     a_ledger_that_a_panic_stopped_starts_again();
-    println!("2 passed, 0 failed");
+    only_readers_of_a_private_ledger_see_the_message();
+    println!("3 passed, 0 failed");
     ExitCode::SUCCESS
 }
 
@@ -101,6 +102,25 @@ fn a_panic_fails_one_transaction_on_every_replica() {
     check_ledgers(&net);
     let log = std::fs::read_to_string(net.join("node2/node.log")).unwrap();
     assert!(log.contains("application_panicked"), "{log}");
+}
+
+/// The message of a panic may quote a transaction, and anybody may ask a node for its status.
+fn only_readers_of_a_private_ledger_see_the_message() {
+    let place = tempfile::tempdir().unwrap();
+    let net = place.path().join("net");
+    let new = "testnet new net --app careless --base-port 0 --private -n 1 --allow-crash-only";
+    succeed(place.path(), &Vec::from_iter(new.split(' ')));
+    succeed(place.path(), &["testnet", "up", "net", "--detach"]);
+    run(&net, &["tx", "submit", "--payload", ""]);
+    let (reader, stranger) =
+        (run(&net, &["why"]), run(place.path(), &["--genesis", "net/genesis.toml", "why"]));
+    succeed(&net, &["testnet", "down"]);
+    let [reader, stranger] = [reader, stranger].map(|output| String::from_utf8(output.stdout).unwrap());
+    assert!(reader.contains("index out of bounds"), "{reader}");
+    assert!(
+        stranger.contains("careless panicked") && !stranger.contains("index out of bounds"),
+        "{stranger}"
+    );
 }
 
 /// This test starts an archived ledger, written by a version of Quorate that did not catch panics.

@@ -30,7 +30,7 @@ pub struct FileConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct NodeSection {
-    /// Has no effect. The member's name comes from the genesis.
+    /// The member's name comes from the ledger. The node warns if this one differs.
     pub name: String,
     /// The data directory.
     pub dir: PathBuf,
@@ -261,6 +261,26 @@ impl FileConfig {
     pub fn shown_certificate(&self) -> Option<(&PathBuf, &PathBuf)> {
         let own = self.peer.gateways_cert.as_ref().zip(self.peer.gateways_key.as_ref());
         own.or_else(|| self.api.tls_cert.as_ref().zip(self.api.tls_key.as_ref()))
+    }
+
+    /// Describes each setting that has no effect on the node of the member `name`.
+    pub fn unused_settings(&self, name: &str) -> Vec<String> {
+        const MOST_BLOCK_FILE_MIB: u16 = 4_096;
+        let Self { node, api, storage, .. } = self;
+        let mut found = Vec::new();
+        if !node.name.is_empty() && node.name != name {
+            found.push(format!(
+                "node.name is {:?}, which has no effect: the name of this member is {name:?}; remove the setting",
+                node.name
+            ));
+        }
+        if api.access_log.is_none() && api.access_log_mib != ApiSection::default().access_log_mib {
+            found.push("api.access-log-mib has no effect without api.access-log".to_owned());
+        }
+        if storage.block_file_mib.get() > MOST_BLOCK_FILE_MIB {
+            found.push(format!("storage.block-file-mib has no effect above {MOST_BLOCK_FILE_MIB}"));
+        }
+        found
     }
 
     /// Reads the configuration file at `path`. Variables in `environment` override individual keys:

@@ -3,6 +3,7 @@
 //! | where | what |
 //! |---|---|
 //! | `node.rs` | runs one epoch after the other until the operator stops the process |
+//! | `check.rs` | checks settings without starting the node |
 //! | `signals.rs` | stops the node when an operator asks for it |
 //! | `startup/` | reads the files, opens the stores, starts the threads; creates data directories |
 //! | `pipeline/` | the threads that process messages and transactions, and their shared data |
@@ -17,6 +18,7 @@
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
 mod api;
+pub mod check;
 pub mod config;
 mod diagnostics;
 mod error;
@@ -27,10 +29,10 @@ mod startup;
 
 pub use api::certificate::certificate_warning;
 pub use api::chain::certificate_expiry_ms;
-pub use api::status::VOTES_FROM;
+pub use api::status::{TO_ADMIT, VOTES_FROM};
 pub use api::waiting::{WAITS_TO_JOIN, waiting_at};
 pub use config::FileConfig;
-pub use diagnostics::logging::init_logging;
+pub use diagnostics::logging::{init_logging, init_logging_with_colour};
 pub use diagnostics::slow_disk::SLOW_DISK;
 pub use diagnostics::stall::results_text;
 pub use diagnostics::{metrics, recording};

@@ -325,13 +325,29 @@ impl DataDirectory {
             )
         };
         let store = meta.store.parse().map_err(damaged)?;
-        if !path.join("wal").is_dir() || !path.join("blocks").is_dir() {
-            return Err(DirectoryError::Damaged(
-                path.to_owned(),
-                "the folder wal or blocks is missing".to_owned(),
-            ));
-        }
+        Self::check_folders(path)?;
         Ok(Self { path: path.to_owned(), meta, store, _lock: lock })
+    }
+
+    /// Makes the checks of [`DataDirectory::open`], but takes no lock and changes nothing.
+    ///
+    /// # Errors
+    /// As [`DataDirectory::open`], except that the directory may be in use.
+    pub fn inspect(path: &Path, identities: &[Identity]) -> Result<(), DirectoryError> {
+        let text = std::fs::read_to_string(path.join(META)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => DirectoryError::NotInitialised(path.to_owned()),
+            _ => DirectoryError::Io(path.to_owned(), error),
+        })?;
+        Self::check(path, &text, identities)?;
+        store_at(path)?;
+        Self::check_folders(path)
+    }
+
+    fn check_folders(path: &Path) -> Result<(), DirectoryError> {
+        if path.join("wal").is_dir() && path.join("blocks").is_dir() {
+            return Ok(());
+        }
+        Err(DirectoryError::Damaged(path.to_owned(), "the folder wal or blocks is missing".to_owned()))
     }
 
     fn lock(path: &Path) -> Result<File, DirectoryError> {

@@ -108,6 +108,8 @@ impl Supervisor {
         let log: File = log.map_err(|error| format!("{}: {error}", node.join("node.log").display()))?;
         let child = Command::new(program_at(&self.program))
             .envs(self.links.as_ref().map(|links| links.environment(index)))
+            // Commands read the log, so it must have no colour.
+            .env_remove("CLICOLOR_FORCE")
             .args(["node", "run", "--with-parent", &std::process::id().to_string(), "--dir"])
             .arg(&node)
             .stdin(Stdio::null())

@@ -91,6 +91,7 @@ fn every_command_runs_against_a_live_testnet() {
         ("genesis hash", "genesis.toml"),
         ("genesis check", "genesis.toml"),
         ("node status", "--dir node0"),
+        ("node check", "--dir node0"),
         ("member list", ""),
         ("client add", "shop new.pem"),
         ("client list", ""),

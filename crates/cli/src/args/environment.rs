@@ -55,9 +55,11 @@ impl Cli {
             cli.warnings.push(format!("{} has no effect, because {} is set", ENDPOINTS[1], ENDPOINTS[0]));
         }
         let global = &mut cli.global;
-        global.has_passphrase_option =
-            matches.value_source("passphrase_file") == Some(ValueSource::CommandLine);
-        global.has_timeout_option = matches.value_source("timeout") == Some(ValueSource::CommandLine);
+        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        global.has_passphrase_option = is_typed("passphrase_file");
+        global.has_endpoint_option = is_typed("endpoint");
+        global.has_genesis_option = is_typed("genesis");
+        global.has_timeout_option = is_typed("timeout");
         global.key_use = cli.command.key_use();
         // Tolerate spaces after commas, and a trailing comma.
         if global.endpoint.iter().any(|endpoint| !endpoint.trim().is_empty()) {

@@ -126,6 +126,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Tls(command) => tls::run(context, &command),
         Command::Genesis(command) => genesis::run(context, command),
         Command::Node(Node::Init { file, join }) => node::init(context, &file, join),
+        Command::Node(Node::Check { file }) => node::check(context, &file),
         Command::Node(Node::Run { file, listen, peer_listen, with_parent }) => {
             node::run(context, &file, (listen, peer_listen), with_parent)
         }

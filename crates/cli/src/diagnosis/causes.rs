@@ -9,10 +9,13 @@ mod snapshot;
 mod stopped;
 mod waits;
 
+use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::Clocks;
-use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults};
+use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults, tone_of};
+use crate::diagnosis::survey::Survey;
 use crate::failure::Result;
+use quorate_client::ErrorCode;
 use serde_json::{Value, json};
 use snapshot::{Commits, Snapshot};
 use std::time::{Duration, Instant};
@@ -43,18 +46,18 @@ struct Finding {
 pub(crate) struct Diagnosis {
     /// The document `quorate.why.v1`.
     pub(crate) document: Value,
-    pub(crate) text: String,
+    pub(crate) lines: Vec<Line>,
     /// The exit code of `quorate why`.
     pub(crate) exit: u8,
 }
 
 pub(crate) async fn diagnose(context: &Context) -> Result<Diagnosis> {
-    let client = context.client_or_no_quorum().await?;
-    let trust = client.trust();
-    let before = links::snapshot_once_connected(trust.members(), &client).await;
+    let survey = Survey::take_or_no_quorum(context).await?;
+    let trust = survey.client.trust();
+    let before = links::snapshot_once_connected(trust.members(), &survey).await;
     tokio::time::sleep(SNAPSHOT_INTERVAL).await;
     let asked = Instant::now();
-    let mut now = Snapshot::take(trust.members(), &client).await;
+    let mut now = Snapshot::take(trust.members(), &survey).await;
     let took = asked.elapsed();
     now.stopped = stopped::in_testnet(context);
     now.uncertified = now.uncertified_since(&before);
@@ -76,6 +79,7 @@ pub(crate) async fn diagnose(context: &Context) -> Result<Diagnosis> {
         "two_results": now.two_results.as_ref().map(TwoResults::document),
         "arithmetic": trust.members().quorums().explain(),
         "findings": findings.iter().map(|finding| now.document(finding)).collect::<Vec<_>>(),
+        "not_seen": now.not_seen(),
     });
     let exit = match (commits, present) {
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
@@ -85,7 +89,7 @@ pub(crate) async fn diagnose(context: &Context) -> Result<Diagnosis> {
         _ if findings.iter().any(|finding| finding.phase != APPLICATION) => DEGRADED_EXIT,
         _ => 0,
     };
-    Ok(Diagnosis { document, text: now.text(&verdict, &findings), exit })
+    Ok(Diagnosis { document, lines: now.lines(Line::new(tone_of(exit), verdict), &findings), exit })
 }
 
 fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
@@ -117,7 +121,7 @@ impl Snapshot<'_> {
             findings.extend(self.of_slot());
             findings.extend(self.of_checkpoint());
             if findings.is_empty() {
-                findings.push(unexplained());
+                findings.push(self.unexplained());
             }
         }
         findings.extend(self.of_application());
@@ -133,32 +137,64 @@ impl Snapshot<'_> {
         })
     }
 
-    fn text(&self, verdict: &str, findings: &[Finding]) -> String {
-        let mut lines = vec![verdict.to_owned()];
+    fn lines(&self, verdict: Line, findings: &[Finding]) -> Vec<Line> {
+        let indented = |indent: &str, tone, text: &str| Line::new(Tone::Plain, indent).and(tone, text);
+        let mut lines = vec![verdict];
         for finding in findings {
             let name = finding.replica.and_then(|member| self.names.get(member).copied()).unwrap_or("ledger");
             let phase = if finding.phase == BATCH { "batch" } else { finding.phase.as_str() };
-            lines.push(format!("  {name}  {phase}"));
-            lines.push(format!("    why: {}", finding.cause));
-            lines.push(format!("    fix: {}", finding.action));
+            lines.push(indented("  ", Tone::Strong, name).and(Tone::Plain, "  ").and(Tone::Warning, phase));
+            lines
+                .push(indented("    ", Tone::Strong, "why:").and(Tone::Plain, format!(" {}", finding.cause)));
+            lines.push(indented("    ", Tone::Good, "fix:").and(Tone::Plain, format!(" {}", finding.action)));
         }
         if findings.is_empty() {
-            lines.push("  every replica votes and is connected to the others".to_owned());
+            let all =
+                if self.not_asked().is_empty() { "every replica" } else { "every replica that was asked" };
+            lines.push(Line::new(Tone::Plain, format!("  {all} votes and is connected to the others")));
         }
-        lines.join("\n")
+        let unseen = |text| indented("  ", Tone::Strong, "not seen:").and(Tone::Plain, format!(" {text}"));
+        lines.extend(self.not_seen().into_iter().map(unseen));
+        lines
     }
-}
 
-fn unexplained() -> Finding {
-    Finding {
-        replica: None,
-        phase: "unknown".to_owned(),
-        cause: "transactions wait, but every replica votes, is connected, and reports no reason \
-                for the delay"
-            .to_owned(),
-        action: "run quorate why again; if the result stays the same, send the developers the output of \
-                 quorate -o json why and the logs of all nodes"
-            .to_owned(),
+    /// Says what this diagnosis could not look at, and how to let it.
+    fn not_seen(&self) -> Vec<String> {
+        let not_asked = self.not_asked();
+        let members = (!not_asked.is_empty()).then(|| {
+            format!(
+                "{}, whom this command did not ask; list every member with --endpoint",
+                self.list(&not_asked)
+            )
+        });
+        let details = self.withheld.as_ref().map(|why| {
+            let is_private = why.contains(ErrorCode::MayNotRead.text().what);
+            let advice = if is_private { "pass a registered key: --key FILE" } else { "try again later" };
+            format!(
+                "the votes that replicas wait for, since they gave only their public status ({why}); {advice}"
+            )
+        });
+        members.into_iter().chain(details).collect()
+    }
+
+    fn unexplained(&self) -> Finding {
+        let (cause, action) = match self.not_seen().is_empty() {
+            true => (
+                "transactions wait, but every replica votes, is connected, and reports no reason for the delay",
+                "run quorate why again; if the result stays the same, send the developers the output of \
+                 quorate -o json why and the logs of all nodes",
+            ),
+            false => (
+                "transactions wait, and the cause is not in what this command could see",
+                "let it see the rest, and run quorate why again",
+            ),
+        };
+        Finding {
+            replica: None,
+            phase: "unknown".to_owned(),
+            cause: cause.to_owned(),
+            action: action.to_owned(),
+        }
     }
 }
 

@@ -1,10 +1,9 @@
 //! Compares the replicas' status reports. Determines whether the replicas can commit, and whether
 //! they agree on the results of blocks.
 
-use crate::context::Context;
+use crate::colour::Tone;
 use quorate_client::v1;
 use quorate_node::results_text;
-use quorate_testnet::Testnet;
 use quorate_types::{Members, Quorums, ReplicaId};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -68,13 +67,9 @@ impl<'s> Voters<'s> {
         Self { view, heard, present }
     }
 
-    /// Like [`Voters::count`], but takes each replica's connections from its status. `local` lists
-    /// the replicas on this machine. A local replica that did not answer counts as down, because it
-    /// would be reachable if it were running.
-    pub(crate) fn connected(
-        statuses: impl Iterator<Item = &'s v1::Status>,
-        local: &BTreeSet<String>,
-    ) -> Self {
+    /// Like [`Voters::count`], but takes each replica's connections from its status. `down` lists
+    /// the replicas that are known not to run, whatever their peers say.
+    pub(crate) fn connected(statuses: impl Iterator<Item = &'s v1::Status>, down: &BTreeSet<String>) -> Self {
         let answered: Vec<Answered<'_>> = statuses
             .map(|status| {
                 let peers = status.peers.iter().filter(|peer| peer.connected);
@@ -82,7 +77,7 @@ impl<'s> Voters<'s> {
                 Answered { name: status.node.as_str(), status, peers }
             })
             .collect();
-        Self::count(&answered, |name| !local.contains(name))
+        Self::count(&answered, |name| !down.contains(name))
     }
 
     pub(crate) fn present(&self) -> usize {
@@ -103,13 +98,19 @@ impl<'s> Voters<'s> {
     }
 }
 
-/// Returns the names of the local testnet's replicas, or an empty set if the command targets
-/// another ledger. Local replicas are always reachable while they run, so one that does not answer
-/// is down.
-pub(crate) fn local_replicas(context: &Context) -> BTreeSet<String> {
-    let dir = context.whole_network();
-    let testnet = dir.and_then(|dir| Testnet::load(&dir).ok());
-    testnet.map_or_else(BTreeSet::new, |testnet| testnet.node.into_iter().map(|node| node.name).collect())
+/// The tone of a verdict with the given exit code.
+pub(crate) fn tone_of(exit: u8) -> Tone {
+    match exit {
+        0 => Tone::Good,
+        DEGRADED_EXIT => Tone::Warning,
+        _ => Tone::Bad,
+    }
+}
+
+/// Why a replica does not vote, without the advice that its status may add. The replica cannot know
+/// whether a quorum is left to follow that advice.
+pub(crate) fn cause_of(status: &v1::Status) -> &str {
+    status.why.split(quorate_node::TO_ADMIT).next().unwrap_or_default()
 }
 
 /// A block for which replicas computed different results. No result has a quorum, so neither this

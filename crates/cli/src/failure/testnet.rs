@@ -41,6 +41,7 @@ fn fix(error: &Error) -> Option<String> {
         Error::AlreadyUp { dir, .. } => format!("quorate testnet down {}", dir.display()),
         Error::NotRunning { dir } => format!("quorate testnet up {}", dir.display()),
         Error::BadAnswer { .. } => "stop the testnet with the version of quorate that started it".to_owned(),
+        Error::Refused { .. } => "to see what runs: quorate testnet status".to_owned(),
         Error::NotStarted { .. } => {
             "correct this error, then start the replica: quorate testnet start NODE".to_owned()
         }

@@ -62,6 +62,12 @@ pub(crate) struct Global {
     /// Whether the passphrase file was given on the command line rather than in the environment.
     #[arg(skip)]
     pub(crate) has_passphrase_option: bool,
+    /// The same for the gateways.
+    #[arg(skip)]
+    pub(crate) has_endpoint_option: bool,
+    /// The same for the genesis.
+    #[arg(skip)]
+    pub(crate) has_genesis_option: bool,
     /// Whether the user gave `--timeout`.
     #[arg(skip)]
     pub(crate) has_timeout_option: bool,

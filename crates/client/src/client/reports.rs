@@ -26,6 +26,11 @@ impl Client {
         self.pool.ask_all(|mut api: Api| async move { api.get_waits(v1::GetWaitsRequest {}).await }).await
     }
 
+    /// The list of members that each gateway reports.
+    pub async fn member_lists(&self) -> Vec<(String, Result<v1::Members, String>)> {
+        self.pool.ask_all(|mut api: Api| async move { api.get_members(v1::GetMembersRequest {}).await }).await
+    }
+
     /// Asks all gateways for the list of members, and returns the answer of the gateway that
     /// reports the greatest height. The list comes without a proof, so a faulty gateway can falsify
     /// it. [`crate::Access::membership`] checks the list.
@@ -33,10 +38,9 @@ impl Client {
     /// # Errors
     /// If no gateway answers.
     pub async fn members(&self) -> Result<v1::Members, ClientError> {
-        let ask = |mut api: Api| async move { api.get_members(v1::GetMembersRequest {}).await };
         let mut why = String::new();
         let mut best: Option<v1::Members> = None;
-        for (url, answer) in self.pool.ask_all(ask).await {
+        for (url, answer) in self.member_lists().await {
             match answer {
                 Ok(found) => {
                     if best.as_ref().is_none_or(|best| best.height < found.height) {

@@ -2,7 +2,7 @@
 //! `grpc.health.v1`, at `/readyz` and in the node's status.
 
 use crate::diagnostics::stall::results_text;
-use crate::pipeline::shared::Shared;
+use crate::pipeline::shared::{MAX_SILENCE_MS, Shared};
 use futures_util::stream::{BoxStream, StreamExt, unfold};
 use quorate_pbft::Phase;
 use std::sync::Arc;
@@ -14,10 +14,6 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 /// How often the gRPC `Watch` call checks whether the health status has changed.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// If this member has not heard from a quorum for this long, it assumes that nothing can commit. An
-/// idle ledger causes no false alarm, because even idle members send each other a message at least
-/// once a second.
-const MAX_SILENCE_MS: u64 = 4_000;
 /// The services that a health check can name. The empty name stands for the whole server.
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];
 

@@ -9,13 +9,13 @@ use crate::pipeline::inputs::Explanation;
 use crate::pipeline::shared::{Published, wall_millis};
 use quorate_api::v1;
 use quorate_pbft::{Phase, SlotStep, WaitTimer, Waits};
-use quorate_types::{ErrorCode, ReplicaId, Seq, Suspicion};
+use quorate_types::{ErrorCode, RegistryMode, ReplicaId, Seq, Suspicion};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
 impl Service {
     /// Builds the status report: the replica's progress, its connections to peers, and the ledger's
-    /// limits.
+    /// limits. Anybody may ask for it, so it has nothing from the transactions of a private ledger.
     #[expect(deprecated, reason = "older clients read the old fields")]
     pub(crate) fn status(&self, published: &Published) -> v1::Status {
         let shared = &self.shared;
@@ -30,7 +30,8 @@ impl Service {
                 v1::PeerStatus {
                     member: u32::from(member.get()),
                     name: named.name.clone(),
-                    connected: rtt.is_some(),
+                    // The link to a dead member stays open for 10 s.
+                    connected: rtt.is_some() && !published.silent.contains(&member),
                     rtt_us: rtt.map_or(0, |rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
                     unreachable: shared.peer_faults.why_unreachable(member),
                     rivals: shared.peer_faults.rivals(member, Instant::now()),
@@ -45,7 +46,7 @@ impl Service {
         // thread that holds the lock twice can deadlock.
         let (ledger_time_ms, registry, spare_operator_keys) = {
             let state = shared.state.read();
-            (state.time().0, state.registry_mode().name(), spare_operator_keys(&state))
+            (state.time().0, state.registry_mode(), spare_operator_keys(&state))
         };
         v1::Status {
             node: shared.member_name(shared.me).to_owned(),
@@ -83,14 +84,19 @@ impl Service {
                 .flatten()
                 .collect(),
             rules: self.rules(),
-            application_panic: shared.application_panic(),
+            application_panic: shared.application_panic().map(|panic| match registry {
+                RegistryMode::Private => {
+                    v1::ApplicationPanic { txid: Vec::new(), message: String::new(), ..panic }
+                }
+                _ => panic,
+            }),
             two_results: published.two_results.as_ref().map(|results| v1::TwoResults {
                 height: results.seq.get(),
                 sides: results.sides.iter().map(|side| v1::Side { members: numbers(side) }).collect(),
             }),
             not_ready: why_not_ready(shared).unwrap_or_default(),
             certificate_expires_ms: self.tls.as_ref().and_then(|tls| tls.expires_ms()),
-            registry: registry.to_owned(),
+            registry: registry.name().to_owned(),
             spare_operator_keys,
             stable_checkpoint: status.stable_checkpoint.get(),
             local_checkpoint: status.local_checkpoint.get(),
@@ -101,7 +107,9 @@ impl Service {
     /// Answers the API call `GetWaits`, which asks what this replica is waiting for.
     pub(crate) async fn waits(&self) -> Result<v1::Waits, Status> {
         let explanation = self.explanation().await?;
-        Ok(waits_to(self.status(&self.shared.published()), explanation))
+        // Only readers get this answer, so it may have the message of a panic.
+        let application_panic = self.shared.application_panic();
+        Ok(waits_to(v1::Status { application_panic, ..self.status(&self.shared.published()) }, explanation))
     }
 
     fn limits(&self) -> v1::Limits {
@@ -224,6 +232,10 @@ pub(crate) const QUARANTINED: &str =
 /// learner starts to vote.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
+/// In the status of a learner with a new data directory, this text stands between the cause and the
+/// command that mends it.
+pub const TO_ADMIT: &str = "; to admit it, run: ";
+
 /// Returns two texts. The first names the node's state in one word. If the node is not voting, the
 /// second says what it is waiting for.
 fn describe(published: &Published, may_vote: bool) -> (&'static str, String) {
@@ -240,9 +252,8 @@ fn describe(published: &Published, may_vote: bool) -> (&'static str, String) {
             format!("executing blocks from {} to {}", status.executed, status.stable_checkpoint),
         ),
         Phase::Learner if !may_vote => {
-            let why = "its data directory is not admitted to vote; to admit it, run: \
-                       quorate node recover --dir DIR";
-            ("learner", why.to_owned())
+            let command = "quorate node recover --dir DIR --key FILE";
+            ("learner", format!("its data directory is not admitted to vote{TO_ADMIT}{command}"))
         }
         Phase::Learner => {
             let text = ErrorCode::Amnesia.text();

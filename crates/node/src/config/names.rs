@@ -77,7 +77,7 @@ mod tests {
         let page = std::fs::read_to_string(path).expect("the page");
         let (page, _) = page.split_once("\n## Genesis").expect("the genesis follows the node's keys");
         let rows = page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
-        // `node.name` has no effect, and so no row.
+        // `node.name` sets nothing, and so has no row.
         let mut listed: Vec<&str> = rows.chain(["node.name"]).collect();
         let mut known: Vec<String> = keys().collect();
         listed.sort_unstable();

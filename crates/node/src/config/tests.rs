@@ -77,3 +77,12 @@ fn all_paths_are_relative_to_the_file() {
     assert!(config.node.record.expect("set").is_absolute());
     assert!(load("\u{feff}[node]\r\nname = \"a\"\r\n", &[]).is_ok(), "saved on Windows");
 }
+
+#[test]
+fn a_setting_without_effect_is_named() {
+    let unused = |text: &str| load(text, &[]).expect("good").unused_settings("alice").join("\n");
+    assert_eq!(unused("[node]\nname = \"alice\"\n[api]\naccess-log = \"log\"\naccess-log-mib = 1"), "");
+    assert!(unused("[node]\nname = \"eve\"").starts_with("node.name is \"eve\", which has no effect"));
+    assert!(unused("[api]\naccess-log-mib = 1").starts_with("api.access-log-mib has no effect"));
+    assert!(unused("[storage]\nblock-file-mib = 5000").starts_with("storage.block-file-mib has no effect"));
+}

@@ -116,13 +116,32 @@ fn directives(text: &str) -> Result<String, String> {
     Ok(found.join(","))
 }
 
+fn filter(config: &FileConfig) -> Result<tracing_subscriber::EnvFilter, String> {
+    tracing_subscriber::EnvFilter::try_new(directives(&config.log.level)?).map_err(|error| error.to_string())
+}
+
+/// Checks `log.level`.
+///
+/// # Errors
+/// If it is malformed.
+pub fn check_log_level(config: &FileConfig) -> Result<(), String> {
+    filter(config).map(drop)
+}
+
 /// Sets up logging to stderr according to `config`.
 ///
 /// # Errors
 /// If `log.level` is malformed, or logging is set up already.
 pub fn init_logging(config: &FileConfig, terminal: bool) -> Result<(), String> {
-    use tracing_subscriber::EnvFilter;
-    let filter = EnvFilter::try_new(directives(&config.log.level)?).map_err(|error| error.to_string())?;
+    init_logging_with_colour(config, terminal, terminal)
+}
+
+/// Like [`init_logging`], but the format `pretty` has colour only if `colour` is true.
+///
+/// # Errors
+/// As [`init_logging`].
+pub fn init_logging_with_colour(config: &FileConfig, terminal: bool, colour: bool) -> Result<(), String> {
+    let filter = filter(config)?;
     let json = match config.log.format {
         LogFormat::Json => true,
         LogFormat::Pretty => false,
@@ -134,7 +153,7 @@ pub fn init_logging(config: &FileConfig, terminal: bool) -> Result<(), String> {
     let result = if json {
         builder.json().flatten_event(true).try_init()
     } else {
-        builder.with_ansi(terminal).with_target(false).try_init()
+        builder.with_ansi(colour).with_target(false).try_init()
     };
     result.map_err(|error| error.to_string())
 }

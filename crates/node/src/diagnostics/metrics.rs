@@ -237,7 +237,11 @@ impl Metrics {
             transactions: family!(r, "tx", "transactions executed, by outcome"),
             pool_requests: gauge(r, "mempool_txs", "transactions that wait to be executed"),
             pool_bytes: gauge(r, "mempool_bytes", "bytes of transactions that wait to be executed"),
-            refused: family!(r, "mempool_rejected", "transactions that this node refused, by reason"),
+            refused: family!(
+                r,
+                "mempool_rejected",
+                "transactions that this node refused because its queue for verifying signatures was full"
+            ),
             verify_batch: histogram(
                 r,
                 "crypto_verify_batch_size",

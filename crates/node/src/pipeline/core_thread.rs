@@ -7,7 +7,7 @@ use crate::pipeline::channel::{Receiver, Sender, post};
 use crate::pipeline::dispatch::Dispatcher;
 use crate::pipeline::inputs::{Checked, CoreInput, Explanation};
 use crate::pipeline::quota::ClientQuota;
-use crate::pipeline::shared::{Published, wall_millis};
+use crate::pipeline::shared::{MAX_SILENCE_MS, Published, wall_millis};
 use crate::pipeline::verify::CoreVerification;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Malformed, Signer, Verified};
 use quorate_engine::{Answer, Event, Host, Output, Refusal};
@@ -230,6 +230,9 @@ impl<S: Signer> CoreThread<S> {
         let connected = self.host.connected() + 1;
         let two_results = status.two_results.and_then(|_| self.host.waits(self.clocks.now()).two_results);
         let (silence, at) = (self.silence(), Instant::now());
-        shared.publish(Published { status, connected, rtts, silence, two_results, at });
+        let (now, limit) = (self.clocks.now(), Duration::from_millis(MAX_SILENCE_MS));
+        let is_silent = |peer: &ReplicaId| self.host.link(*peer, now).1.is_some_and(|heard| heard > limit);
+        let silent = shared.other_members().filter(is_silent).collect();
+        shared.publish(Published { status, connected, rtts, silent, silence, two_results, at });
     }
 }

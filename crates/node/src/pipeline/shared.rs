@@ -27,6 +27,8 @@ pub(crate) struct Published {
     /// How many members are connected, including this one.
     pub(crate) connected: usize,
     pub(crate) rtts: BTreeMap<ReplicaId, Duration>,
+    /// The peers that have sent nothing for [`MAX_SILENCE_MS`]. Their links may still be open.
+    pub(crate) silent: Vec<ReplicaId>,
     /// The time since this member last heard from a quorum, measured when this status was
     /// published.
     pub(crate) silence: Duration,
@@ -40,9 +42,21 @@ impl Published {
     /// The initial value, which applies until the core thread publishes its first status.
     pub(crate) fn first(status: ReplicaStatus) -> Self {
         let (rtts, silence) = (BTreeMap::new(), Duration::MAX);
-        Self { status, connected: 1, rtts, silence, two_results: None, at: Instant::now() }
+        Self {
+            status,
+            connected: 1,
+            rtts,
+            silent: Vec::new(),
+            silence,
+            two_results: None,
+            at: Instant::now(),
+        }
     }
 }
+
+/// Members that have sent nothing for this long count as unreachable. An idle ledger causes no false
+/// alarm, because even idle members send each other a message at least once a second.
+pub(crate) const MAX_SILENCE_MS: u64 = 4_000;
 
 /// The values from which [`Shared`] is made.
 pub(crate) struct SharedParts {

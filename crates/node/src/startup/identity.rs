@@ -94,7 +94,7 @@ impl Keys {
     /// Every combination of this node's vote keys and transport keys. A data directory is bound to
     /// one vote key and one transport key. During a key rotation, the node has two keys of each
     /// kind, and the directory may be bound to any combination.
-    pub(crate) fn identities(&self) -> Vec<Identity> {
+    pub fn identities(&self) -> Vec<Identity> {
         let ledger = self.trust.ledger();
         let of = |vote| self.transport.iter().map(move |transport| identity(ledger, vote, transport));
         self.vote.iter().flat_map(of).collect()

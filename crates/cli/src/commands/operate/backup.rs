@@ -51,7 +51,7 @@ pub(crate) enum Command {
     #[command(
         after_help = "The node then follows the ledger without voting, since a backup does not contain \
                       the votes that the node has cast. To let the node vote, run this once it has \
-                      caught up: quorate node recover"
+                      caught up: quorate node recover --dir DIR --key FILE"
     )]
     Restore {
         /// Directory of the backup
@@ -297,7 +297,7 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
     context.output.data(&document, || format!("created {dir}, with the ledger up to block {height}"));
     context.output.note(
         "the node will follow the ledger without voting; to let the node vote, run this once it has \
-         caught up: quorate node recover",
+         caught up: quorate node recover --dir DIR --key FILE",
     );
     if Keys::load(&config)?.seat(trust).is_err() {
         context.output.note(

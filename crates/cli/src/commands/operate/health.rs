@@ -1,15 +1,16 @@
 //! `quorate health`: tells scripts and orchestrators whether replicas accept transactions. With
 //! `--deep`, the command also commits a transaction to prove that the ledger works.
 
+use crate::colour::{Line, Tone};
 use crate::context::Context;
-use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, local_replicas};
+use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters};
+use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Failure, Result};
 use crate::outcome::committed;
 use crate::schema::Document;
+use futures_util::future::join_all;
 use quorate_client::{Client, ErrorCode, Operations, Outcome, v1};
-use quorate_types::Quorums;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// The empty transaction that `--deep` committed.
@@ -29,13 +30,15 @@ struct Agreement {
 }
 
 pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
-    let client = context.client(None).await?;
-    let answers = client.status().await;
-    let no_quorum = no_quorum(&answers, &local_replicas(context), &client.trust().members().quorums());
-    let ready = no_quorum.is_none() && answers.iter().any(|(_, answer)| is_ready(answer));
+    let survey = Survey::take(context).await?;
+    let (client, answers) = (&survey.client, &survey.reports);
+    // A replica may be ready without a quorum: it cannot tell whether its peers vote.
+    let (exit, verdict) = survey.verdict(&Voters::connected(survey.statuses(), &survey.down()));
+    let no_quorum = (exit == NO_QUORUM_EXIT).then_some(verdict);
+    let ready = no_quorum.is_none() && answers.iter().any(is_ready);
     let (mut commit, mut agreement) = (None, None);
     if deep {
-        let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        let statuses = || survey.statuses();
         // Send no transaction while replicas disagree on a block's result. The transaction would
         // get no outcome. Worse, it would use up one of the window's remaining slots. The replicas
         // need a free slot to resolve their disagreement, and until then the window gains no new
@@ -52,8 +55,8 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
                 .why(halted.why.clone())
                 .fix("quorate why"));
         }
-        commit = Some(commit_empty(&client, no_quorum.as_deref()).await?);
-        agreement = compare_blocks(&client, &answers).await?;
+        commit = Some(commit_empty(client, no_quorum.as_deref()).await?);
+        agreement = compare_blocks(&survey).await?;
     }
     let healthy = ready || deep;
     let members = client.trust().members().count();
@@ -70,8 +73,8 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     if let Some(found) = &agreement {
         document["agreement"] = json!({ "height": found.height, "replicas": found.replicas, "of": found.of });
     }
-    context.output.data(&document, || match &commit {
-        None => lines(&answers, no_quorum.as_deref()),
+    let lines = match &commit {
+        None => lines(answers, no_quorum.as_deref()),
         Some(commit) => {
             let agree = agreement.as_ref().map_or(String::new(), |found| {
                 format!(
@@ -79,36 +82,25 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
                     found.replicas, found.of, found.height
                 )
             });
-            format!(
-                "healthy: an empty transaction committed in block {} with {} of {members} signatures in \
+            let text = format!(
+                " an empty transaction committed in block {} with {} of {members} signatures in \
                  {:.1} ms{agree}",
                 commit.height,
                 commit.signatures,
                 commit.latency.as_secs_f64() * 1_000.0
-            )
+            );
+            vec![Line::new(Tone::Good, "healthy:").and(Tone::Plain, text)]
         }
-    });
+    };
+    context.output.lines(&document, &lines);
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
-/// Returns an explanation if too few replicas are voting to form a quorum. This check is needed in
-/// addition to `is_ready`, because a replica may accept transactions even without a quorum: it
-/// cannot tell whether its connected peers are voting.
-fn no_quorum(
-    answers: &[(String, Result<v1::Status, String>)],
-    local: &BTreeSet<String>,
-    quorums: &Quorums,
-) -> Option<String> {
-    let statuses = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-    let (exit, verdict) = Voters::connected(statuses, local).verdict(quorums);
-    (exit == NO_QUORUM_EXIT).then_some(verdict)
-}
-
-/// Whether the replica that sent `answer` accepts transactions. The `/readyz` endpoint applies the
+/// Whether the replica that sent `report` accepts transactions. The `/readyz` endpoint applies the
 /// same rule. The function checks `state` as well as `not_ready`, because older releases never set
 /// `not_ready`.
-fn is_ready(answer: &Result<v1::Status, String>) -> bool {
-    answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
+fn is_ready(report: &Report) -> bool {
+    report.answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
 }
 
 /// Why a replica accepts no transactions.
@@ -116,28 +108,29 @@ fn why_not(status: &v1::Status) -> &str {
     if status.not_ready.is_empty() { &status.why } else { &status.not_ready }
 }
 
-fn node((url, answer): &(String, Result<v1::Status, String>)) -> Value {
-    let ready = is_ready(answer);
-    match answer {
-        Ok(status) => {
-            json!({ "api": url, "node": status.node, "ready": ready, "state": status.state, "why": why_not(status) })
-        }
-        Err(why) => json!({ "api": url, "ready": ready, "state": "unreachable", "why": why }),
-    }
+fn node(report: &Report) -> Value {
+    let why = report.answer.as_ref().map_or_else(String::as_str, why_not);
+    json!({
+        "api": report.endpoint, "node": report.name, "ready": is_ready(report), "state": report.state(), "why": why,
+    })
 }
 
-fn lines(answers: &[(String, Result<v1::Status, String>)], no_quorum: Option<&str>) -> String {
-    let line = |(url, answer): &(String, Result<v1::Status, String>)| match answer {
-        Ok(status) if is_ready(answer) => match no_quorum {
-            None => format!("healthy: {} has executed block {}", status.node, status.executed),
-            Some(why) => format!("not healthy: {} votes, but there is {why}", status.node),
-        },
-        Ok(status) => {
-            format!("not healthy: {} is in state {}: {}", status.node, status.state, why_not(status))
+fn lines(reports: &[Report], no_quorum: Option<&str>) -> Vec<Line> {
+    let not_healthy = |text: String| Line::new(Tone::Bad, "not healthy:").and(Tone::Plain, text);
+    let line = |report: &Report| match (&report.answer, no_quorum) {
+        (Ok(status), None) if is_ready(report) => Line::new(Tone::Good, "healthy:")
+            .and(Tone::Plain, format!(" {} has executed block {}", status.node, status.executed)),
+        (Ok(status), Some(why)) if is_ready(report) => {
+            not_healthy(format!(" {} votes, but there is {why}", status.node))
         }
-        Err(why) => format!("not healthy: {url}: {why}"),
+        (Ok(status), _) => {
+            not_healthy(format!(" {} is in state {}: {}", status.node, status.state, why_not(status)))
+        }
+        (Err(why), _) if report.is_refused() => Line::new(Tone::Warning, "unknown:")
+            .and(Tone::Plain, format!(" {} refuses this client: {why}", report.subject())),
+        (Err(why), _) => not_healthy(format!(" {}: {why}", report.subject())),
     };
-    answers.iter().map(line).collect::<Vec<_>>().join("\n")
+    reports.iter().map(line).collect()
 }
 
 /// Commits an empty transaction. It changes nothing, but is ordered, executed and signed like any
@@ -158,6 +151,9 @@ async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit
 
 fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     let code = outcome.code().unwrap_or(ErrorCode::Unknown);
+    let busy = ErrorCode::Busy.text().what;
+    let is_busy =
+        matches!(&outcome, Outcome::Unknown { why, .. } if why.contains(busy)) || code == ErrorCode::Busy;
     // The transaction did not commit, so `committed` returns an error that explains why. Build the
     // failure message from that error.
     let Err(failure) = committed(outcome) else { return Failure::new(code) };
@@ -165,26 +161,27 @@ fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
         (ErrorCode::Unregistered, _) => {
             failure.what("the health is unknown: the ledger accepts no transaction from this key")
         }
+        (_, None) if is_busy => failure
+            .what("the health is unknown: the gateways turn this key's transactions away for now")
+            .only_fix("try again later, or with a key that sends fewer transactions"),
         (_, Some(why)) => {
-            failure.what("not healthy: an empty transaction did not commit").why(why).fix("quorate why")
+            failure.what("not healthy: an empty transaction did not commit").why(why).only_fix("quorate why")
         }
-        _ => failure.what("not healthy: an empty transaction did not commit").fix("quorate why"),
+        _ => failure.what("not healthy: an empty transaction did not commit").only_fix("quorate why"),
     }
 }
 
 /// Checks that the replicas have the same block. Compares them at the highest height for which
 /// every replica has a certificate. Skips replicas that have pruned the block. Returns `None` if no
 /// block is certified.
-async fn compare_blocks(
-    client: &Client,
-    answers: &[(String, Result<v1::Status, String>)],
-) -> Result<Option<Agreement>> {
-    let certified = answers.iter().filter_map(|(_, answer)| Some(answer.as_ref().ok()?.certified));
+async fn compare_blocks(survey: &Survey) -> Result<Option<Agreement>> {
+    let client = &survey.client;
+    let certified = survey.statuses().map(|status| status.certified);
     let Some(height) = certified.filter(|height| *height > 0).min() else { return Ok(None) };
     // Fetch the block with `client.block`, which verifies it against the genesis. The verified
     // block is the reference: every replica must report the same hash.
     let block = client.block(height).await?;
-    let hashes = client.hashes_at(height).await;
+    let hashes = join_all(survey.clients().map(|client| client.hashes_at(height))).await.concat();
     let mut found = Agreement { height, replicas: 0, of: 0 };
     for (url, hash) in hashes {
         let Ok(hash) = hash else { continue };

@@ -1,7 +1,10 @@
 //! `quorate node`: sets up, runs and recovers one node.
 
+mod check;
+
 use super::member;
 use crate::context::{Context, load_config};
+use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
 use crate::guarded::reap_orphans;
 use crate::options::NodeFile;
@@ -25,6 +28,13 @@ pub(crate) enum Node {
         /// to admit it
         #[arg(long)]
         join: bool,
+    },
+    /// Check a node's configuration, genesis, keys, certificates, data directory and ports
+    #[command(after_help = "The command starts nothing and changes nothing, so it also works beside a \
+                            running node. If a check fails, the exit code is that of its error.")]
+    Check {
+        #[command(flatten)]
+        file: NodeFile,
     },
     /// Run a node until SIGTERM
     Run {
@@ -89,7 +99,22 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     let dir = config.node.dir.display().to_string();
     let document = json!({ "schema": "quorate.node.init.v1", "dir": dir, "store": store.to_string() });
     context.output.data(&document, || format!("created {dir}"));
+    let name = quorate_node::store_at(&config.node.dir).map(|store| store.node).unwrap_or_default();
+    for unused in config.unused_settings(&name) {
+        context.output.note(format!("warning: {unused}"));
+    }
     Ok(())
+}
+
+pub(crate) fn check(context: &Context, file: &NodeFile) -> Result {
+    check::run(context, &config_of(context, file)?)
+}
+
+fn bad_log_level(why: String) -> Failure {
+    Failure::new(ErrorCode::BadConfig)
+        .what("log.level is not valid")
+        .why(why)
+        .fix("correct log.level in the configuration file, or QUORATE_LOG__LEVEL")
 }
 
 pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) -> Result {
@@ -133,7 +158,7 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
         });
         context.output.note(
             "next: start the node, and once it follows the ledger, run this command again with the key of a \
-             client or operator",
+             client or operator: --key FILE",
         );
         return Ok(());
     }
@@ -163,12 +188,8 @@ pub(crate) fn run(
     let mut config = config_of(context, file)?;
     config.api.listen = listen.unwrap_or(config.api.listen);
     config.peer.listen = peer_listen.unwrap_or(config.peer.listen);
-    quorate_node::init_logging(&config, std::io::stderr().is_terminal()).map_err(|why| {
-        Failure::new(ErrorCode::BadConfig)
-            .what("log.level is not valid")
-            .why(why)
-            .fix("correct log.level in the configuration file, or QUORATE_LOG__LEVEL")
-    })?;
+    let (is_terminal, colour) = (std::io::stderr().is_terminal(), context.output.colours_stderr());
+    quorate_node::init_logging_with_colour(&config, is_terminal, colour).map_err(bad_log_level)?;
     if !quorate_node::is_initialised(&config.node.dir) {
         return Err(super::backup::not_initialised(&config.node.dir));
     }
@@ -209,19 +230,36 @@ fn damaged_store_exit() -> Result<Option<u8>> {
     })
 }
 
-/// Shows the status of the node that `file` configures.
+/// Shows the status of the node that `file` configures. Options override the node's address and
+/// genesis. Variables do not, because they name the whole ledger for all other commands.
 pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
     if quorate_node::waiting_at(&config.node.dir).is_some() && has_running_node(&config.node.dir) {
         return Err(member::ready::why_waiting(context, &config).await);
     }
-    let mut context = context.clone();
-    context.global.ask_node(&config);
-    context.global.genesis = Some(config.node.genesis.display().to_string());
-    crate::commands::operate::status::run(&context).await.map(|_| ())
+    let mut own = context.clone();
+    own.global.ask_node(&config);
+    if context.global.has_endpoint_option {
+        own.global.endpoint.clone_from(&context.global.endpoint);
+    }
+    if !context.global.has_genesis_option {
+        own.global.genesis = Some(config.node.genesis.display().to_string());
+    }
+    let survey = Survey::take(&own).await.map_err(|failure| {
+        if !failure.is_silence() {
+            return failure;
+        }
+        failure.what("the node does not answer").only_fix(match has_running_node(&config.node.dir) {
+            true => "the node runs: look at its log, and check the address".to_owned(),
+            false => format!("start it: quorate node run --dir {}", file.dir.display()),
+        })
+    })?;
+    super::status::show(&own, &survey);
+    Ok(())
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[
+    ("node.check", &[("valid", "boolean"), ("checks", "objects")], &[]),
     ("node.init", &[("dir", "string"), ("store", "string")], &[]),
     (
         "node.recover",

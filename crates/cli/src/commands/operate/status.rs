@@ -1,14 +1,17 @@
 //! `quorate status`: shows every replica's state, and whether the ledger can commit.
 
+use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::{Clocks, WrongClock};
-use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, local_replicas};
-use crate::failure::Result;
+use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, cause_of, tone_of};
+use crate::diagnosis::survey::{Report, Survey};
+use crate::failure::{Result, unreachable_fix};
+use crate::names::words;
 use crate::schema::Document;
 use quorate_client::v1;
 use quorate_node::certificate_warning;
 use serde_json::{Value, json};
-use std::time::Instant;
+use std::collections::BTreeSet;
 
 /// The warning for a ledger whose changes need the approval of every operator. If one operator
 /// loses a key, no change can ever be approved again.
@@ -22,16 +25,17 @@ const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so
 /// quorum but no replica to spare. It is 7 if there is no quorum, or if replicas disagree on a
 /// block's result.
 pub(crate) async fn run(context: &Context) -> Result<u8> {
-    let client = context.client_or_no_quorum().await?;
-    let asked = Instant::now();
-    let answers = client.status().await;
-    let took = asked.elapsed();
-    let trust = client.trust();
+    Ok(show(context, &Survey::take_or_no_quorum(context).await?))
+}
+
+/// Prints `survey`, and returns the exit code.
+pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
+    let trust = survey.client.trust();
     let members = trust.members();
     let quorums = members.quorums();
-    let statuses = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-    let local = local_replicas(context);
-    let voters = Voters::connected(statuses(), &local);
+    let statuses = || survey.statuses();
+    let down = survey.down();
+    let voters = Voters::connected(statuses(), &down);
     let two_results = TwoResults::found(members, statuses());
     let (exit, verdict) = match &two_results {
         Some(results) => (
@@ -41,16 +45,17 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
                 results.text()
             ),
         ),
-        None => voters.verdict(&quorums),
+        None => survey.verdict(&voters),
     };
     let newest = statuses().max_by_key(|status| status.executed);
     let spare = newest.and_then(|status| status.spare_operator_keys);
-    let clocks = Clocks::compare(statuses(), &trust.genesis().parameters, took);
-    let documents: Vec<Value> = answers.iter().map(|(endpoint, answer)| document(endpoint, answer)).collect();
+    let clocks = Clocks::compare(statuses(), &trust.genesis().parameters, survey.took);
+    let documents: Vec<Value> = survey.reports.iter().map(|report| document(report, &down)).collect();
+    let change = survey.roster.change.as_ref();
     let document = json!({
         "schema": "quorate.status.v1",
-        "ledger": client.trust().ledger().to_string(),
-        "name": client.trust().genesis().name,
+        "ledger": trust.ledger().to_string(),
+        "name": trust.genesis().name,
         "arithmetic": quorums.explain(),
         "crash_only": quorums.is_crash_only(),
         "present": voters.present(),
@@ -61,22 +66,19 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
         "spare_operator_keys": spare,
         "wrong_clocks": clocks.wrong.iter().map(WrongClock::document).collect::<Vec<_>>(),
         "nodes": documents,
+        "not_asked": survey.not_asked(),
+        "change": change.map(|(what, from)| json!({ "what": what, "effective_from": from })),
     });
-    let rows: Vec<Vec<String>> =
-        answers.iter().map(|(endpoint, answer)| row(endpoint, answer, voters.view)).collect();
+    let rows: Vec<_> = survey.reports.iter().map(|report| row(report, voters.view, &down)).collect();
     let columns = ["NODE", "ROLE", "STATE", "VIEW", "EXECUTED", "STABLE", "PEERS", "API", "RULES"];
-    context.output.table(&document, &columns, &rows);
-    context.output.note(format!("{}\n{verdict}", quorums.explain()));
-    if !voters.heard.is_empty() {
-        let names = voters.heard.iter().copied().collect::<Vec<_>>().join(", ");
-        context.output.note(format!(
-            "no answer from {names}; a silent replica still counts as voting if others are connected \
-             to it. To ask all replicas, list them with --endpoint, and make their client APIs reachable \
-             from this machine"
-        ));
+    context.output.toned_table(&document, &columns, &rows);
+    context.output.note(quorums.explain());
+    context.output.note_line(&Line::new(tone_of(exit), verdict));
+    for text in unseen(survey, &voters).into_iter().chain(changes(survey)) {
+        context.output.note(text);
     }
     for text in clocks.wrong.iter().map(WrongClock::text).chain(clocks.ledger_text()) {
-        context.output.note(text);
+        context.output.note_line(&Line::new(Tone::Warning, text));
     }
     // Do not suggest a spare key for a local testnet with one operator. The testnet keeps all keys
     // in one directory, so a spare key would be lost together with the operator's key.
@@ -84,37 +86,72 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     if spare == Some(0) && !(is_local && trust.genesis().operators.len() == 1) {
         context.output.note(NO_SPARE_KEY);
     }
-    for (endpoint, answer) in &answers {
-        if let Err(why) = answer {
-            context.output.note(format!("{endpoint}: {why}"));
+    for report in &survey.reports {
+        for text in remarks(report, exit == NO_QUORUM_EXIT && survey.not_asked().is_empty()) {
+            let name = report.answer.as_ref().map_or_else(|_| report.subject(), |status| status.node.clone());
+            context.output.note_line(&Line::new(Tone::Warning, name).and(Tone::Plain, format!(": {text}")));
         }
     }
-    for status in statuses() {
-        let why = Some(&status.why).filter(|why| !why.is_empty());
-        let expiry = status.certificate_expires_ms;
-        let expiry = expiry.and_then(|expires_ms| certificate_warning(expires_ms, status.wall_ms));
-        for text in why.into_iter().chain(&status.alarms).chain(&expiry) {
-            context.output.note(format!("{}: {text}", status.node));
-        }
-        for peer in status.peers.iter().filter(|peer| !peer.rivals.is_empty()) {
-            let addresses = peer.rivals.join(" and ");
-            context
-                .output
-                .note(format!("{}: two nodes use the keys of {}, at {addresses}", status.node, peer.name));
-        }
-        for peer in status.peers.iter().filter(|peer| !peer.unreachable.is_empty()) {
-            context
-                .output
-                .note(format!("{}: cannot connect to {}: {}", status.node, peer.name, peer.unreachable));
-        }
-    }
-    Ok(exit)
+    exit
+}
+
+/// Says which members are counted without an answer of their own.
+fn unseen(survey: &Survey, voters: &Voters<'_>) -> Vec<String> {
+    const RULE: &str = "a member counts as voting while others are connected to it";
+    let not_asked = survey.not_asked();
+    let is_refused =
+        |name: &str| survey.reports.iter().any(|one| one.is_refused() && one.name.as_deref() == Some(name));
+    let silent =
+        words(voters.heard.iter().copied().filter(|name| !not_asked.contains(name) && !is_refused(name)));
+    let silent = (!silent.is_empty()).then(|| format!("no answer from {silent}; {RULE}"));
+    let not_asked = (!not_asked.is_empty()).then(|| format!("not asked: {}; {RULE}", words(not_asked)));
+    silent.into_iter().chain(not_asked).collect()
+}
+
+/// Names the changes of the members that are under way.
+fn changes(survey: &Survey) -> Vec<String> {
+    let executed = survey.statuses().map(|status| status.executed).max().unwrap_or(0);
+    let approved = survey.roster.change.as_ref().map(|(what, from)| {
+        format!("the members change: {what} from block {from} on; the ledger is at block {executed}")
+    });
+    let count = survey.roster.proposals;
+    let proposed =
+        (count > 0).then(|| format!("proposed changes of the members: {count}; see: quorate member list"));
+    approved.into_iter().chain(proposed).collect()
+}
+
+/// What there is to say about one gateway. If the ledger `is_stuck`, a replica's own advice may be
+/// impossible to follow, and is left to `quorate why`.
+fn remarks(report: &Report, is_stuck: bool) -> Vec<String> {
+    let status = match &report.answer {
+        Ok(status) => status,
+        Err(why) if report.is_refused() => return vec![format!("{why}; {}", unreachable_fix(why))],
+        Err(why) => return vec![why.clone()],
+    };
+    let why = match cause_of(status) {
+        cause if is_stuck && cause != status.why => format!("{cause}; to see what to do, run: quorate why"),
+        _ => status.why.clone(),
+    };
+    let expiry = status.certificate_expires_ms.and_then(|ms| certificate_warning(ms, status.wall_ms));
+    let rivals = status.peers.iter().filter(|peer| !peer.rivals.is_empty());
+    let rivals = rivals
+        .map(|peer| format!("two nodes use the keys of {}, at {}", peer.name, peer.rivals.join(" and ")));
+    let lost = status.peers.iter().filter(|peer| !peer.unreachable.is_empty());
+    let lost = lost.map(|peer| format!("cannot connect to {}: {}", peer.name, peer.unreachable));
+    let why = Some(why).filter(|why| !why.is_empty());
+    why.into_iter().chain(status.alarms.clone()).chain(expiry).chain(rivals).chain(lost).collect()
+}
+
+/// Whether a replica is connected to `peer`. It takes a few seconds to notice that a peer is `down`.
+fn is_connected(peer: &v1::PeerStatus, down: &BTreeSet<String>) -> bool {
+    peer.connected && !down.contains(&peer.name)
 }
 
 #[expect(deprecated, reason = "older nodes send only the old fields")]
-fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
-    match answer {
-        Err(why) => json!({ "api": endpoint, "state": "unreachable", "why": why }),
+fn document(report: &Report, down: &BTreeSet<String>) -> Value {
+    let endpoint = &report.endpoint;
+    match &report.answer {
+        Err(why) => json!({ "api": endpoint, "node": report.name, "state": report.state(), "why": why }),
         Ok(status) => json!({
             "api": endpoint,
             "node": status.node,
@@ -146,7 +183,7 @@ fn document(endpoint: &str, answer: &Result<v1::Status, String>) -> Value {
                 "application": rules.application, "active": rules.active, "known": rules.known,
             })).collect::<Vec<_>>(),
             "peers": status.peers.iter().map(|peer| json!({
-                "name": peer.name, "connected": peer.connected, "rtt_us": peer.rtt_us,
+                "name": peer.name, "connected": is_connected(peer, down), "rtt_us": peer.rtt_us,
                 "unreachable": peer.unreachable, "rivals": peer.rivals,
             })).collect::<Vec<_>>(),
         }),
@@ -170,35 +207,31 @@ fn rules(status: &v1::Status) -> String {
 /// The row says "primary" only for the primary of that view. If a replica is the primary of some
 /// other view, its row says "backup".
 #[expect(deprecated, reason = "older nodes send only the old fields")]
-fn row(endpoint: &str, answer: &Result<v1::Status, String>, view: Option<(u64, u64)>) -> Vec<String> {
-    let dash = || "-".to_owned();
-    let leads = |status: &v1::Status| {
-        status.member == status.primary && view.is_none_or(|view| view == (status.epoch, status.view))
+fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Vec<(Tone, String)> {
+    let plain = |text: &str| (Tone::Plain, text.to_owned());
+    let tone = match report.state() {
+        "normal" => Tone::Good,
+        "unreachable" | "halted" => Tone::Bad,
+        _ => Tone::Warning,
     };
-    match answer {
-        Err(_) => vec![
-            dash(),
-            dash(),
-            "unreachable".to_owned(),
-            dash(),
-            dash(),
-            dash(),
-            dash(),
-            endpoint.to_owned(),
-            dash(),
-        ],
-        Ok(status) => vec![
-            status.node.clone(),
-            if leads(status) { "primary".to_owned() } else { "backup".to_owned() },
-            status.state.clone(),
-            status.view.to_string(),
-            status.executed.to_string(),
-            status.stable.to_string(),
-            format!("{}/{}", status.peers.iter().filter(|peer| peer.connected).count(), status.peers.len()),
-            endpoint.to_owned(),
-            rules(status),
-        ],
-    }
+    let mut row = vec![plain("-"); 9];
+    row[0] = plain(report.name.as_deref().unwrap_or("-"));
+    row[2] = (tone, report.state().to_owned());
+    row[7] = plain(&report.endpoint);
+    let Ok(status) = &report.answer else {
+        return row;
+    };
+    let leads =
+        status.member == status.primary && view.is_none_or(|view| view == (status.epoch, status.view));
+    let (connected, all) =
+        (status.peers.iter().filter(|peer| is_connected(peer, down)).count(), status.peers.len());
+    row[1] = if leads { (Tone::Strong, "primary".to_owned()) } else { plain("backup") };
+    row[3] = plain(&status.view.to_string());
+    row[4] = plain(&status.executed.to_string());
+    row[5] = plain(&status.stable.to_string());
+    row[6] = (if connected < all { Tone::Warning } else { Tone::Plain }, format!("{connected}/{all}"));
+    row[8] = plain(&rules(status));
+    row
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[(
@@ -212,5 +245,5 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("verdict", "string"),
         ("nodes", "objects"),
     ],
-    &[("registry?", "any"), ("spare_operator_keys?", "any")],
+    &[("registry?", "any"), ("spare_operator_keys?", "any"), ("not_asked?", "strings"), ("change?", "any")],
 )];

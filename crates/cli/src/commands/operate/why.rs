@@ -7,7 +7,7 @@ use crate::schema::Document;
 
 pub(crate) async fn run(context: &Context) -> Result<u8> {
     let diagnosis = diagnose(context).await?;
-    context.output.data(&diagnosis.document, || diagnosis.text);
+    context.output.lines(&diagnosis.document, &diagnosis.lines);
     Ok(diagnosis.exit)
 }
 
@@ -21,5 +21,5 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("arithmetic", "string"),
         ("findings", "objects"),
     ],
-    &[],
+    &[("not_seen?", "strings")],
 )];

@@ -2,6 +2,7 @@
 //! testnet keeps its files when it stops.
 
 mod chaos;
+mod logs;
 mod net;
 mod up;
 
@@ -14,7 +15,7 @@ use crate::schema::Document;
 use clap::{Args, Subcommand};
 use quorate_testnet::control::{self, NodeState, Request, ask};
 use quorate_testnet::links::Rule;
-use quorate_testnet::{Plan, Testnet, create};
+use quorate_testnet::{Error, Plan, Testnet, create};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -29,28 +30,16 @@ pub(crate) enum Command {
     Up(UpTestnet),
     /// Stop the replicas
     Down {
-        /// Directory of the testnet
-        #[arg(default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
     /// Show which replicas are running, and which of their links are cut or disturbed
     Status {
-        /// Directory of the testnet
-        #[arg(default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
     /// Print the last log lines of replicas
-    Logs {
-        /// Which replicas, by number; by default all
-        #[arg(value_parser = replica)]
-        nodes: Vec<usize>,
-        /// Directory of the testnet
-        #[arg(long, default_value = ".")]
-        dir: PathBuf,
-        /// Number of lines to print for each replica
-        #[arg(short, long, default_value_t = 20)]
-        lines: usize,
-    },
+    Logs(logs::Logs),
     /// Send a signal to a replica
     Kill {
         /// Number of the replica
@@ -59,9 +48,8 @@ pub(crate) enum Command {
         /// The signal
         #[arg(long, default_value = "KILL", value_parser = ["KILL", "TERM", "INT", "STOP", "CONT"])]
         signal: String,
-        /// Directory of the testnet
-        #[arg(long, default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
     /// Start a replica that is down
     Start(OneNode),
@@ -98,9 +86,8 @@ pub(crate) enum Command {
         /// Largest number of bytes per second; 0 means no limit
         #[arg(long, default_value_t = 0, value_name = "BYTES")]
         rate: u64,
-        /// Directory of the testnet
-        #[arg(long, default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
     /// Cut the links between groups of replicas
     #[command(
@@ -113,15 +100,13 @@ pub(crate) enum Command {
         /// Heal the links after this time; by default they stay cut until `testnet heal`
         #[arg(long = "for", visible_alias = "duration", value_parser = duration, value_name = "TIME")]
         time: Option<Duration>,
-        /// Directory of the testnet
-        #[arg(long, default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
     /// Let all links work normally again, after `testnet net` or `testnet partition`
     Heal {
-        /// Directory of the testnet
-        #[arg(default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
     /// Send transactions while replicas and links fail, then check all answers and ledger copies
     #[command(
@@ -144,16 +129,19 @@ pub(crate) enum Command {
         /// Transactions per second
         #[arg(long, default_value_t = 200)]
         load: u32,
-        /// Directory of the testnet
-        #[arg(long, default_value = ".")]
-        dir: PathBuf,
+        #[command(flatten)]
+        dir: Directory,
     },
 }
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NewTestnet {
     /// Directory of the testnet; must be empty or not exist
-    pub(crate) dir: PathBuf,
+    #[arg(required_unless_present = "named_dir")]
+    dir: Option<PathBuf>,
+    /// The same as DIR
+    #[arg(long = "dir", value_name = "DIR", conflicts_with = "dir")]
+    named_dir: Option<PathBuf>,
     /// Number of replicas
     #[arg(short, default_value_t = 4)]
     pub(crate) n: u16,
@@ -181,9 +169,24 @@ pub(crate) struct OneNode {
     /// Number of the replica
     #[arg(value_parser = replica)]
     pub(crate) node: usize,
-    /// Directory of the testnet
-    #[arg(long, default_value = ".")]
-    pub(crate) dir: PathBuf,
+    #[command(flatten)]
+    dir: Directory,
+}
+
+// Not a doc comment, which clap would show as help: the testnet that a command acts on.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Directory {
+    /// Directory of the testnet; by default the current one
+    dir: Option<PathBuf>,
+    /// The same as DIR
+    #[arg(long = "dir", value_name = "DIR", conflicts_with = "dir")]
+    named_dir: Option<PathBuf>,
+}
+
+impl Directory {
+    fn path(&self) -> &Path {
+        self.dir.as_deref().or(self.named_dir.as_deref()).unwrap_or(Path::new("."))
+    }
 }
 
 /// The maximum time that `testnet down` waits for the supervisor process to unlock the testnet's
@@ -193,23 +196,23 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 pub(crate) fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::New(options) => new(context, options),
-        Command::Up(options) => up::run(context, &absolute(&options.dir)?, &options),
+        Command::Up(options) => up::run(context, &absolute(options.dir.path())?, &options),
         Command::Down { dir } => {
-            ask(&dir, &Request::Down)?;
-            wait_until_free(&dir);
+            ask(dir.path(), &Request::Down)?;
+            wait_until_free(dir.path());
             context.output.note("stopped");
             Ok(())
         }
-        Command::Status { dir } => status(context, &dir),
-        Command::Logs { nodes, dir, lines } => logs(&dir, &nodes, lines),
-        Command::Kill { node, signal, dir } => act(context, &dir, &Request::Signal { node, signal }),
-        Command::Start(OneNode { node, dir }) => act(context, &dir, &Request::Start { node }),
-        Command::Restart(OneNode { node, dir }) => act(context, &dir, &Request::Restart { node }),
+        Command::Status { dir } => status(context, dir.path()),
+        Command::Logs(options) => logs::run(&options),
+        Command::Kill { node, signal, dir } => act(context, dir.path(), &Request::Signal { node, signal }),
+        Command::Start(OneNode { node, dir }) => act(context, dir.path(), &Request::Start { node }),
+        Command::Restart(OneNode { node, dir }) => act(context, dir.path(), &Request::Restart { node }),
         Command::Pause(OneNode { node, dir }) => {
-            act(context, &dir, &Request::Signal { node, signal: "STOP".to_owned() })
+            act(context, dir.path(), &Request::Signal { node, signal: "STOP".to_owned() })
         }
         Command::Resume(OneNode { node, dir }) => {
-            act(context, &dir, &Request::Signal { node, signal: "CONT".to_owned() })
+            act(context, dir.path(), &Request::Signal { node, signal: "CONT".to_owned() })
         }
         Command::Net { node, to, delay, jitter, loss, duplicate, rate, dir } => {
             let rule = Rule {
@@ -220,12 +223,14 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
                 rate,
                 cut: false,
             };
-            net::set_rule(context, &resolve(&dir), node, to, rule)
+            net::set_rule(context, &resolve(dir.path()), node, to, rule)
         }
-        Command::Partition { groups, time, dir } => net::partition(context, &resolve(&dir), &groups, time),
-        Command::Heal { dir } => net::heal(context, &resolve(&dir)),
+        Command::Partition { groups, time, dir } => {
+            net::partition(context, &resolve(dir.path()), &groups, time)
+        }
+        Command::Heal { dir } => net::heal(context, &resolve(dir.path())),
         Command::Chaos { time, seed, faults, load, dir } => {
-            chaos::run(context, &resolve(&dir), &chaos::Plan { time, seed, faults, load })
+            chaos::run(context, &resolve(dir.path()), &chaos::Plan { time, seed, faults, load })
         }
     }
 }
@@ -245,7 +250,7 @@ fn resolve(dir: &Path) -> PathBuf {
 }
 
 fn new(context: &Context, options: NewTestnet) -> Result {
-    let dir = options.dir;
+    let dir = options.dir.or(options.named_dir).unwrap_or_default();
     let from_dir = || dir.file_name().map(|name| name.to_string_lossy().into_owned());
     let plan = Plan {
         name: options.chain_name.or_else(from_dir).unwrap_or_else(|| "testnet".to_owned()),
@@ -280,13 +285,39 @@ fn new(context: &Context, options: NewTestnet) -> Result {
 
 fn act(context: &Context, dir: &Path, request: &Request) -> Result {
     let dir = resolve(dir);
-    let reply = ask(&dir, request)?;
+    let reply = ask(&dir, request).map_err(|error| refused(&dir, request, error))?;
     if let Request::Signal { node, .. } | Request::Start { node } | Request::Restart { node } = request
         && let Some(state) = reply.nodes.get(*node)
     {
         context.output.note(describe(state));
     }
     Ok(())
+}
+
+/// Explains why the supervisor in `dir` has refused `request`, by the state of the replica.
+fn refused(dir: &Path, request: &Request, error: Error) -> Failure {
+    let (Error::Refused { .. }, Request::Signal { node, .. } | Request::Start { node }) = (&error, request)
+    else {
+        return error.into();
+    };
+    let failure = Failure::from(error);
+    let Some(state) = ask(dir, &Request::Status).ok().and_then(|reply| reply.nodes.get(*node).cloned())
+    else {
+        return failure;
+    };
+    let is_start = matches!(request, Request::Start { .. });
+    let (what, advice, command) = match state.state.as_str() {
+        "running" if is_start => ("runs already", "to stop it and start it again", "restart"),
+        "paused" if is_start => ("is paused", "to let it go on", "resume"),
+        "down" => ("does not run", "to start it", "start"),
+        _ => return failure,
+    };
+    let place =
+        if resolve(Path::new(".")) == dir { String::new() } else { format!(" --dir {}", dir.display()) };
+    failure
+        .what(format!("{} {what}", state.name))
+        .why(format!("the supervisor reports: {}", describe(&state)))
+        .only_fix(format!("{advice}: quorate testnet {command} {node}{place}"))
 }
 
 fn describe(node: &NodeState) -> String {
@@ -325,21 +356,6 @@ fn node_document(node: &NodeState) -> Value {
     json!({
         "name": node.name, "state": node.state, "pid": node.pid, "since_ms": node.since_ms, "ended": node.ended,
     })
-}
-
-fn logs(dir: &Path, nodes: &[usize], lines: usize) -> Result {
-    let dir = resolve(dir);
-    let testnet = Testnet::load(&dir)?;
-    let all: Vec<usize> = (0..testnet.node.len()).collect();
-    for index in if nodes.is_empty() { &all } else { nodes } {
-        let path = Testnet::node_dir(&dir, *index).join("node.log");
-        let text = std::fs::read_to_string(&path).map_err(|error| Failure::io(&path, &error))?;
-        let found: Vec<&str> = text.lines().collect();
-        for line in &found[found.len().saturating_sub(lines)..] {
-            crate::output::line(&format!("node{index}  {line}"));
-        }
-    }
-    Ok(())
 }
 
 fn wait_until_free(dir: &Path) {

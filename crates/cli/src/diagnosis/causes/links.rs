@@ -3,7 +3,8 @@
 use super::Finding;
 use super::members::finding;
 use super::snapshot::{Snapshot, index};
-use quorate_client::{Client, v1};
+use crate::diagnosis::survey::Survey;
+use quorate_client::v1;
 use quorate_types::Members;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,10 +18,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Collects the status of every member. If a replica has just started, this function first waits
 /// for its peers to connect. Otherwise the diagnosis would mistake the missing connections for a
 /// network fault.
-pub(super) async fn snapshot_once_connected<'n>(members: &'n Members, client: &Client) -> Snapshot<'n> {
+pub(super) async fn snapshot_once_connected<'n>(members: &'n Members, survey: &Survey) -> Snapshot<'n> {
     let start = Instant::now();
     loop {
-        let snapshot = Snapshot::take(members, client).await;
+        let snapshot = Snapshot::take(members, survey).await;
         if !snapshot.is_connecting() || start.elapsed() >= CONNECT_LIMIT {
             return snapshot;
         }

@@ -2,6 +2,8 @@
 
 use super::Finding;
 use super::snapshot::{Snapshot, index, indexes};
+use crate::diagnosis::quorum::cause_of;
+use crate::failure::{is_silence, unreachable_fix};
 use quorate_client::{ErrorCode, v1};
 
 pub(super) fn finding(member: usize, phase: &str, cause: String, action: String) -> Finding {
@@ -13,13 +15,17 @@ impl Snapshot<'_> {
     pub(super) fn of_member(&self, member: usize) -> Option<Finding> {
         let name = self.names[member];
         let Some(waits) = self.waits(member) else { return self.of_silent(member) };
-        let why = waits.status.as_ref().map(|status| status.why.clone()).unwrap_or_default();
+        let why = waits.status.as_ref().map(cause_of).unwrap_or_default();
         let (cause, action) = match self.state(member) {
+            "starting" if waits.hello.is_none() => (
+                format!("{name} has started; {why}"),
+                format!("start the other members, or repair their links to {name}"),
+            ),
             "starting" => self.of_starting(member, waits),
             "learner" if why.starts_with(quorate_node::VOTES_FROM) => {
                 (format!("{name} {why}"), "wait".to_owned())
             }
-            "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(&why)),
+            "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(why)),
             "view-change" if self.voting() >= self.quorum => {
                 let cause = format!(
                     "{name} {why}, while the others vote in an earlier view; once the maximum view \
@@ -30,7 +36,8 @@ impl Snapshot<'_> {
             }
             "halted" => (format!("{name} stopped voting: {why}"), halted_fix(name)),
             "catching-up" => {
-                let (from, to) = (waits.fetching.unwrap_or(0), self.highest_executed());
+                let next = waits.status.as_ref().map(|status| status.executed.saturating_add(1));
+                let (from, to) = (waits.fetching.or(next).unwrap_or(0), self.highest_executed());
                 let cause = format!("{name} fetches blocks from {from} on; the others are at block {to}");
                 (cause, format!("wait: {name} will vote again without further action"))
             }
@@ -42,9 +49,11 @@ impl Snapshot<'_> {
     /// Returns advice for getting a replica out of the non-voting `learner` state.
     fn learner_fix(&self, why: &str) -> String {
         if self.of_lost_votes().is_some() {
-            "put the latest data directory of this replica back, if that directory still exists".to_owned()
+            "see lost-votes above: no quorum is left that could admit a new data directory".to_owned()
         } else if why.starts_with(ErrorCode::Amnesia.code()) {
-            ErrorCode::Amnesia.text().fix.to_owned()
+            "restore the right disk; if it is lost, move the data directory away, and run on its machine, before \
+             and after the next start: quorate node recover --dir DIR --key FILE"
+                .to_owned()
         } else {
             "once it has caught up, run on its machine: quorate node recover --dir DIR --key FILE".to_owned()
         }
@@ -69,36 +78,58 @@ impl Snapshot<'_> {
                 self.quorum,
                 others.len()
             ),
-            action: "put the latest data directories back, never older copies; if too many are lost, the \
-                     ledger has stopped for good: see docs/operate/backup.md"
+            action: "if these disks are lost, the ledger has stopped for good, and no backup revives it: save \
+                     its data as 'If too many disks are lost' in docs/operate/backup.md says. Only a node's own \
+                     data directory, exactly as the node left it, can still vote"
                 .to_owned(),
         })
     }
 
-    /// Diagnoses a `member` that does not answer. Either the whole node is down, or only its client
-    /// API is unreachable.
+    /// Diagnoses a `member` that gave no answer. It may not have been asked, or have turned this
+    /// client away. Otherwise, either the whole node is down, or only its client API is unreachable.
     fn of_silent(&self, member: usize) -> Option<Finding> {
         let name = self.names[member];
         if let Some((cause, action)) = self.stopped.get(name) {
             return Some(finding(member, "down", cause.clone(), action.clone()));
         }
         let heard: Vec<usize> = self.heard_by(member).collect();
-        if heard.is_empty() {
-            let mut cause = format!("{name} does not answer, and no other replica receives messages from it");
-            cause += &self.why_unreachable(|_, other| other == member);
-            let action = format!(
-                "start {name} (quorate testnet start {member}, or quorate node run); if it runs, look at \
-                 its log and its network"
-            );
-            return Some(finding(member, "down", cause, action));
-        }
-        let Some(Err(why)) = &self.answers[member] else { return None };
-        let cause = format!(
-            "the client API of {name} does not answer ({why}), but messages from {name} reach {}",
-            self.list(&heard)
-        );
-        let action = format!("check that the API port of {name} is open, and look at its log");
-        Some(finding(member, "api", cause, action))
+        let link = self.why_unreachable(|_, other| other == member);
+        let reaches = format!("but messages from {name} reach {}", self.list(&heard));
+        let (phase, cause, action) = match (&self.answers[member], heard.is_empty()) {
+            (None, false) => return None,
+            (None, true) => (
+                "unheard",
+                format!("{name} was not asked, and no replica that answered receives messages from it{link}"),
+                format!("to find out whether {name} runs, add its client API to --endpoint"),
+            ),
+            (Some(Ok(_)), _) => return None,
+            (Some(Err(why)), false) if !is_silence(why) => (
+                "api",
+                format!("the client API of {name} refuses this client ({why}), {reaches}"),
+                unreachable_fix(why).to_owned(),
+            ),
+            (Some(Err(why)), true) if !is_silence(why) => (
+                "unheard",
+                format!(
+                    "the client API of {name} refuses this client ({why}), and no replica that answered \
+                     receives messages from it{link}"
+                ),
+                format!("{}; then run quorate why again", unreachable_fix(why)),
+            ),
+            (Some(Err(why)), false) => (
+                "api",
+                format!("the client API of {name} does not answer ({why}), {reaches}"),
+                format!("check that the API port of {name} is open, and look at its log"),
+            ),
+            (Some(Err(_)), true) => (
+                "down",
+                format!("{name} does not answer, and no other replica receives messages from it{link}"),
+                format!(
+                    "start {name} on its machine (quorate node run); if it runs, look at its log and its network"
+                ),
+            ),
+        };
+        Some(finding(member, phase, cause, action))
     }
 
     fn of_starting(&self, member: usize, waits: &v1::Waits) -> (String, String) {

@@ -63,15 +63,20 @@ impl Snapshot<'_> {
     /// Reports the most recent transaction that made the application panic.
     pub(super) fn of_application(&self) -> Option<Finding> {
         let panics = self.statuses().filter_map(|status| status.application_panic.as_ref());
-        let panic = panics.max_by_key(|panic| panic.height)?;
+        let panic = panics.max_by_key(|panic| (panic.height, panic.txid.len()))?;
         let v1::ApplicationPanic { application, txid, height, message } = panic;
         Some(Finding {
             replica: None,
             phase: APPLICATION.to_owned(),
-            cause: format!(
-                "application {application} panicked, so transaction {} of block {height} failed: {message}",
-                hex::encode(txid)
-            ),
+            cause: match txid.is_empty() {
+                true => format!(
+                    "application {application} panicked in block {height}; only a registered key may see the message"
+                ),
+                false => format!(
+                    "application {application} panicked, so transaction {} of block {height} failed: {message}",
+                    hex::encode(txid)
+                ),
+            },
             action: "correct the application, and activate the fix with the application's next rules \
                      version: see docs/develop/applications.md"
                 .to_owned(),

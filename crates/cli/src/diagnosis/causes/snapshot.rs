@@ -2,7 +2,10 @@
 //! from them.
 
 use crate::diagnosis::quorum::{Answered, TwoResults, Voters};
-use quorate_client::{Client, v1};
+use crate::diagnosis::survey::Survey;
+use crate::failure::is_silence;
+use futures_util::future::{join, join_all};
+use quorate_client::v1;
 use quorate_types::Members;
 use std::collections::BTreeMap;
 
@@ -32,6 +35,8 @@ pub(super) struct Snapshot<'n> {
     /// Each member's answer. An entry is `None` if the member was not queried, and holds an error
     /// if the query failed.
     pub(super) answers: Vec<Option<Result<v1::Waits, String>>>,
+    /// Why a member gave only its public status, if one did.
+    pub(super) withheld: Option<String>,
     /// The block for which replicas computed different results.
     pub(super) two_results: Option<TwoResults<'n>>,
     /// The lowest block that was executed but uncertified in both this snapshot and the previous
@@ -43,36 +48,51 @@ pub(super) struct Snapshot<'n> {
 }
 
 impl<'n> Snapshot<'n> {
-    pub(super) async fn take(members: &'n Members, client: &Client) -> Self {
+    pub(super) async fn take(members: &'n Members, survey: &Survey) -> Self {
         let names: Vec<&str> = members.iter().map(|(_, member)| member.name.as_str()).collect();
-        let asked = client.waits().await;
-        let all_asked = asked.len() >= names.len();
+        let asked = join_all(survey.clients().map(|client| join(client.waits(), client.status()))).await;
         let mut answers: Vec<Option<Result<v1::Waits, String>>> = vec![None; names.len()];
-        let mut failed = Vec::new();
-        for (endpoint, answer) in asked {
-            match answer {
-                Ok(waits) => {
-                    let member = waits.status.as_ref().map_or(u32::MAX, |status| status.member);
-                    if let Some(place) = answers.get_mut(index(member)) {
-                        *place = Some(Ok(waits));
-                    }
+        let (mut errors, mut withheld) = (BTreeMap::new(), None);
+        for ((endpoint, waits), (_, status)) in asked.into_iter().flat_map(|(a, b)| a.into_iter().zip(b)) {
+            let waits = match (waits, status) {
+                (Err(why), Ok(status)) if !is_silence(&why) => {
+                    withheld = Some(why);
+                    Ok(public_waits(status))
                 }
-                Err(why) => failed.push(format!("{endpoint}: {why}")),
+                (waits, _) => waits,
+            };
+            let status = waits.clone().map(|waits| waits.status.unwrap_or_default());
+            match survey.roster.report((endpoint.clone(), status)).answer {
+                Ok(status) => {
+                    // A replica that has missed the end of an epoch still reports its former index.
+                    let Some(at) = names.iter().position(|name| *name == status.node) else { continue };
+                    let status = Some(v1::Status { member: u32::try_from(at).unwrap_or(u32::MAX), ..status });
+                    answers[at] = Some(waits.map(|waits| v1::Waits { status, ..waits }));
+                }
+                Err(why) => _ = errors.insert(endpoint, why),
             }
         }
-        // Only a gateway's answer reveals which member runs it, so an error cannot be matched to a
-        // member. Each member without an answer therefore gets the errors of all failed gateways.
-        if all_asked {
-            let why = failed.join("; ");
-            for answer in answers.iter_mut().filter(|answer| answer.is_none()) {
-                *answer = Some(Err(why.clone()));
-            }
+        let not_asked = survey.not_asked();
+        for (name, answer) in names.iter().zip(&mut answers).filter(|(_, answer)| answer.is_none()) {
+            // A member without a known address gets the errors of all gateways without a known member.
+            let errors_of = |name: Option<&str>| -> Vec<String> {
+                let reports = survey.reports.iter().filter(|report| report.name.as_deref() == name);
+                let why = reports.filter_map(|report| {
+                    let why = errors.get(&report.endpoint).or(report.answer.as_ref().err())?;
+                    Some(format!("{}: {why}", report.endpoint))
+                });
+                why.collect()
+            };
+            let own = errors_of(Some(name));
+            let why = if own.is_empty() && !not_asked.contains(name) { errors_of(None) } else { own };
+            *answer = (!why.is_empty()).then(|| Err(why.join("; ")));
         }
         let mut snapshot = Self {
             names,
             quorum: members.quorums().strong(),
-            window: client.trust().genesis().parameters.window,
+            window: survey.client.trust().genesis().parameters.window,
             answers,
+            withheld,
             two_results: None,
             uncertified: None,
             stopped: BTreeMap::new(),
@@ -89,6 +109,18 @@ impl<'n> Snapshot<'n> {
 
     pub(super) fn waits(&self, member: usize) -> Option<&v1::Waits> {
         self.answers.get(member)?.as_ref()?.as_ref().ok()
+    }
+
+    /// The members that are none of the gateways.
+    pub(super) fn not_asked(&self) -> Vec<usize> {
+        (0..self.names.len()).filter(|member| self.answers[*member].is_none()).collect()
+    }
+
+    /// Whether `member` was asked in vain, and no other member receives messages from it.
+    pub(super) fn is_down(&self, member: usize) -> bool {
+        let is_silent = matches!(self.answers.get(member), Some(Some(Err(why))) if is_silence(why));
+        self.names.get(member).is_some_and(|name| self.stopped.contains_key(*name))
+            || (is_silent && self.heard_by(member).next().is_none())
     }
 
     pub(super) fn statuses(&self) -> impl Iterator<Item = &v1::Status> {
@@ -172,13 +204,29 @@ impl<'n> Snapshot<'n> {
     /// Returns advice about the members in `missing`, whose votes have not arrived. The advice is
     /// to start those members or to check their logs.
     pub(super) fn wake(&self, missing: &[usize]) -> String {
-        let (down, up): (Vec<usize>, Vec<usize>) =
-            missing.iter().partition(|member| self.waits(**member).is_none());
+        let (down, up): (Vec<usize>, Vec<usize>) = missing.iter().partition(|member| self.is_down(**member));
         match (down.is_empty(), up.is_empty()) {
             (false, true) => format!("start {}", self.list(&down)),
             (false, false) => format!("start {}; look at the logs of {}", self.list(&down), self.list(&up)),
             _ => format!("look at the logs, disks and links of {}", self.list(&up)),
         }
+    }
+}
+
+/// As much of what a replica waits for as its public `status` shows.
+pub(super) fn public_waits(status: v1::Status) -> v1::Waits {
+    let link = |peer: &v1::PeerStatus| v1::LinkState {
+        member: peer.member,
+        connected: peer.connected,
+        heard_ms: Some(0),
+    };
+    #[expect(deprecated, reason = "older nodes send only the old fields")]
+    let requests = status.custody;
+    v1::Waits {
+        requests,
+        links: status.peers.iter().map(link).collect(),
+        status: Some(status),
+        ..Default::default()
     }
 }
 

@@ -13,6 +13,7 @@ fn healthy() -> Snapshot<'static> {
         quorum: 3,
         window: 256,
         answers,
+        withheld: None,
         two_results: None,
         uncertified: None,
         stopped: BTreeMap::new(),
@@ -36,7 +37,7 @@ impl Snapshot<'_> {
 
     /// Makes a member look dead: it does not answer, and the others receive nothing from it.
     fn kill(&mut self, member: usize) {
-        self.answers[member] = Some(Err("refused".to_owned()));
+        self.answers[member] = Some(Err("tcp connect error".to_owned()));
         for other in (0..4).filter(|other| *other != member) {
             if self.waits(other).is_some() {
                 self.cut(other, member);
@@ -182,7 +183,7 @@ fn text_for_people_says_batch() {
     snapshot.slot(1, "body", &[]);
     let finding = snapshot.only(Commits::Blocked);
     assert_eq!(finding.phase, "body");
-    assert!(snapshot.text("", &[finding]).contains("node1  batch"));
+    assert_eq!(snapshot.lines(Line::new(Tone::Plain, ""), &[finding])[1].text(false), "  node1  batch");
 }
 
 #[test]
@@ -309,7 +310,42 @@ fn a_member_that_was_not_asked_does_not_count_as_down() {
     snapshot.cut(0, 2);
     snapshot.cut(1, 2);
     snapshot.cut(3, 2);
-    assert_eq!(snapshot.found(Commits::Idle), [found("node2", "down")]);
+    assert_eq!(snapshot.found(Commits::Idle), [found("node2", "unheard")]);
+    assert!(snapshot.not_seen()[0].starts_with("node2, whom this command did not ask"));
+}
+
+#[test]
+fn a_member_that_refuses_this_client_does_not_count_as_down() {
+    let mut snapshot = healthy();
+    snapshot.answers[2] = Some(Err("https://a:1: invalid peer certificate: UnknownIssuer".to_owned()));
+    let finding = snapshot.only(Commits::Flow);
+    assert!(finding.phase == "api" && finding.action.contains("--tls-trust"), "{finding:?}");
+    assert_eq!((snapshot.voting(), snapshot.wake(&[2]).contains("start")), (4, false));
+    for other in [0, 1, 3] {
+        snapshot.cut(other, 2);
+    }
+    assert_eq!(snapshot.found(Commits::Flow), [found("node2", "unheard")]);
+}
+
+#[test]
+fn only_a_testnet_gets_advice_about_testnets() {
+    let mut snapshot = healthy();
+    snapshot.kill(2);
+    assert!(!snapshot.only(Commits::Flow).action.contains("testnet"));
+}
+
+#[test]
+fn a_learner_gets_one_piece_of_advice() {
+    let mut snapshot = healthy();
+    let why = format!("it is not admitted{}quorate node recover", quorate_node::TO_ADMIT);
+    for member in [1, 2] {
+        snapshot.answers[member] = Some(Ok(waits(u32::try_from(member).unwrap(), "learner")));
+        snapshot.of(member).status.as_mut().unwrap().why = why.clone();
+        let all = format!("{:?}", snapshot.findings(Commits::Idle));
+        // After the second loss, no quorum is left for the command.
+        assert_eq!(all.matches("node recover").count(), 2 - member, "{all}");
+        assert!(!all.contains(" back,"), "{all}");
+    }
 }
 
 /// On a slow network, a member can leave a view just before the others activate that view. The

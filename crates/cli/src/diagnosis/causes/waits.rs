@@ -39,7 +39,7 @@ impl Snapshot<'_> {
         };
         let next = time_left(waits, "new-view")
             .map_or(String::new(), |left| format!("; the replicas try the next view in {left} ms"));
-        let action = if self.waits(primary).is_none() {
+        let action = if self.is_down(primary) {
             format!("start {name}, or wait for a view whose primary is running{next}")
         } else {
             format!("look at the log and the links of {name}{next}")

@@ -1,7 +1,9 @@
 use super::*;
+use quorate_types::Quorums;
+use std::collections::BTreeSet;
 
 /// The status response of a replica that is connected to all others.
-fn answer(member: u32, state: &str) -> (String, Result<v1::Status, String>) {
+fn answer(member: u32, state: &str) -> Report {
     let peers = (0..4).filter(|peer| *peer != member).map(|peer| v1::PeerStatus {
         member: peer,
         name: format!("node{peer}"),
@@ -15,19 +17,23 @@ fn answer(member: u32, state: &str) -> (String, Result<v1::Status, String>) {
         peers: peers.collect(),
         ..v1::Status::default()
     };
-    (format!("127.0.0.1:{member}"), Ok(status))
+    Report { endpoint: format!("127.0.0.1:{member}"), name: Some(status.node.clone()), answer: Ok(status) }
 }
 
 #[test]
 fn replicas_that_reach_all_others_are_not_healthy_if_too_few_vote() {
     let quorums = Quorums::new(4).unwrap();
-    let why = |answers: &[_]| no_quorum(answers, &BTreeSet::new(), &quorums);
+    let why = |answers: &[Report]| {
+        let statuses = answers.iter().filter_map(|report| report.answer.as_ref().ok());
+        let (exit, verdict) = Voters::connected(statuses, &BTreeSet::new()).verdict(&quorums);
+        (exit == NO_QUORUM_EXIT).then_some(verdict)
+    };
     let mut answers =
         vec![answer(0, "normal"), answer(1, "normal"), answer(2, "learner"), answer(3, "learner")];
     let text = why(&answers).unwrap();
     assert_eq!(text, "no quorum: 2 of 4 replicas vote, commits need 3");
     let lines = lines(&answers, Some(&text));
-    assert!(lines.lines().all(|line| line.starts_with("not healthy: ")), "{lines}");
+    assert!(lines.iter().all(|line| line.text(false).starts_with("not healthy: ")), "{lines:?}");
     answers[2] = answer(2, "normal");
     assert_eq!(why(&answers), None);
     // The health check must also work with the answer of a single replica, because an orchestrator
@@ -44,4 +50,14 @@ fn a_transaction_that_did_not_commit_is_explained_in_words() {
     let unknown = Outcome::Unknown { id, why: "no answer".to_owned() };
     let text = not_committed(unknown, Some("no quorum: 2 of 4 replicas vote")).sentence();
     assert!(text.starts_with("not healthy: ") && text.ends_with("no quorum: 2 of 4 replicas vote"), "{text}");
+}
+
+#[test]
+fn a_refusal_says_nothing_about_the_health() {
+    let report = Report { answer: Err("invalid peer certificate".to_owned()), ..answer(1, "normal") };
+    assert!(lines(&[report], None)[0].text(false).starts_with("unknown: node1 (127.0.0.1:1) refuses"));
+    let (id, why) = (quorate_types::TransactionId([1; 32]), format!("a:1: {}", ErrorCode::Busy.text().what));
+    assert!(
+        not_committed(Outcome::Unknown { id, why }, None).sentence().starts_with("the health is unknown")
+    );
 }

@@ -10,15 +10,14 @@ use quorate_testnet::control::{self, Request, ask};
 use quorate_testnet::supervisor::Supervisor;
 use quorate_testnet::{Testnet, ready};
 use quorate_types::ErrorCode;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct UpTestnet {
-    /// Directory of the testnet
-    #[arg(default_value = ".")]
-    pub(crate) dir: PathBuf,
+    #[command(flatten)]
+    pub(super) dir: super::Directory,
     /// Run in the background, until `testnet down`
     #[arg(short, long)]
     pub(crate) detach: bool,
@@ -40,11 +39,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     let testnet = Testnet::load(dir)?;
     if options.detach {
-        return detached(context, dir, options);
+        detached(context, dir, options)?;
+        context.output.note(addresses(dir, &testnet, &options.only));
+        return Ok(());
     }
     runtime().block_on(async {
         let supervisor = Supervisor::start(dir, &testnet, &options.only, options.links).await?;
         context.output.note(format!("{} is starting; Ctrl-C stops it", testnet.name));
+        context.output.note(addresses(dir, &testnet, &options.only));
         let output = context.output;
         let (directory, limit, start) = (dir.to_owned(), options.wait, Instant::now());
         let all = options.only.is_empty();
@@ -62,6 +64,13 @@ pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result 
         let _ = supervisor.serve(std::future::pending::<()>()).await;
         Ok(())
     })
+}
+
+/// Lists the client API of each replica that is started.
+fn addresses(dir: &Path, testnet: &Testnet, only: &[usize]) -> String {
+    let all = testnet.node.iter().zip(testnet.gateways(dir)).enumerate();
+    let started = all.filter(|(index, _)| only.is_empty() || only.contains(index));
+    started.map(|(_, (place, api))| format!("  {}  {api}", place.name)).collect::<Vec<_>>().join("\n")
 }
 
 fn runtime() -> tokio::runtime::Runtime {
@@ -111,7 +120,7 @@ fn spawn_supervisor(dir: &Path, log_path: &Path, options: &UpTestnet) -> Result<
     if options.links {
         command.arg("--links");
     }
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+    command.env_remove("CLICOLOR_FORCE").stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
     command.spawn().map_err(|error| {
         Failure::new(ErrorCode::Io)
             .what("the supervisor cannot be started in the background")

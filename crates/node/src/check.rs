@@ -1,0 +1,49 @@
+//! Checks settings without starting a node, for `quorate node check`. Nothing here writes a file.
+
+use crate::api::certificate::RenewedTls;
+use crate::config::FileConfig;
+use crate::error::{NodeError, TlsError};
+use crate::startup::peer_names;
+use quorate_api::{certificates, identity, refusal};
+use quorate_proof::TrustRoot;
+use rustls::pki_types::UnixTime;
+use std::path::PathBuf;
+
+pub use crate::diagnostics::logging::check_log_level;
+
+/// What a node would present to its clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Certificate {
+    /// When it expires, in milliseconds since 1970.
+    pub expires_ms: Option<u64>,
+    /// Why a client that connects to the given host would refuse it.
+    pub refusal: Option<String>,
+}
+
+/// Reads all TLS files that `config` names. Returns the certificate of the client API, if it has one.
+/// Clients reach the node under the name `host`.
+///
+/// # Errors
+/// If a file is missing or unusable, or a key does not belong to its certificate.
+pub fn check_certificates(config: &FileConfig, host: Option<&str>) -> Result<Option<Certificate>, NodeError> {
+    let read =
+        |path: &PathBuf| std::fs::read(path).map_err(|error| TlsError::File(path.clone(), error.to_string()));
+    let peer = &config.peer;
+    if let Some(path) = &peer.gateways_trust {
+        certificates(&read(path)?).map_err(|why| TlsError::File(path.clone(), why))?;
+    }
+    if let Some((own, key)) = peer.gateways_cert.as_ref().zip(peer.gateways_key.as_ref()) {
+        let both = [read(own)?, b"\n".to_vec(), read(key)?].concat();
+        identity(&both).map_err(|why| TlsError::File(own.clone(), why))?;
+    }
+    Ok(RenewedTls::load(&config.api)?.map(|tls| Certificate {
+        expires_ms: tls.expires_ms(),
+        refusal: refusal(&tls.served().borrow().own.cert, host, UnixTime::now()),
+    }))
+}
+
+/// Says which entry of `peer.addresses` belongs to no member that `trust` knows.
+pub fn unknown_peer(config: &FileConfig, trust: &TrustRoot) -> Option<String> {
+    peer_names::check(&config.peer.addresses, trust).err().map(|error| error.to_string())
+}
