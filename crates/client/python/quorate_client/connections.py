@@ -36,6 +36,8 @@ _PROBE_LIMIT_S = 10.0
 _FAILURE_PAUSE_S = 0.25
 # Nothing probes a connection for streams. Without streams, it is reused only for this long.
 _IDLE_S = 1.0
+# How gRPC describes a broken connection. A call can fail a moment before its channel shows that.
+_BREAKS = ("Stream removed", "Socket closed", "recvmsg", "sendmsg", "Connection reset", "Broken pipe", "GOAWAY")
 _Found = TypeVar("_Found")
 
 
@@ -69,6 +71,10 @@ class Connection:
 
     def is_up(self) -> bool:
         return self.channel is not None and self.channel.get_state() is grpc.ChannelConnectivity.READY
+
+    def has_failed(self, code: grpc.StatusCode | None, why: str) -> bool:
+        """Whether a call's error comes from the connection, and not from the gateway."""
+        return code is grpc.StatusCode.UNAVAILABLE and (not self.is_up() or any(words in why for words in _BREAKS))
 
     async def probe(self, limit: float) -> tuple[grpc.StatusCode, str]:
         """Makes a small call, and returns its status."""
@@ -236,7 +242,7 @@ class Connections:
         if code is grpc.StatusCode.DEADLINE_EXCEEDED:
             if not connection.calls:
                 self.retire(connection)
-        elif code is not grpc.StatusCode.UNAVAILABLE or connection.is_up():
+        elif not connection.has_failed(code, why):
             connection.hear()
         else:
             await self.failed(connection, why)
@@ -271,7 +277,7 @@ class Connections:
         code, why = await new.probe(_ATTEMPT_LIMIT_S)
         if code is grpc.StatusCode.OK:
             new.hear()
-        elif code is grpc.StatusCode.UNAVAILABLE and not new.is_up():
+        elif new.has_failed(code, why):
             await self.failed(new, why)
         else:
             self.retire(new)

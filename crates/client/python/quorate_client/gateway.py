@@ -228,7 +228,7 @@ class Gateway:
         self.silent, kind = code in _SILENCE, NoAnswer
         if code is grpc.StatusCode.DEADLINE_EXCEEDED:
             why = self.mistake or why
-        elif code is not grpc.StatusCode.UNAVAILABLE or connection.is_up():
+        elif not connection.has_failed(code, why):
             connection.hear()
         else:
             why, kind = await self._connections.failed(connection, why), _BrokenError if connection.has_answered else NoAnswer
