@@ -136,6 +136,11 @@ impl Stage {
     }
 }
 
+/// Says what the transaction `done` did to the proposal `id`.
+pub(crate) fn verb(id: TransactionId, done: &ProvenOutcome) -> &'static str {
+    if done.verified.id == id { "proposed" } else { "approved" }
+}
+
 /// Says how far each of `ids` has come, and who must do what next. These are the parts of one change,
 /// and stand as `proposal` does. Each line begins with a line break.
 pub(crate) fn what_next(ids: &[TransactionId], proposal: &Proposal, voters: &Voters) -> String {

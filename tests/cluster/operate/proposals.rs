@@ -4,9 +4,9 @@ use crate::faults::clocks::SharedClock;
 use crate::support::harness::{Net, Place, signal, until};
 use crate::tools::commands::check;
 use serde_json::{Value, json};
-use std::fs::{File, read_to_string};
+use std::fs::File;
 use std::path::PathBuf;
-use std::process::Child;
+use std::process::{Child, Command, Stdio};
 
 const DAY: i64 = 24 * 3_600;
 
@@ -77,7 +77,7 @@ impl Waiting {
     }
 
     fn said(&self) -> String {
-        read_to_string(&self.log).unwrap()
+        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap()).into_owned()
     }
 
     fn until_it_says(&mut self, part: &str) {
@@ -117,6 +117,7 @@ fn operators_read_approve_withdraw_and_wait_for_changes_of_access() {
     assert_eq!(json(&net, 1, "proposal list")["proposals"], json!([]));
     a_batch_shows_every_client(&net);
     a_wait_ends_with_its_proposal(&net);
+    a_script_gets_one_document(&net);
     a_proposal_with_enough_approvals_has_a_way_out(&net);
     an_impossible_proposal_has_a_way_out(&net);
 
@@ -128,6 +129,11 @@ fn operators_read_approve_withdraw_and_wait_for_changes_of_access() {
     assert_eq!(show(&net, &id)["state"], "expired");
     assert_eq!(json(&net, 1, "proposal list")["proposals"], json!([]));
     assert_ne!(propose(&net, 1, "operator set --registry open"), id);
+
+    // An operator who completes their own removal cannot read the result on a private ledger.
+    approve(&net, 2, &propose(&net, 1, "operator set --registry private"));
+    approve(&net, 2, &propose(&net, 1, &format!("operator add ann {}", new_key(&net, "ann"))));
+    assert!(approve(&net, 2, &propose(&net, 1, "operator remove operator2"))["effective_from"].is_number());
 }
 
 fn a_batch_shows_every_client(net: &Net<'_>) {
@@ -178,10 +184,29 @@ fn a_wait_ends_with_its_proposal(net: &Net<'_>) {
     assert_eq!(show(net, &id)["state"], "withdrawn");
 }
 
+fn a_script_gets_one_document(net: &Net<'_>) {
+    let mut command = net.command(&as_operator(1, "-o json client remove till2 --wait"));
+    let waiting = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut id = Value::Null;
+    until("the proposal is made", || {
+        id = net.json(&["proposal", "list"])["proposals"][0]["id"].clone();
+        id.is_string()
+    });
+    json(net, 2, &format!("operator approve {}", id.as_str().unwrap()));
+    let output = waiting.wait_with_output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    let document: Value = serde_json::from_slice(&output.stdout).unwrap();
+    check(net.place, &document);
+    assert!(document["proposal"] == id && document["effective_from"].is_number(), "{document}");
+}
+
 fn a_proposal_with_enough_approvals_has_a_way_out(net: &Net<'_>) {
     approve(net, 2, &propose(net, 1, "operator approvals 3"));
     let id = propose(net, 1, "client freeze till0");
     assert_eq!(approve(net, 2, &id)["approvals"], 2);
+    let rotation = propose(net, 3, "member rotate --dir node0");
+    approve(net, 2, &rotation);
+    has(&refusal(net, 2, "member rotate --dir node0", 4), &["proposed already"]);
     let lower = propose(net, 1, "operator approvals 2");
     approve(net, 2, &lower);
     assert!(json(net, 3, &format!("proposal approve {lower} --wait"))["effective_from"].is_number());
@@ -194,12 +219,21 @@ fn a_proposal_with_enough_approvals_has_a_way_out(net: &Net<'_>) {
     // The two approvers need nobody else.
     assert!(approve(net, 1, &propose(net, 2, "client freeze till0"))["effective_from"].is_number());
     json(net, 1, &format!("proposal withdraw {id}"));
+
+    has(
+        &text(net, 2, "member list"),
+        &[&format!("operator3 first runs: quorate proposal withdraw {rotation}")],
+    );
+    let again = propose(net, 2, "member rotate --dir node0");
+    json(net, 2, &format!("member withdraw {again}"));
+    json(net, 3, &format!("proposal withdraw {rotation}"));
 }
 
 fn an_impossible_proposal_has_a_way_out(net: &Net<'_>) {
-    let waiting = Waiting::start(net, 3, "client freeze till1");
-    let id = waiting.id();
+    let id = propose(net, 3, "client freeze till1");
     approve(net, 2, &propose(net, 1, "client remove till1"));
+    let waiting = Waiting::start(net, 3, &format!("proposal show {id}"));
+    until("the wait repeats the warning", || waiting.said().matches("cannot be carried out").count() == 2);
     let way_out = ["only operator3 (qpk1", &format!("quorate proposal withdraw {id}")];
     let shown = text(net, 1, &format!("proposal show {id}"));
     has(&shown, &way_out);
@@ -209,6 +243,26 @@ fn an_impossible_proposal_has_a_way_out(net: &Net<'_>) {
     let removal = propose(net, 1, "operator remove operator3");
     has(&text(net, 2, &format!("proposal approve {removal}")), &["a change needs 2 of the 2 operators"]);
     has(&waiting.ends_with(4), &["was cancelled, because block"]);
+}
+
+#[test]
+fn a_terminal_gets_a_bar() {
+    if crate::support::needs::lacks(&["script"]) {
+        return;
+    }
+    let place = Place::beside_others(124);
+    let net = place.testnet(&["-n", "1", "--allow-crash-only", "--operators", "2"]);
+    let id = propose(&net, 1, "operator approvals 1");
+    let (line, log) = (format!("\"$Q\" proposal show {id} --wait"), net.dir().join("terminal.log"));
+    let mut script = Command::new("script");
+    script.args(["-qefc", &line, "/dev/null"]).current_dir(net.dir()).env_clear();
+    script.env("Q", env!("CARGO_BIN_EXE_quorate")).env("TERM", "xterm").env("HOME", place.path("home"));
+    script.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    let process = script.stdin(Stdio::piped()).stdout(File::create(&log).unwrap()).spawn().unwrap();
+    let mut waiting = Waiting { process, log };
+    waiting.until_it_says("█░");
+    approve(&net, 2, &id);
+    has(&waiting.ends_with(0), &["one operator must approve each change (from block"]);
 }
 
 #[test]

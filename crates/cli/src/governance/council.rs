@@ -3,7 +3,7 @@
 
 use super::proposal::{Matter, Proposal};
 use super::voters::Voters;
-use super::{Stage, as_operator, recent, settle, submit_call, wait, what_next, words};
+use super::{Stage, as_operator, recent, settle, submit_call, verb, wait, what_next, words};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -93,8 +93,9 @@ impl Council {
         if let Some((id, _)) = waiting.iter().find(|(_, waiting)| *waiting == changes) {
             return Err(proposed_already(format!("this change is proposed already: {words}"), *id));
         }
+        let leaves = self.settings.approvals <= 1 && self.removes_own_key(&changes);
         let done = self.propose(changes).await?;
-        self.report(&[done.verified.id], &done, &words, more).await
+        self.conclude(&[done.verified.id], &done, (&words, more), leaves).await
     }
 
     /// Returns the proposals that still need approvals. Leaves out those that wait although they have
@@ -118,14 +119,22 @@ impl Council {
         submit_call(&self.context, self.client.access().propose(changes)).await
     }
 
-    /// Approves `proposal`, which `words` describes, and prints the outcome.
-    pub(crate) async fn approve(self, proposal: TransactionId, words: &str, more: Value) -> Result {
-        let done = submit_call(&self.context, self.client.access().approve(proposal)).await?;
+    fn removes_own_key(&self, changes: &[AccessChange]) -> bool {
+        self.client.public_key().is_some_and(|own| changes.contains(&AccessChange::RemoveOperator(own)))
+    }
+
+    /// Approves `proposal`, and prints the outcome.
+    pub(crate) async fn approve(self, proposal: &Proposal, voters: &Voters, more: Value) -> Result {
+        let is_last = voters.count(proposal) + 1 >= usize::from(voters.need);
+        let leaves = is_last && matches!(&proposal.matter, Matter::Access(all) if self.removes_own_key(all));
+        let done = submit_call(&self.context, self.client.access().approve(proposal.id)).await?;
         // The change may have altered how many operators must approve. If the approver may no longer
         // read the ledger, the earlier number must do.
         let after = self.client.access().since(done.verified.height.get()).settings().await;
         let settings = after.unwrap_or(self.settings);
-        Self { settings, ..self }.report(&[proposal], &done, words, more).await
+        Self { settings, ..self }
+            .conclude(&[proposal.id], &done, (&voters.words(proposal), more), leaves)
+            .await
     }
 
     /// Prints that a change has taken effect or, if it still needs approvals, how the other
@@ -139,6 +148,18 @@ impl Council {
         words: &str,
         more: Value,
     ) -> Result {
+        self.conclude(proposals, done, (words, more), false).await
+    }
+
+    /// Like [`Council::report`]. `leaves` says that `done` has removed the key that signed it, with
+    /// which the command then cannot read a private ledger.
+    async fn conclude(
+        &self,
+        proposals: &[TransactionId],
+        done: &ProvenOutcome,
+        (words, more): (&str, Value),
+        leaves: bool,
+    ) -> Result {
         let Self { context, client, .. } = self;
         let (id, height) = (*proposals.last().expect("there must be a proposal"), done.verified.height.get());
         let own = json!({ "schema": "quorate.access.change.v1", "change": words });
@@ -147,14 +168,18 @@ impl Council {
             context.output.data(&document, || match (stage, proposals.len()) {
                 (Stage::From(from), _) => format!("{words} (from block {from} on)"),
                 (Stage::Pending(proposal, voters), 1) => {
-                    format!("proposed {id}: {words}{}", what_next(proposals, proposal, voters))
+                    format!("{} {id}: {words}{}", verb(id, done), what_next(proposals, proposal, voters))
                 }
                 (Stage::Pending(proposal, voters), parts) => {
                     format!("proposed in {parts} parts: {words}{}", what_next(proposals, proposal, voters))
                 }
             });
         };
-        match Stage::pending(client, id, height).await? {
+        let pending = match Stage::pending(client, id, height).await {
+            Err(failure) if leaves && failure.code == ErrorCode::MayNotRead => None,
+            pending => pending?,
+        };
+        match pending {
             None => {
                 settle(context, client, height).await;
                 print(&Stage::From(height + 1));

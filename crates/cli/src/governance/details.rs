@@ -28,6 +28,12 @@ pub(crate) struct Detail {
     pub(crate) obstacle: Option<String>,
 }
 
+/// Says why the last approval of a pending proposal with `details` would fail, if it would.
+pub(crate) fn warning(details: &[Detail]) -> Option<String> {
+    let obstacle = details.iter().find_map(|detail| detail.obstacle.as_ref())?;
+    Some(format!("warning: the proposal cannot be carried out as the ledger stands: {obstacle}"))
+}
+
 /// The parts of the state that a proposal touches.
 struct Facts<'v> {
     voters: &'v Voters,

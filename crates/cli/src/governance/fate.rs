@@ -5,7 +5,7 @@
 //! the approvals and the withdrawal, and the state shows the other two causes.
 
 use super::details;
-use super::proposal::{Proposal, Sight};
+use super::proposal::{Proposal, RETRY_PAUSE, Sight};
 use super::voters::Voters;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -162,7 +162,14 @@ async fn search(
     let read = async {
         let mut blocks = client.blocks(first);
         loop {
-            let Ok(block) = blocks.next().await else { return false };
+            let block = match blocks.next().await {
+                Ok(block) => block,
+                Err(error) if error.code() == ErrorCode::Unreachable => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                Err(_) => return false,
+            };
             let height = block.header.height.get();
             for (_, signed, result) in &block.transactions {
                 let sent = &signed.transaction;

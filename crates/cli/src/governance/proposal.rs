@@ -19,7 +19,7 @@ const SAFE_DIGITS: usize = 32;
 /// How often a read is tried, and the pause between two tries. All nodes close their connections at
 /// the end of an epoch, so a read can fail on a healthy ledger.
 const TRIES: usize = 3;
-const RETRY_PAUSE: Duration = Duration::from_millis(400);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(400);
 
 /// What a proposal would change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,9 +97,9 @@ impl Proposal {
     }
 
     /// Whether the deadline has passed. An idle ledger makes no blocks, so its state alone does not
-    /// tell.
+    /// tell. A single gateway can set the clock ahead, so its time only ever delays the answer.
     pub(crate) fn has_expired(&self, client: &Client) -> bool {
-        wall_ms().saturating_add_signed(client.clock_ahead_ms()) > self.until.0
+        wall_ms().saturating_add_signed(client.clock_ahead_ms().min(0)) > self.until.0
     }
 }
 

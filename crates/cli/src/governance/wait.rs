@@ -6,6 +6,7 @@
 
 mod meter;
 
+use super::details;
 use super::fate::{self, Ended};
 use super::proposal::{Matter, Proposal, look};
 use super::voters::Voters;
@@ -21,7 +22,8 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The pause between two looks at the ledger. It grows with the wait, from the first value to the
 /// second, because people can take hours to approve.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
-/// While the approvals of a proposal stay the same, the operators are read again after this time.
+/// While the approvals of a proposal stay the same, it is compared with the state again after this
+/// time, or later if the comparison of a large proposal takes long.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(10);
 /// A wait ends once no gateway has given a valid answer for this long.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(3_600);
@@ -105,10 +107,10 @@ pub(crate) fn estimate(context: &Context, known: &Membership, again: &str) {
     }
 }
 
-/// Says how soon an epoch begins, if `left` blocks come before it.
+/// Says how soon an epoch begins, if `left` blocks come before it. A busy ledger is faster.
 pub(crate) fn in_blocks(left: u64) -> String {
     let blocks = if left == 1 { "1 block".to_owned() } else { format!("{left} blocks") };
-    format!("in {blocks}, about {} s on an idle ledger", left.div_ceil(IDLE_BLOCKS_PER_SECOND))
+    format!("in {blocks}, about {} s", left.div_ceil(IDLE_BLOCKS_PER_SECOND))
 }
 
 /// Awaits `wait`. Fails with `stopped` on Ctrl-C, or after a `--timeout` that the user gave.
@@ -191,19 +193,13 @@ impl<'a> Waiter<'a> {
     async fn approvals(&mut self, id: TransactionId, height: u64) -> Result<Ended> {
         let (context, client, begun) = (self.context, self.client, Instant::now());
         let mut now = self.patiently(async || look(client, id, height).await).await?;
-        let (mut last, mut counted): (Option<(Proposal, u64)>, _) = (None, None::<(Instant, u64)>);
+        let mut last: Option<(Proposal, u64)> = None;
+        let (mut counted_at, mut next_count) = (0, begun);
         while let Some(proposal) = now.pending(client).cloned() {
             let is_same = last.as_ref().is_some_and(|(last, _)| *last == proposal);
-            if !is_same
-                || counted.is_none_or(|(at, height)| height < now.height && at.elapsed() >= RECOUNT_INTERVAL)
-            {
-                let (access, one) = (client.access().since(now.height), std::slice::from_ref(&proposal));
-                let voters = self.patiently(async || Voters::proven(client, access, one).await).await?;
-                let steps =
-                    if voters.is_stuck(&proposal) { voters.next_steps(&proposal) } else { Vec::new() };
-                let text = format!("waiting: the proposal has {}", voters.progress(&proposal));
-                self.meter.approvals((voters.count(&proposal) as u64, voters.need.into()), text, &steps);
-                counted = Some((Instant::now(), now.height));
+            if !is_same || (counted_at < now.height && Instant::now() >= next_count) {
+                let took = self.count(&proposal, now.height).await?;
+                (counted_at, next_count) = (now.height, Instant::now() + RECOUNT_INTERVAL.max(took * 20));
             }
             last = Some((proposal, now.height));
             pause(begun).await;
@@ -218,6 +214,27 @@ impl<'a> Waiter<'a> {
             None => fate::of_id(context, client, id, &now).await,
         })
         .await
+    }
+
+    /// Shows the approvals of `proposal`, and what to do if they will not carry it out. Returns how
+    /// long the reads took.
+    async fn count(&mut self, proposal: &Proposal, height: u64) -> Result<Duration> {
+        let client = self.client;
+        let read = async || {
+            let (begun, access) = (Instant::now(), client.access().since(height));
+            let voters = Voters::proven(client, access, std::slice::from_ref(proposal)).await?;
+            let details = details::of((client, height), &voters, proposal, true).await?;
+            Ok((voters, details, begun.elapsed()))
+        };
+        let (voters, details, took) = self.patiently(read).await?;
+        let advice = match details::warning(&details) {
+            Some(warning) => vec![warning, voters.way_out(proposal)],
+            None if voters.is_stuck(proposal) => voters.next_steps(proposal),
+            None => Vec::new(),
+        };
+        let text = format!("waiting: the proposal has {}", voters.progress(proposal));
+        self.meter.approvals((voters.count(proposal) as u64, voters.need.into()), text, advice);
+        Ok(took)
     }
 
     async fn epoch(&mut self, height: u64) -> Result<u64> {

@@ -8,8 +8,8 @@ use quorate_client::{ClientKey, KeyRights, OperatorKey};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
-/// The text output counts a run of more than this many new clients, and does not name them. The
-/// JSON document of `operator list` names them all.
+/// The text output counts a run of more than this many new clients, and does not name them.
+/// `proposal show` names them all.
 const MAX_TOLD: usize = 3;
 
 /// Returns the public keys that appear in `changes` without their owner's name. The caller looks up

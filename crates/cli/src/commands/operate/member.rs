@@ -13,7 +13,7 @@ use crate::failure::{Failure, Result};
 use crate::governance::proposal::Proposal;
 use crate::governance::voters::Voters;
 use crate::governance::wait::{self, Wait};
-use crate::governance::{Stage, as_operator, council, decide, recent, seats, submit_call, what_next};
+use crate::governance::{Stage, as_operator, council, decide, recent, seats, submit_call, verb, what_next};
 use crate::names::word;
 use crate::options::NodeFile;
 use crate::schema::{Document, Fields};
@@ -208,7 +208,8 @@ async fn report(
         context.output.data(&document(&stage), || match &stage {
             Stage::Pending(proposal, voters) => {
                 format!(
-                    "proposed {id}: {words}{joiner}\n  then {after}{}",
+                    "{} {id}: {words}{joiner}\n  then {after}{}",
+                    verb(id, done),
                     what_next(&[id], proposal, voters)
                 )
             }

@@ -114,6 +114,7 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
             Group::Proposal => context.output.data(&Value::Null, || text),
             Group::MemberOrOperator => context.output.note(text),
         }
+        details::warning(&details).into_iter().for_each(|warning| context.output.note(warning));
     }
     let approved = match &proposal.matter {
         Matter::Members(change) => {
@@ -121,7 +122,7 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
         }
         Matter::Access(_) => {
             let council = Council::of(context, client.clone(), client.access().since(height)).await?;
-            council.approve(proposal.id, &voters.words(&proposal), more).await
+            council.approve(&proposal, &voters, more).await
         }
     };
     approved.map_err(|failure| with_way_out(failure, &proposal, &voters))

@@ -2,8 +2,7 @@
 
 use crate::escape::harmless;
 use crate::output::Output;
-use indicatif::{ProgressBar, ProgressStyle};
-use std::io::IsTerminal;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::time::{Duration, Instant};
 
 /// The least time between two lines that count blocks.
@@ -16,6 +15,7 @@ pub(super) struct Meter {
     bar: Option<ProgressBar>,
     /// What was last said about the wait.
     text: String,
+    advice: Vec<String>,
     /// When a line last counted blocks.
     counted: Option<Instant>,
     is_in_outage: bool,
@@ -24,14 +24,24 @@ pub(super) struct Meter {
 impl Meter {
     pub(super) fn new(output: Output) -> Self {
         let output = Output { quiet: output.quiet || output.is_json(), ..output };
-        Self { output, bar: None, text: String::new(), counted: None, is_in_outage: false }
+        Self {
+            output,
+            bar: None,
+            text: String::new(),
+            advice: Vec::new(),
+            counted: None,
+            is_in_outage: false,
+        }
     }
 
-    /// Shows that `done` of `total` approvals are there. `advice` is printed below a new `text`.
-    pub(super) fn approvals(&mut self, counts: (u64, u64), text: String, advice: &[String]) {
+    /// Shows that `done` of `total` approvals are there. Prints `advice` if it is new.
+    pub(super) fn approvals(&mut self, counts: (u64, u64), text: String, advice: Vec<String>) {
         if text != self.text {
             self.show(counts, text, true);
-            advice.iter().for_each(|line| self.note(&format!("  {line}")));
+        }
+        if advice != self.advice {
+            advice.iter().for_each(|line| self.note(line));
+            self.advice = advice;
         }
     }
 
@@ -60,7 +70,7 @@ impl Meter {
     }
 
     fn show(&mut self, (done, total): (u64, u64), text: String, as_line: bool) {
-        if !self.output.quiet && std::io::stderr().is_terminal() {
+        if !self.output.quiet && !ProgressDrawTarget::stderr().is_hidden() {
             let bar = self.bar.get_or_insert_with(new_bar);
             bar.set_length(total);
             bar.set_position(done);
@@ -86,7 +96,7 @@ impl Drop for Meter {
 }
 
 fn new_bar() -> ProgressBar {
-    let style = ProgressStyle::with_template("  {bar:20} {elapsed:>3}  {wide_msg}");
+    let style = ProgressStyle::with_template("  {bar:15} {elapsed:>3}  {wide_msg}");
     let bar = ProgressBar::new(1).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     bar.enable_steady_tick(TICK);
     bar

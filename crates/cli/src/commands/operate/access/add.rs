@@ -115,7 +115,7 @@ fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
     let failure = failure.what(format!("only {done} of {total} clients are added or proposed"));
     match is_full {
         true => failure
-            .only_fix("let other operators approve the proposals: quorate operator list")
+            .only_fix("let other operators approve the proposals: quorate proposal list")
             .fix("then run this command again: it goes on with the rest"),
         false if failure.code == quorate_types::ErrorCode::Unknown => {
             failure.only_fix("run this command again: it goes on with the rest")

@@ -170,13 +170,11 @@ impl Shown {
             field("expires on", vec![time(proposal.until.0)]);
         }
         field("proven by", vec![format!("the state after block {}", self.height)]);
-        match self.obstacles().first() {
-            Some(obstacle) => {
-                lines.push(format!("it cannot be carried out as the ledger stands: {obstacle}"));
-                lines.push(voters.way_out(proposal));
+        if self.ended.is_none() {
+            match details::warning(&self.details) {
+                Some(warning) => lines.extend([warning, voters.way_out(proposal)]),
+                None => lines.extend(voters.next_steps(proposal)),
             }
-            None if self.ended.is_none() => lines.extend(voters.next_steps(proposal)),
-            None => {}
         }
         lines.join("\n")
     }
