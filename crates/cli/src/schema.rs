@@ -98,15 +98,17 @@ fn document_schema(name: &str, fields: impl Iterator<Item = &'static (&'static s
 fn transaction_schema() -> Value {
     let bytes = fragment("bytes");
     let operation = |name: &str, fields: &[&str]| {
-        let form = |field: &str| {
-            if field == "lasts-ms" { json!({ "type": "integer", "minimum": 1 }) } else { bytes.clone() }
+        let form = |field: &str| match field {
+            "lasts-ms" => json!({ "type": "integer", "minimum": 1 }),
+            "holder" => json!({ "type": "string", "pattern": "^[0-9a-fA-F]{32}$" }),
+            _ => bytes.clone(),
         };
         let properties: Map<String, Value> =
             fields.iter().map(|field| ((*field).to_owned(), form(field))).collect();
         json!({
             "type": "object", "additionalProperties": false, "required": [name],
             "properties": { name: { "type": "object", "additionalProperties": false, "properties": properties,
-                "required": fields.iter().filter(|field| **field != "expect").collect::<Vec<_>>() } },
+                "required": fields.iter().filter(|field| !["expect", "about"].contains(field)).collect::<Vec<_>>() } },
         })
     };
     json!({
@@ -124,6 +126,8 @@ fn transaction_schema() -> Value {
             operation("delete", &["key"]),
             operation("cas", &["key", "expect", "value"]),
             operation("append", &["topic", "entry"]),
+            operation("acquire", &["name", "holder", "lasts-ms", "about"]),
+            operation("release", &["name", "holder"]),
             operation("guard", &["name", "fence"]),
             operation("holds", &["name"]),
             operation("expire", &["key", "lasts-ms"]),

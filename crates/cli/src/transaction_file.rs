@@ -19,6 +19,25 @@ struct Bytes(Vec<u8>);
 /// round numbers above 2^53.
 struct Count(u64);
 
+/// The id of a lease's holder, written as 32 hex digits.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct Holder(quorate_types::lease::Holder);
+
+impl TryFrom<String> for Holder {
+    type Error = String;
+
+    fn try_from(digits: String) -> Result<Self, String> {
+        let mut holder = Self(Default::default());
+        match hex::decode_to_slice(&digits, &mut holder.0) {
+            Ok(()) => Ok(holder),
+            Err(_) => Err(format!(
+                "the holder {digits:?} is not 32 hex digits: choose a random one for each process"
+            )),
+        }
+    }
+}
+
 impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(BytesVisitor)
@@ -104,6 +123,18 @@ enum OperationFile {
         topic: Bytes,
         entry: Bytes,
     },
+    /// Takes or renews a lease.
+    Acquire {
+        name: Bytes,
+        holder: Holder,
+        #[serde(rename = "lasts-ms")]
+        lasts_ms: Count,
+        about: Option<Bytes>,
+    },
+    Release {
+        name: Bytes,
+        holder: Holder,
+    },
     Guard {
         name: Bytes,
         fence: Count,
@@ -130,6 +161,11 @@ impl From<OperationFile> for Operation {
                 Self::Cas { key: key.0, expected: expect.map(|expected| expected.0), value: value.0 }
             }
             OperationFile::Append { topic, entry } => Self::Append { topic: topic.0, entry: entry.0 },
+            OperationFile::Acquire { name, holder, lasts_ms, about } => {
+                let about = about.map(|about| about.0).unwrap_or_default();
+                Self::Acquire { name: name.0, holder: holder.0, lasts_ms: lasts_ms.0, about }
+            }
+            OperationFile::Release { name, holder } => Self::Release { name: name.0, holder: holder.0 },
             OperationFile::Guard { name, fence } => Self::Guard { name: name.0, fence: fence.0 },
             OperationFile::Holds { name } => Self::Holds { name: name.0 },
             OperationFile::Expire { key, lasts_ms } => Self::Expire { key: key.0, lasts_ms: lasts_ms.0 },
@@ -194,6 +230,7 @@ mod tests {
             (r#"{"put":{"key":"a"}}"#, "missing field `value`"),
             (r#"{"set":{"key":"a"}}"#, "unknown variant `set`, expected one of `put`"),
             (r#"{"guard":{"name":"n","fence":"x"}}"#, "expected a whole number"),
+            (r#"{"release":{"name":"n","holder":"me"}}"#, "\"me\" is not 32 hex digits"),
             (r#"{"expire":{"key":"a","lasts-ms":0.5}}"#, "expected a whole number"),
         ] {
             let refused =
