@@ -3,6 +3,7 @@
 mod grpc;
 mod guides;
 pub(crate) mod http;
+mod http_answers;
 pub(crate) mod imitations;
 mod lost_rights;
 mod many_clients;

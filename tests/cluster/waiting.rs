@@ -4,6 +4,7 @@
 
 mod causes;
 mod connections;
+mod current_reads;
 pub(crate) mod faults;
 mod health;
 pub(crate) mod held_commands;

@@ -27,6 +27,7 @@ pub(crate) mod history;
 pub(crate) mod inbound;
 pub(crate) mod inputs;
 pub(crate) mod log_thread;
+pub(crate) mod marks;
 pub(crate) mod peer_faults;
 pub(crate) mod quota;
 pub(crate) mod reports;

@@ -6,14 +6,23 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 /// An HTTP response.
-struct Answer {
-    status: u16,
-    head: String,
-    body: String,
+pub(crate) struct Answer {
+    pub(crate) status: u16,
+    pub(crate) head: String,
+    pub(crate) body: String,
 }
 
 impl Answer {
-    fn json(&self) -> Value {
+    /// Reads the answer to a request that [`send`] has sent.
+    pub(crate) fn of(mut stream: TcpStream) -> Self {
+        let mut text = String::new();
+        stream.read_to_string(&mut text).unwrap();
+        let (head, body) = text.split_once("\r\n\r\n").unwrap();
+        let status = head.split(' ').nth(1).unwrap().parse().unwrap();
+        Self { status, head: head.to_lowercase(), body: body.to_owned() }
+    }
+
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {}", self.body))
     }
 }
@@ -28,14 +37,10 @@ pub(crate) fn send(address: &str, request: &str, headers: &str, body: &str) -> T
 }
 
 fn ask_as(address: &str, host: &str, request: &str, body: &str) -> Answer {
-    let mut text = String::new();
-    send(address, request, &format!("Host: {host}\r\n"), body).read_to_string(&mut text).unwrap();
-    let (head, body) = text.split_once("\r\n\r\n").unwrap();
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Answer { status, head: head.to_lowercase(), body: body.to_owned() }
+    Answer::of(send(address, request, &format!("Host: {host}\r\n"), body))
 }
 
-fn ask(address: &str, request: &str, body: &str) -> Answer {
+pub(crate) fn ask(address: &str, request: &str, body: &str) -> Answer {
     ask_as(address, address, request, body)
 }
 
@@ -63,7 +68,11 @@ fn a_signed_transaction_is_submitted_and_its_receipt_verifies() {
     assert!(proof.head.contains("quorate-consistency: proven"), "{}", proof.head);
     std::fs::write(net.dir().join("state.json"), &proof.body).unwrap();
     assert_eq!(net.json(&["receipt", "verify", "state.json"])["value"], "1");
-    assert_eq!(ask(&address, "GET /v1/proof/a?at_least=99999", "").status, 404, "there is no such block yet");
+    assert_eq!(
+        ask(&address, "GET /v1/proof/a?at_least=99999&wait_ms=0", "").status,
+        404,
+        "there is no such block yet"
+    );
     assert_eq!(ask(&address, "GET /v1/kv?prefix=sent", "").json()["entries"].as_array().unwrap().len(), 1);
     let block = ask(&address, &format!("GET /v1/blocks/{}", outcome["height"]), "").json();
     assert_eq!(block["transactions"][0]["txid"], dry["txid"]);
@@ -128,7 +137,7 @@ fn failed_transaction(net: &Net<'_>, address: &str) -> String {
     // can detect.
     let expected = ask(address, "POST /v1/tx?wait_ms=30000&expect=committed", &dry.to_string());
     assert_eq!((expected.status, &expected.json()["code"]), (409, &"Q0413".into()));
-    let unknown = ask(address, &format!("GET /v1/tx/{}?expect=committed", "7".repeat(64)), "");
+    let unknown = ask(address, &format!("GET /v1/tx/{}?expect=committed&wait_ms=0", "7".repeat(64)), "");
     assert_eq!((unknown.status, &unknown.json()["code"]), (408, &"Q0504".into()));
     dry["txid"].as_str().unwrap().to_owned()
 }
@@ -139,7 +148,13 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
     let description = ask(address, "GET /v1/openapi.json", "").json();
     let mut asked = 0;
     for (path, methods) in description["paths"].as_object().unwrap() {
-        let values = [("{key}", "page%2F1"), ("{topic}", "log%2Fa"), ("{height}", "0"), ("{txid}", txid)];
+        let values = [
+            ("{key}", "page%2F1"),
+            ("{topic}", "log%2Fa"),
+            ("{name}", "job"),
+            ("{height}", "0"),
+            ("{txid}", txid),
+        ];
         let filled = values
             .iter()
             .fold(path.replace("{code}", "Q0506"), |path, (name, value)| path.replace(name, value))
@@ -191,7 +206,7 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
     let headers = format!("Host: {address}\r\nAccept: text/event-stream\r\n");
     let mut text = String::new();
     send(address, "GET /v1/events?from=1", &headers, "").read_to_string(&mut text).unwrap();
-    assert!(text.starts_with("HTTP/1.1 204"), "{text}");
+    assert!(text.starts_with("HTTP/1.1 204") && text.contains("quorate-error: Q0509"), "{text}");
 }
 
 /// Sends one message by gRPC over HTTP/1. Returns the whole answer.

@@ -15,19 +15,19 @@ use std::net::TcpStream;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
+pub(super) const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 const LARGE: usize = 250_000;
 /// The gRPC message that asks for the value of the key `k`.
 const GET_K: &[u8] = b"\0\0\0\0\x03\x0a\x01k";
 
-async fn client(net: &Net<'_>) -> Client {
+pub(super) async fn client(net: &Net<'_>) -> Client {
     let builder = Client::builder().genesis_file(net.dir().join("genesis.toml")).unwrap();
     let builder = builder.key_file(net.dir().join("keys/client.pem")).unwrap();
     builder.endpoints([net.api(0)]).timeout(Duration::from_secs(60)).connect().await.unwrap()
 }
 
 /// Returns the height of the transaction's block.
-async fn commit(client: &Client, operations: impl IntoIterator<Item = Operation>) -> u64 {
+pub(super) async fn commit(client: &Client, operations: impl IntoIterator<Item = Operation>) -> u64 {
     // `Client::sign` would refuse the empty key, which the ledger allows.
     let payload = Operations(operations.into_iter().collect()).to_payload();
     match client.submit(client.sign_payload("kv", payload).unwrap()).await.unwrap() {

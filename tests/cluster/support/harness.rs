@@ -141,7 +141,7 @@ impl Net<'_> {
         self.up_with(&[]);
     }
 
-    fn up_with(&self, options: &[&str]) {
+    pub(crate) fn up_with(&self, options: &[&str]) {
         self.place.succeed(&[&["testnet", "up", "net", "--detach"], options].concat());
         // The testnet's supervisor sends a transaction, and logs "ready" once that transaction has
         // committed. So "ready" means that the ledger works.

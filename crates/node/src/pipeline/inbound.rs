@@ -36,6 +36,7 @@ pub(crate) async fn run(
                 tracing::info!(event = "peer_up", peer = name, version, "{name} connected");
                 shared.peer_faults.connected(peer);
                 shared.history.connected(peer, &version);
+                shared.marks.connected(peer, &version);
                 post(core, CoreInput::Event(Event::PeerUp(peer)));
             }
             NetworkEvent::PeerDown { peer, reason, stopped } => {
@@ -46,6 +47,7 @@ pub(crate) async fn run(
                     tracing::warn!(event = "peer_down", peer = name, reason, "{name} disconnected: {reason}");
                 }
                 shared.history.disconnected(peer);
+                shared.marks.disconnected(peer);
                 post(core, CoreInput::Event(Event::PeerDown(peer)));
             }
             NetworkEvent::Unreachable { peer, reason } => {
@@ -86,6 +88,7 @@ pub(crate) async fn run(
                 tracing::warn!(event = "peer_refused", %address, reason, "refused {address}: {reason}");
             }
             NetworkEvent::Frame { peer, ref bytes, .. } if shared.history.receive(peer, bytes) => {}
+            NetworkEvent::Frame { peer, ref bytes, .. } if shared.marks.receive(peer, bytes) => {}
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
                 // Answer a PING here, without passing it to the core. The peer uses PINGs to
                 // measure the round-trip time, and a wait in the core's queue would inflate the

@@ -1,8 +1,8 @@
 //! Versions of the ledger's rules: which ones this program knows, and which ones a peer must know.
 
 use crate::diagnostics::fatal::disk_failed;
-use crate::pipeline::history;
 use crate::pipeline::shared::Shared;
+use crate::pipeline::{history, marks};
 use quorate_ledger::{SharedState, Versions};
 use quorate_network::Refuses;
 use quorate_storage::directory::newest_known;
@@ -14,12 +14,12 @@ pub(crate) fn known(application: &str) -> Versions {
     Versions { ledger: newest_known(raise::LEDGER), application: newest_known(application) }
 }
 
-/// The version text that this program sends to its peers, such as `0.2.0+history rules/2`. The text
-/// names the newest rules that the program knows. If a peer's text has no `rules/`, that peer knows
-/// only version 1 of the rules.
+/// The version text that this program sends to its peers, such as `0.2.0+marks+history rules/2`.
+/// The text names the newest rules that the program knows. If a peer's text has no `rules/`, that
+/// peer knows only version 1 of the rules.
 pub(crate) fn version_text(application: &str) -> String {
     let Versions { ledger, application: own } = known(application);
-    let version = [env!("CARGO_PKG_VERSION"), history::FEATURE].concat();
+    let version = [env!("CARGO_PKG_VERSION"), marks::FEATURE, history::FEATURE].concat();
     match application {
         operation::APP => format!("{version} rules/{ledger}"),
         _ => format!("{version} rules/{ledger} {application}/{own}"),

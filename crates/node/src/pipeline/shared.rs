@@ -5,6 +5,7 @@ use crate::diagnostics::metrics::Metrics;
 use crate::pipeline::block_holds::BlockHolds;
 use crate::pipeline::channel::lock;
 use crate::pipeline::history::History;
+use crate::pipeline::marks::Marks;
 use crate::pipeline::peer_faults::PeerFaults;
 use quorate_api::v1;
 use quorate_engine::Answer;
@@ -105,6 +106,7 @@ pub(crate) struct Shared {
     pub(crate) waiters: Waiters,
     pub(crate) peer_faults: PeerFaults,
     pub(crate) history: History,
+    pub(crate) marks: Marks,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
     /// The latest panic in application code during this run. Such a panic fails only the
@@ -150,6 +152,7 @@ impl Shared {
             waiters: Waiters::default(),
             peer_faults: PeerFaults::default(),
             history: History::default(),
+            marks: Marks::default(),
             started: Instant::now(),
             disk_alarm: Mutex::new(None),
             application_panic: Mutex::new(None),

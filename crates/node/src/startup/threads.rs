@@ -13,7 +13,7 @@ use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
 use crate::pipeline::verify::{self, VerifyQueue};
-use crate::pipeline::{execution, inbound, log_thread, state_server};
+use crate::pipeline::{execution, inbound, log_thread, marks, state_server};
 use crate::startup::identity::LocalMember;
 use crate::startup::load::{Loaded, Resume};
 use quorate_codec::Caps;
@@ -124,7 +124,7 @@ pub(crate) fn start(
     let history = HistoryThreads::start(&shared, &links.network, config.storage.retain_blocks);
     let state_thread = spawn_state_server(&shared, state_inputs, &core, history);
     let handles = Handles { shared, verify, core, state_server };
-    let inbound = spawn_inbound(&handles, peers.events, links, caps);
+    let inbound = spawn_inbound(&handles, peers.events, links, caps, member.vote);
     let execution = (execution, execution_thread);
     let threads =
         Threads { log: log_thread, core: core_thread, state_server: state_thread, execution, inbound };
@@ -247,9 +247,16 @@ fn spawn_inbound(
     events: mpsc::Receiver<quorate_network::NetworkEvent>,
     links: PeerLinks,
     caps: Caps,
+    vote: Ed25519Signer,
 ) -> tokio::task::JoinHandle<()> {
     let (shared, core, verify) = (handles.shared.clone(), handles.core.clone(), handles.verify.clone());
-    tokio::spawn(async move { inbound::run(events, (&shared, &core), &links, caps, &verify).await })
+    tokio::spawn(async move {
+        let replica = marks::Running { shared: &shared, network: &links.network, vote: &vote };
+        tokio::select! {
+            () = inbound::run(events, (&shared, &core), &links, caps, &verify) => {}
+            () = shared.marks.run(&replica) => {}
+        }
+    })
 }
 
 fn cores(configured: usize) -> usize {

@@ -4,28 +4,37 @@
 mod access;
 mod blocks;
 mod changes;
+mod description;
+mod escaped;
 pub(crate) mod expiry_tables;
+mod freshness;
 mod input;
+mod leases;
 mod lists;
+mod members;
+mod outputs;
 pub(crate) mod problem;
+mod proofs;
 mod shapes;
 
 use crate::api::service::Service;
-use axum::Json;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use input::{Encoding, Expected, NoParameters, Wait};
+use escaped::Json;
+use input::{Expected, NoParameters, Wait};
 use problem::{Json as JsonBody, Path, Problem, Query};
+use prost::Message;
 use quorate_api::v1;
-use quorate_proof::{ProvenState, StateProof};
-use quorate_types::{ErrorCode, Handover, Signature, StateKey, Transaction};
-use serde::Deserialize;
+use quorate_types::{ErrorCode, Signature, Transaction};
 use shapes::{Explained, Outcome, Standing, Submitted};
-use utoipa::{IntoParams, OpenApi};
+use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+
+/// Encoding a larger outcome as JSON is a slow read. Smaller ones must not wait behind readers.
+const LARGE_OUTCOME_BYTES: usize = 64 << 10;
 
 #[derive(OpenApi)]
 #[openapi(info(
@@ -44,7 +53,11 @@ pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Rout
         .routes(routes!(lists::kv_list))
         .routes(routes!(lists::topic))
         .routes(routes!(lists::topics))
-        .routes(routes!(proof))
+        .routes(routes!(lists::app_get))
+        .routes(routes!(leases::lease))
+        .routes(routes!(leases::leases))
+        .routes(routes!(members::members))
+        .routes(routes!(proofs::proof))
         .routes(routes!(access::clients))
         .routes(routes!(access::client))
         .routes(routes!(access::operators))
@@ -56,6 +69,7 @@ pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Rout
         .with_state(service)
         .split_for_parts();
     description.merge(others);
+    description::add_refusals(&mut description);
     let description = description.to_pretty_json().expect("the description must have a JSON form");
     let json = [(header::CONTENT_TYPE, "application/json")];
     router.route("/v1/openapi.json", axum::routing::get(move || async move { (json, description) }))
@@ -94,75 +108,6 @@ async fn error(Path(code): Path<String>, _: Query<NoParameters>) -> Result<Json<
     Ok(Json(code.into()))
 }
 
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-struct Proven {
-    /// The answer must reflect at least this block height.
-    #[serde(default)]
-    at_least: u64,
-    /// How long to wait for the height `at_least`, in milliseconds.
-    #[serde(default)]
-    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
-    wait_ms: u32,
-    /// The encoding of the key in the URL.
-    #[serde(default)]
-    #[param(inline)]
-    encoding: Encoding,
-}
-
-/// The value of a key after the last certified block, with a proof. If the key is absent, the proof
-/// shows its absence. `quorate receipt verify FILE` checks the answer.
-#[utoipa::path(
-    get,
-    path = "/v1/proof/{key}",
-    params(("key" = String, Path, description = "the key, percent-encoded"), Proven),
-    responses(
-        (status = 200, body = Object, content_type = "application/json"),
-        (status = 400, body = Problem, content_type = problem::TYPE),
-        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has not reached `at_least` yet"),
-        (status = 503, body = Problem, content_type = problem::TYPE)
-    )
-)]
-async fn proof(
-    State(service): State<Service>,
-    Path(key): Path<String>,
-    Query(asked): Query<Proven>,
-) -> Result<Response, Problem> {
-    let key = StateKey::Kv(&asked.encoding.read(key)?).to_bytes();
-    let request = v1::ProveStateRequest {
-        keys: vec![key.clone()],
-        at_least: asked.at_least,
-        not_before_ms: 0,
-        wait_ms: asked.wait_ms,
-        asked_ms: 0,
-    };
-    let (state, handovers) = proven(&service, request).await?;
-    let headers = [
-        (header::CONTENT_TYPE.as_str(), "application/json".to_owned()),
-        ("quorate-consistency", "proven".to_owned()),
-        ("quorate-height", state.header.height.to_string()),
-    ];
-    service
-        .slowly(move |_| Ok((headers, StateProof { key, state, handovers }.to_json()).into_response()))
-        .await
-}
-
-/// Returns the proven state that `request` asks for. Also returns the handovers that a client needs
-/// to verify the state's certificate.
-async fn proven(
-    service: &Service,
-    request: v1::ProveStateRequest,
-) -> Result<(ProvenState, Vec<Handover>), Problem> {
-    let state = service.prove_state(request).await.map_err(|status| match status.code() {
-        tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
-        _ => Problem::from(status),
-    })?;
-    let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
-    let handovers = service.shared.trust.handovers_to(state.certificate.epoch);
-    Ok((state, handovers))
-}
-
 /// Submits a signed transaction in the format that `quorate -o json tx submit --dry-run` prints.
 /// Submitting the same transaction again is always safe.
 #[utoipa::path(
@@ -171,15 +116,15 @@ async fn proven(
     params(Wait),
     request_body = Submitted,
     responses(
-        (status = 200, body = Outcome, description = "the outcome, with its receipt"),
-        (status = 202, body = Outcome, description = "not committed yet: ask again at `location`"),
+        (status = 200, body = Outcome, description = "the outcome, with its outputs and its receipt"),
+        (status = 202, body = Outcome, description = "no outcome within `wait_ms`, which is 0 by default without `expect`: send the same bytes again, or ask at `location`"),
         (status = 400, body = Problem, content_type = problem::TYPE, description = "the bytes are not a transaction"),
         (status = 409, body = Problem, content_type = problem::TYPE, description = "the transaction failed, and the request has `expect=committed`"),
         (status = 413, body = Problem, content_type = problem::TYPE, description = "the request is larger than any transaction"),
         (status = 415, body = Problem, content_type = problem::TYPE),
         (status = 422, body = Problem, content_type = problem::TYPE, description = "the ledger refuses the transaction"),
         (status = 503, body = Problem, content_type = problem::TYPE, description = "this replica is busy or not ready"),
-        (status = 408, body = Problem, content_type = problem::TYPE, description = "not committed yet, and the request has `expect=committed`")
+        (status = 408, body = Problem, content_type = problem::TYPE, description = "no outcome within `wait_ms`, which is 10,000 by default with `expect=committed`: the transaction may still commit")
     )
 )]
 async fn submit(
@@ -195,9 +140,9 @@ async fn submit(
     let signature = Signature(signature.try_into().map_err(|_| malformed())?);
     let signed = quorate_types::SignedTransaction { transaction, signature };
     let request =
-        v1::SubmitAndWaitRequest { tx: Some(quorate_api::transaction_to(&signed)), wait_ms: wait.wait_ms };
+        v1::SubmitAndWaitRequest { tx: Some(quorate_api::transaction_to(&signed)), wait_ms: wait.wait_ms() };
     let answer = service.submit_and_wait(request).await;
-    response(&service, answer, &wait)
+    response(&service, answer, wait.expect).await
 }
 
 /// The outcome of a transaction, with the receipt that proves it.
@@ -221,21 +166,27 @@ async fn outcome(
     Query(wait): Query<Wait>,
 ) -> Result<Response, Problem> {
     let txid = hex::decode(&txid).map_err(|_| Problem::input("a transaction id has 64 hex digits"))?;
-    let request = v1::GetOutcomeRequest { txid, wait_ms: wait.wait_ms };
+    let request = v1::GetOutcomeRequest { txid, wait_ms: wait.wait_ms() };
     let answer = service.get_outcome(request).await?;
-    response(&service, answer, &wait)
+    response(&service, answer, wait.expect).await
 }
 
-fn response(service: &Service, answer: v1::Outcome, asked: &Wait) -> Result<Response, Problem> {
-    let outcome = Outcome::of(answer, &service.shared.trust)?;
-    let place = [(header::LOCATION, format!("/v1/tx/{}", outcome.txid))];
-    if asked.expect == Some(Expected::Committed)
-        && let Some(problem) = outcome.not_committed()
-    {
-        return Ok((place, problem).into_response());
-    }
-    if outcome.receipt.is_some() {
-        return Ok(Json(outcome).into_response());
-    }
-    Ok((StatusCode::ACCEPTED, place, Json(outcome)).into_response())
+async fn response(
+    service: &Service,
+    answer: v1::Outcome,
+    expect: Option<Expected>,
+) -> Result<Response, Problem> {
+    let is_large = answer.encoded_len() > LARGE_OUTCOME_BYTES;
+    let encode = move |service: &Service| {
+        let outcome = Outcome::of(answer, &service.shared.trust)?;
+        let place = [(header::LOCATION, format!("/v1/tx/{}", outcome.txid))];
+        Ok(if expect == Some(Expected::Committed) && outcome.code.is_some() {
+            (place, Problem::not_committed(outcome)).into_response()
+        } else if outcome.receipt.is_some() {
+            Json(outcome).into_response()
+        } else {
+            (StatusCode::ACCEPTED, place, Json(outcome)).into_response()
+        })
+    };
+    if is_large { service.slowly(encode).await } else { encode(service) }
 }

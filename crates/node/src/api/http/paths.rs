@@ -10,8 +10,8 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use std::borrow::Cow;
 
-/// The path prefixes that must be followed by a key or a topic name.
-const BEFORE_NAMES: [&str; 3] = ["/v1/kv/", "/v1/proof/", "/v1/topics/"];
+/// The path prefixes that must be followed by a key or a name.
+const BEFORE_NAMES: [&str; 5] = ["/v1/kv/", "/v1/proof/", "/v1/topics/", "/v1/leases/", "/v1/app/"];
 
 /// Wraps `router` so that each request path is first rewritten to the form that the routes expect.
 pub(super) fn tidied(router: Router) -> Router {

@@ -1,17 +1,19 @@
 //! The JSON endpoints that list the clients and operators, and show what each key may do.
 
+use super::escaped::Json;
+use super::freshness::{Freshness, Read};
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Bytes;
 use crate::api::service::Service;
-use axum::Json;
 use axum::extract::State;
-use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
+use quorate_ledger::State as LedgerState;
 use quorate_proof::{KeyProof, KeyRights};
-use quorate_types::{AccessChange, KeyRecord, NamedKey, PendingAccess, PublicKey};
+use quorate_types::{AccessChange, KeyRecord, NamedKey, PendingAccess, PublicKey, StateKey};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use utoipa::{IntoParams, ToSchema};
 
 #[derive(Deserialize, IntoParams)]
@@ -27,6 +29,21 @@ pub(super) struct Page {
     #[serde(default = "thousand")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
+    /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0)]
+    first_height: Option<u64>,
 }
 
 fn thousand() -> u32 {
@@ -40,15 +57,25 @@ impl Page {
         Ok(v1::AccessPage { after, limit: self.limit, name: String::new() })
     }
 
-    /// The path of the next page.
-    fn next(&self, path: &str, after: &[u8]) -> Option<String> {
-        (!after.is_empty()).then(|| format!("{path}?limit={}&after={}", self.limit, hex::encode(after)))
+    fn freshness(&self) -> Freshness {
+        Freshness(self.read, self.wait_ms)
+    }
+
+    /// Whether the state has moved between the list's first page and `found`, and the path of the
+    /// next page.
+    fn after(&self, path: &str, found: &v1::Access) -> (bool, Option<String>) {
+        let paging = self.freshness().page(self.first_height, found.height);
+        let next = || paging.next(format!("{path}?limit={}&after={}", self.limit, hex::encode(&found.next)));
+        (paging.has_moved, (!found.next.is_empty()).then(next))
     }
 }
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Clients {
+    /// The block whose state this page shows.
     height: u64,
+    /// Whether `height` differs from that of the list's first page.
+    moved: bool,
     /// One of: closed, private, open. In an open ledger, every key may send transactions.
     registry: String,
     clients: Vec<Client>,
@@ -93,15 +120,16 @@ impl From<v1::AccessClient> for Client {
 pub(super) async fn clients(
     State(service): State<Service>,
     Query(page): Query<Page>,
-) -> Result<Json<Clients>, Problem> {
+) -> Result<Response, Problem> {
     let list = Some(List::Clients(page.read()?));
-    let found = service.slowly(|service| service.access(&v1::GetAccessRequest { list })).await?;
-    Ok(Json(Clients {
-        height: found.height,
-        registry: found.registry,
-        clients: found.clients.into_iter().map(Client::from).collect(),
-        next: page.next("/v1/clients", &found.next),
-    }))
+    let read = page.freshness().records(&service, move |service| {
+        let found = service.access(&v1::GetAccessRequest { list })?;
+        let (moved, next) = page.after("/v1/clients", &found);
+        let clients = found.clients.into_iter().map(Client::from).collect();
+        let answer = Clients { height: found.height, moved, registry: found.registry, clients, next };
+        Ok((found.height, found.block_time_ms, Json(answer).into_response()))
+    });
+    read.await
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -111,6 +139,17 @@ pub(super) struct Rights {
     /// The answer must reflect at least this block height.
     #[serde(default)]
     at_least: u64,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long to wait for the height `at_least`, or for a current read, in milliseconds: 10,000
+    /// by default, and at most 30,000.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
 }
 
 /// The permissions of a key as of the last certified block, with a proof.
@@ -134,19 +173,17 @@ pub(super) async fn client(
 ) -> Result<Response, Problem> {
     let key = hex::decode(&key).ok().and_then(|key| key.try_into().ok()).map(PublicKey);
     let key = key.ok_or_else(|| Problem::input("a key has 64 hex digits: quorate -o json key show FILE"))?;
-    let request = v1::ProveStateRequest {
-        keys: KeyRights::leaves_of(key).iter().map(quorate_types::StateKey::to_bytes).collect(),
-        at_least: asked.at_least,
-        ..v1::ProveStateRequest::default()
-    };
-    let (state, handovers) = super::proven(&service, request).await?;
-    let proof = KeyProof { key, state, handovers };
-    Ok(([(header::CONTENT_TYPE, "application/json")], proof.to_json()).into_response())
+    let keys = KeyRights::leaves_of(key).iter().map(StateKey::to_bytes).collect();
+    let file = move |state, handovers| KeyProof { key, state, handovers }.to_json();
+    super::proofs::answer(&service, keys, asked.at_least, Freshness(asked.read, asked.wait_ms), file).await
 }
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Operators {
+    /// The block whose state this page shows.
     height: u64,
+    /// Whether a part of this page shows another block than the list's first page.
+    moved: bool,
     /// How many operators must approve a change.
     approvals: u32,
     operators: Vec<Operator>,
@@ -170,8 +207,10 @@ struct Operator {
 struct Proposal {
     id: String,
     proposer: String,
-    /// The operators that have approved the proposal.
+    /// The keys that have approved the proposal.
     approvals: Vec<String>,
+    /// How many of these approvals count: one for each person who is still an operator.
+    approved: usize,
     until_ms: u64,
     changes: Vec<Change>,
 }
@@ -224,12 +263,19 @@ impl From<AccessChange> for Change {
     }
 }
 
-fn proposal(wire: v1::Proposal) -> Option<Proposal> {
+/// Counts `approvals` as the ledger does (A4).
+pub(super) fn counted(state: &LedgerState, approvals: &[PublicKey]) -> usize {
+    let present = approvals.iter().filter(|key| state.get(&StateKey::Operator(**key)).is_some());
+    present.map(|key| state.person(*key)).collect::<BTreeSet<_>>().len()
+}
+
+fn proposal(service: &Service, wire: v1::Proposal) -> Option<Proposal> {
     let pending = PendingAccess::from_bytes(&wire.pending).ok()?;
     Some(Proposal {
         id: hex::encode(wire.id),
         proposer: hex::encode(pending.proposer.0),
         approvals: pending.approvals.iter().map(|key| hex::encode(key.0)).collect(),
+        approved: counted(&service.shared.state.read(), &pending.approvals),
         until_ms: pending.until.0,
         changes: pending.changes.into_iter().map(Change::from).collect(),
     })
@@ -246,17 +292,18 @@ pub(super) async fn operators(
     State(service): State<Service>,
     Query(page): Query<Page>,
 ) -> Result<Response, Problem> {
-    service.slowly(move |service| Ok(operator_page(service, &page)?.into_response())).await
+    page.freshness().records(&service, move |service| operator_page(service, &page)).await
 }
 
-fn operator_page(service: &Service, page: &Page) -> Result<Json<Operators>, Problem> {
+fn operator_page(service: &Service, page: &Page) -> Result<(u64, u64, Response), Problem> {
     let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list) });
     let found = ask(List::Operators(page.read()?))?;
-    let (mut proposals, mut after) = (Vec::new(), Vec::new());
+    let (mut proposals, mut after, mut newest) =
+        (Vec::new(), Vec::new(), (found.height, found.block_time_ms));
     while page.after.is_empty() {
         let some = ask(List::Proposals(v1::AccessPage { after, ..v1::AccessPage::default() }))?;
-        proposals.extend(some.proposals.into_iter().filter_map(proposal));
-        after = some.next;
+        proposals.extend(some.proposals.into_iter().filter_map(|wire| proposal(service, wire)));
+        (after, newest) = (some.next, (some.height, some.block_time_ms));
         if after.is_empty() {
             break;
         }
@@ -266,11 +313,15 @@ fn operator_page(service: &Service, page: &Page) -> Result<Json<Operators>, Prob
         name: found.name,
         person: hex::encode(found.person),
     };
-    Ok(Json(Operators {
+    let (moved, next) = page.after("/v1/operators", &found);
+    let answer = Operators {
         height: found.height,
+        // The proposals are read after the operators, so a block can come between them.
+        moved: moved || newest.0 != found.height,
         approvals: found.approvals,
         operators: found.operators.into_iter().map(operator).collect(),
-        next: page.next("/v1/operators", &found.next),
+        next,
         proposals,
-    }))
+    };
+    Ok((newest.0, newest.1, Json(answer).into_response()))
 }

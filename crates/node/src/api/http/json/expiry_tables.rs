@@ -19,7 +19,8 @@ const MAX_BYTES: usize = 128 << 20;
 const HISTORY_BYTES: usize = 16 << 20;
 /// How many extra blocks the node reads before the first block of an event stream that starts in
 /// the past. Each event lists the keys that expired in its block. The state no longer holds expired
-/// keys, so the node must learn their expiry times from the earlier blocks that wrote them.
+/// keys, so the node must learn their expiry times from the earlier blocks that wrote them. If that
+/// is not enough, the events say so.
 const BLOCKS_BEFORE: u64 = 256;
 
 /// The tables of one node.
@@ -29,19 +30,34 @@ pub(crate) struct ExpiryTables {
     tables: Mutex<Vec<Weak<Mutex<Option<Table>>>>>,
 }
 
+/// Lists the expiring keys of one state: returns the page at a cursor, and the next cursor, which
+/// is empty after the last page.
+pub(super) type Pages = Arc<dyn Fn(Vec<u8>) -> Result<(Vec<v1::KvEntry>, Vec<u8>), Status> + Send + Sync>;
+
+/// What a new table is made from.
+pub(super) struct Origin {
+    /// The first block that the node has.
+    pub(super) oldest: u64,
+    /// The height of the state that `pages` lists.
+    pub(super) height: u64,
+    pub(super) pages: Pages,
+    /// Whether a key may have expired in the stream's blocks up to `height`.
+    pub(super) may_have_expired: bool,
+}
+
 #[derive(Default)]
 struct Table {
     expiries: Expiries,
-    /// Where the list of the state's expiring keys goes on. `None` once it is read.
-    cursor: Option<Vec<u8>>,
+    /// The list of the state's expiring keys, and where it goes on. `None` once it is read.
+    unread: Option<(Pages, Vec<u8>)>,
     /// The block to apply next.
     next: u64,
     /// The keys that expired in the blocks from `known_from` on, by height.
     history: BTreeMap<u64, Vec<Vec<u8>>>,
     history_bytes: usize,
     known_from: u64,
-    /// Whether the table began in the future, and so has missed blocks.
-    has_gap: bool,
+    /// The history of earlier blocks may lack keys.
+    complete_from: u64,
 }
 
 /// A stream's hold on its table.
@@ -58,11 +74,21 @@ impl Default for ExpiryTables {
 }
 
 impl ExpiryTables {
-    /// Finds or makes a table for a stream whose first event is for block `first`, on a node that has
-    /// the blocks from `oldest` to `newest`. Also returns the first block that the stream must read.
-    pub(super) fn follow(self: &Arc<Self>, first: u64, oldest: u64, newest: u64) -> (Follower, u64) {
-        let earliest = first.saturating_sub(BLOCKS_BEFORE).max(oldest).max(1);
-        let fits = |table: &&Table| !table.has_gap && table.known_from <= first && table.next >= earliest;
+    /// Finds or makes a table for a stream whose first event is for block `first`. Also returns the
+    /// first block that the stream must read.
+    pub(super) fn follow(self: &Arc<Self>, first: u64, origin: Origin) -> (Follower, u64) {
+        let after_state = origin.height + 1;
+        let earliest = first.saturating_sub(BLOCKS_BEFORE).max(origin.oldest).max(1).min(after_state);
+        // The state knows every key that expires after it. A key that has expired before is known
+        // only if the block that set its time to live is read.
+        let is_complete = earliest == 1 || !origin.may_have_expired;
+        let known_from = first.min(after_state);
+        let complete_from = if is_complete { known_from } else { after_state };
+        let fits = |table: &&Table| {
+            table.known_from <= first
+                && table.next >= earliest
+                && table.complete_from <= complete_from.max(first)
+        };
         let mut tables = lock(&self.tables);
         tables.retain(|table| table.strong_count() > 0);
         let fitting = tables.iter().filter_map(Weak::upgrade).filter_map(|table| {
@@ -70,9 +96,9 @@ impl ExpiryTables {
             Some((table, next.min(first)))
         });
         let (table, from) = fitting.min_by_key(|(_, from)| first - from).unwrap_or_else(|| {
-            let next = if first <= newest { earliest } else { first };
-            let (cursor, has_gap) = (Some(Vec::new()), first > newest + 1);
-            let table = Table { cursor, next, known_from: first, has_gap, ..Table::default() };
+            let next = if first < after_state { earliest } else { after_state };
+            let unread = Some((origin.pages, Vec::new()));
+            let table = Table { unread, next, known_from, complete_from, ..Table::default() };
             let table = Arc::new(Mutex::new(Some(table)));
             tables.push(Arc::downgrade(&table));
             (table, next)
@@ -80,8 +106,8 @@ impl ExpiryTables {
         (Follower { all: self.clone(), table }, from)
     }
 
-    /// Drops the tables that exceed the limit. Older tables come first, so that no new stream can end
-    /// those that are running.
+    /// Drops the tables that exceed the limit. Older tables come first, so that no new stream can
+    /// end those that are running.
     fn trim(&self) {
         let mut total = 0;
         for table in lock(&self.tables).iter().filter_map(Weak::upgrade) {
@@ -138,21 +164,18 @@ impl Follower {
         Ok(found)
     }
 
-    /// Adds the next page of the state's expiring keys, which `read` returns for a cursor. Returns
-    /// `false` if the table has all pages. Only then may a stream ask for [`Follower::expired`].
-    pub(super) fn load(
-        &self,
-        read: impl FnOnce(Vec<u8>) -> Result<v1::ReadLocalResponse, Status>,
-    ) -> Result<bool, Status> {
-        let Some(cursor) = self.with(|table| table.cursor.clone())? else { return Ok(false) };
-        let page = read(cursor.clone())?;
+    /// Adds the next page of the state's expiring keys. Returns `false` if the table has all pages.
+    /// Only then may a stream ask for [`Follower::expired`].
+    pub(super) fn load(&self) -> Result<bool, Status> {
+        let Some((pages, cursor)) = self.with(|table| table.unread.clone())? else { return Ok(false) };
+        let (entries, next) = pages(cursor.clone())?;
         self.with(|table| {
             // Another stream may have added this page meanwhile.
-            if table.cursor == Some(cursor) {
-                for entry in page.entries {
+            if table.unread.as_ref().is_some_and(|(_, at)| *at == cursor) {
+                for entry in entries {
                     table.expiries.set(entry.key, entry.expires_ms.map(LedgerTime));
                 }
-                table.cursor = Some(page.next).filter(|next| !next.is_empty());
+                table.unread = (!next.is_empty()).then_some((pages, next));
             }
             true
         })
@@ -167,6 +190,11 @@ impl Follower {
             }
             (height >= table.known_from).then(|| table.history.get(&height).cloned().unwrap_or_default())
         })
+    }
+
+    /// Whether [`Follower::expired`] names every key that expired in the block at `height`.
+    pub(super) fn is_complete(&self, height: u64) -> Result<bool, Status> {
+        self.with(|table| height >= table.complete_from)
     }
 }
 

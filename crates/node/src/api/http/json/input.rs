@@ -1,10 +1,15 @@
 //! Parameters that several routes take. Each route refuses unknown parameters, since ignoring them
 //! could give the client an answer that it did not ask for.
 
+use super::freshness::Read;
 use super::problem::Problem;
 use crate::api::http::paths::escaped;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
+
+/// How long a request waits if it depends on waiting but names no time. The command line waits as
+/// long.
+pub(super) const DEFAULT_WAIT_MS: u32 = 10_000;
 
 /// For routes that take no parameters.
 #[derive(Deserialize)]
@@ -15,14 +20,21 @@ pub(super) struct NoParameters {}
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wait {
-    /// How long to wait for the outcome, in milliseconds.
+    /// How long to wait for the outcome, in milliseconds, up to 300,000. The default is 10,000 with
+    /// `expect`. Without `expect` it is 0, and the answer to a new transaction is normally 202.
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
-    pub(super) wait_ms: u32,
+    wait_ms: Option<u32>,
     /// If set to `committed`, any other outcome is an HTTP error. The status is 409 if the
     /// transaction failed, and 408 if its outcome is unknown.
     #[param(inline)]
     pub(super) expect: Option<Expected>,
+}
+
+impl Wait {
+    pub(super) fn wait_ms(&self) -> u32 {
+        self.wait_ms.unwrap_or(if self.expect.is_some() { DEFAULT_WAIT_MS } else { 0 })
+    }
 }
 
 /// The value of the `expect` parameter: the one outcome that the client treats as a success.
@@ -47,10 +59,38 @@ pub(super) enum Encoding {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Written {
-    /// The encoding of the key in the URL.
+    /// The encoding of the key or name in the URL.
     #[serde(default)]
     #[param(inline)]
     pub(super) encoding: Encoding,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    pub(super) read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    pub(super) wait_ms: Option<u32>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Fresh {
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    pub(super) read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    pub(super) wait_ms: Option<u32>,
 }
 
 impl Encoding {

@@ -1,36 +1,27 @@
 //! Serves keys and their values, and topics and their entries, from this replica's state.
 
+use super::escaped::Json;
+use super::freshness::{Freshness, Read};
 use super::input::{Encoding, Written, next_entries, next_page};
 use super::problem::{self, Path, Problem, Query};
-use super::shapes::{Entry, Listed, Topic, TopicEntries, Topics};
+use super::shapes::{ApplicationEntry, Entry, Listed, Topic, TopicEntries, Topics};
 use crate::api::access_log;
 use crate::api::reads::{max_entries, topic_page};
 use crate::api::service::Service;
-use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use quorate_api::v1;
-use quorate_api::v1::read_local_request::{KvScan, Query as Local, TopicRead};
-use quorate_types::{ErrorCode, limits};
+use quorate_api::v1::read_local_request::TopicRead;
+use quorate_ledger::{KvScan, Snapshot};
+use quorate_types::{ErrorCode, StateKey, limits, operation};
 use serde::Deserialize;
 use serde_json::json;
+use std::io;
 use utoipa::IntoParams;
 
 /// The node stops adding entries to an answer once the keys and values total this many bytes.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
 
-/// The headers that tell a client the consistency of a read, and the age of its data.
-fn read_headers(answer: &v1::ReadLocalResponse) -> [(&'static str, String); 4] {
-    [
-        ("quorate-consistency", "local".to_owned()),
-        ("quorate-height", answer.height.to_string()),
-        ("quorate-block-time-ms", answer.block_time_ms.to_string()),
-        ("quorate-silent-ms", answer.silent_ms.to_string()),
-    ]
-}
-
-/// The value of a key in this replica's state. The value may be out of date, and comes without a
-/// proof.
+/// The value of a key. It comes without a proof, and may be out of date unless the read is current.
 #[utoipa::path(
     get,
     path = "/v1/kv/{key}",
@@ -40,25 +31,55 @@ fn read_headers(answer: &v1::ReadLocalResponse) -> [(&'static str, String); 4] {
 pub(super) async fn kv_get(
     State(service): State<Service>,
     Path(key): Path<String>,
-    Query(written): Query<Written>,
+    Query(asked): Query<Written>,
 ) -> Result<Response, Problem> {
-    let answer = service.read(Local::KvGet(written.encoding.read(key)?))?;
-    let headers = read_headers(&answer);
-    let found = answer.entries.into_iter().next().ok_or(ErrorCode::NotFound)?;
-    Ok((headers, Json(Entry::from(found))).into_response())
+    let key = asked.encoding.read(key)?;
+    access_log::reads(|| json!({ "key": access_log::text(&key) }));
+    let read = Freshness(asked.read, asked.wait_ms).quickly(&service, |service, state| {
+        let stored = service.or_stop(state.kv_get(&key))?.ok_or(ErrorCode::NotFound)?;
+        Ok(Json(Entry::from((key, stored))).into_response())
+    });
+    read.await
+}
+
+/// The value of a key of the ledger's application, whichever that is. `quorate app get` reads the
+/// same.
+#[utoipa::path(
+    get,
+    path = "/v1/app/{key}",
+    params(("key" = String, Path, description = "the key, percent-encoded; slashes need no encoding"), Written),
+    responses((status = 200, body = ApplicationEntry), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+)]
+pub(super) async fn app_get(
+    State(service): State<Service>,
+    Path(key): Path<String>,
+    Query(asked): Query<Written>,
+) -> Result<Response, Problem> {
+    let key = asked.encoding.read(key)?;
+    access_log::reads(|| json!({ "key": access_log::text(&key) }));
+    let read = Freshness(asked.read, asked.wait_ms).slowly(&service, |service, state| {
+        let app = service.shared.trust.genesis().app.clone();
+        let value = if app == operation::APP {
+            service.or_stop(state.kv_get(&key))?.map(|stored| stored.value)
+        } else {
+            service.or_stop(state.get(&StateKey::Of(&app, &key)))?.map(|leaf| leaf.to_vec())
+        };
+        Ok(Json(ApplicationEntry { app, key: key.into(), value: value.map(Into::into) }).into_response())
+    });
+    read.await
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ListOf {
-    /// List only the keys or topics that begin with this prefix.
+    /// List only the keys or names that begin with this prefix.
     #[serde(default)]
     prefix: String,
-    /// List only the keys or topics that come after this one.
+    /// List only the keys or names that come after this one.
     #[serde(default)]
     after: String,
-    /// Whether an empty `after` means the empty key or topic, and not the start of the list.
+    /// Whether an empty `after` means the empty key or name, and not the start of the list.
     #[serde(default)]
     after_empty: bool,
     /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
@@ -66,24 +87,43 @@ pub(super) struct ListOf {
     /// Where many keys have expired, a page can be empty and still have `next`.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
-    limit: u32,
+    pub(super) limit: u32,
     /// The encoding of `prefix` and `after`.
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
+    /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0)]
+    pub(super) first_height: Option<u64>,
 }
 
 impl ListOf {
+    pub(super) fn freshness(&self) -> Freshness {
+        Freshness(self.read, self.wait_ms)
+    }
+
     /// The prefix, and the name after which the page begins.
-    fn range(self) -> Result<(Vec<u8>, Option<Vec<u8>>), Problem> {
-        let after =
-            Some(self.encoding.read(self.after)?).filter(|after| self.after_empty || !after.is_empty());
-        Ok((self.encoding.read(self.prefix)?, after))
+    pub(super) fn range(&self) -> Result<(Vec<u8>, Option<Vec<u8>>), Problem> {
+        let after = self.encoding.read(self.after.clone())?;
+        let after = Some(after).filter(|after| self.after_empty || !after.is_empty());
+        Ok((self.encoding.read(self.prefix.clone())?, after))
     }
 }
 
 /// The path and query of the page that begins after the name `after`.
-fn page_after(path: &str, prefix: &[u8], after: &[u8], limit: u32) -> String {
+pub(super) fn page_after(path: &str, prefix: &[u8], after: &[u8], limit: u32) -> String {
     let page = next_page(path, &[("prefix", prefix), ("after", after)], limit);
     if after.is_empty() { page + "&after_empty=true" } else { page }
 }
@@ -103,40 +143,39 @@ pub(super) async fn kv_list(
     State(service): State<Service>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
-    let (limit, (prefix, after)) = (asked.limit, asked.range()?);
-    let read = service.slowly(move |service| {
-        let answer = entries_of_one_answer(service, &prefix, after, limit)?;
-        let headers = read_headers(&answer);
-        let next = (answer.more == Some(true)).then(|| page_after("/v1/kv", &prefix, &answer.next, limit));
-        let entries = answer.entries.into_iter().map(Entry::from).collect();
-        Ok((headers, Json(Listed { height: answer.height, entries, next })).into_response())
+    let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
+    access_log::reads(|| json!({ "keys": access_log::text(&prefix) }));
+    let read = freshness.slowly(&service, move |service, state| {
+        let found =
+            service.or_stop(entries_of_one_answer(state, &prefix, after, max_entries(asked.limit)))?;
+        let height = state.height.get();
+        let paging = freshness.page(asked.first_height, height);
+        let next = found.next.map(|last| paging.next(page_after("/v1/kv", &prefix, &last, asked.limit)));
+        let entries = found.entries.into_iter().map(Entry::from).collect();
+        Ok(Json(Listed { height, moved: paging.has_moved, entries, next }).into_response())
     });
     read.await
 }
 
-/// Reads keys with their values for one JSON answer, which may be larger than a gRPC answer. So if
-/// the size of a gRPC answer is what ended a scan, this function scans again.
+/// Reads up to `most` keys with their values for one JSON answer, which may be larger than a gRPC
+/// answer. So if the size of a gRPC answer is what ended a scan, this function scans again.
 fn entries_of_one_answer(
-    service: &Service,
+    state: &Snapshot,
     prefix: &[u8],
     mut after: Option<Vec<u8>>,
-    limit: u32,
-) -> Result<v1::ReadLocalResponse, Problem> {
-    let most = max_entries(limit);
-    let size = |entry: &v1::KvEntry| entry.key.len() + entry.value.len();
+    most: usize,
+) -> io::Result<KvScan> {
     let (mut entries, mut bytes) = (Vec::new(), 0);
     loop {
-        let limit = u32::try_from(most - entries.len()).unwrap_or(limit);
-        let scan = KvScan { prefix: prefix.to_vec(), after, limit, without_values: false };
-        let mut answer = service.read(Local::KvScan(scan))?;
-        let added = answer.entries.iter().map(size).sum::<usize>();
+        let mut found = state.kv_scan(prefix, after.as_deref(), most - entries.len(), true)?;
+        let added = found.entries.iter().map(|(key, stored)| key.len() + stored.value.len()).sum::<usize>();
         bytes += added;
-        entries.append(&mut answer.entries);
+        entries.append(&mut found.entries);
         let is_full = entries.len() == most || bytes >= MAX_ANSWER_BYTES;
-        if is_full || answer.more == Some(false) || added < limits::MAX_PAGE_BYTES {
-            return Ok(v1::ReadLocalResponse { entries, ..answer });
+        if is_full || found.next.is_none() || added < limits::MAX_PAGE_BYTES {
+            return Ok(KvScan { entries, next: found.next });
         }
-        after = Some(answer.next);
+        after = found.next;
     }
 }
 
@@ -151,16 +190,17 @@ pub(super) async fn topics(
     State(service): State<Service>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
-    let (limit, (prefix, after)) = (asked.limit, asked.range()?);
+    let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
     access_log::reads(|| json!({ "topics": access_log::text(&prefix) }));
-    let read = service.slowly(move |service| {
-        let (state, answer) = service.begin_read()?;
+    let read = freshness.slowly(&service, move |service, state| {
         let (topics, more) =
-            service.or_stop(topic_page(&state, &prefix, after.as_deref(), max_entries(limit)))?;
+            service.or_stop(topic_page(state, &prefix, after.as_deref(), max_entries(asked.limit)))?;
+        let height = state.height.get();
+        let paging = freshness.page(asked.first_height, height);
         let last = topics.last().filter(|_| more == Some(true));
-        let next = last.map(|last| page_after("/v1/topics", &prefix, &last.topic, limit));
+        let next = last.map(|last| paging.next(page_after("/v1/topics", &prefix, &last.topic, asked.limit)));
         let topics = topics.into_iter().map(Topic::from).collect();
-        Ok((read_headers(&answer), Json(Topics { height: answer.height, topics, next })).into_response())
+        Ok(Json(Topics { height, moved: paging.has_moved, topics, next }).into_response())
     });
     read.await
 }
@@ -181,6 +221,21 @@ pub(super) struct EntriesOf {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
+    /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0)]
+    first_height: Option<u64>,
 }
 
 /// The entries of a topic, in order, from the blocks that this replica has.
@@ -200,20 +255,25 @@ pub(super) async fn topic(
     Path(topic): Path<String>,
     Query(asked): Query<EntriesOf>,
 ) -> Result<Response, Problem> {
-    let (from, limit, topic) = (asked.from, asked.limit, asked.encoding.read(topic)?);
-    service.slowly(move |service| entries(service, topic, from, limit)).await
-}
-
-fn entries(service: &Service, topic: Vec<u8>, from: u64, limit: u32) -> Result<Response, Problem> {
-    let read = Local::TopicRead(TopicRead { topic: topic.clone(), from, limit });
-    let answer = service.read(read).map_err(|status| match status.code() {
-        tonic::Code::NotFound => Problem::pruned(status.message()),
-        _ => Problem::from(status),
-    })?;
-    let headers = read_headers(&answer);
-    let info = answer.topics.into_iter().next().ok_or(ErrorCode::NotFound)?;
-    let last = answer.topic_entries.last().filter(|_| answer.more == Some(true));
-    let next = last.map(|last| next_entries(&topic, last.index + 1, limit));
-    let found = TopicEntries::new(answer.height, info, answer.topic_entries, next);
-    Ok((headers, Json(found)).into_response())
+    let EntriesOf { from, limit, encoding, read, wait_ms, first_height } = asked;
+    let (freshness, read) =
+        (Freshness(read, wait_ms), TopicRead { topic: encoding.read(topic)?, from, limit });
+    access_log::reads(|| json!({ "topic": access_log::text(&read.topic) }));
+    let answer = freshness.slowly(&service, move |service, state| {
+        let length = service.or_stop(state.topic(&read.topic))?.ok_or(ErrorCode::NotFound)?.length;
+        let entries = service.topic_entries(&read, max_entries(limit), (length, state.height));
+        let entries = entries.map_err(|status| match status.code() {
+            tonic::Code::NotFound => Problem::pruned(status.message()),
+            _ => Problem::from(status),
+        })?;
+        let height = state.height.get();
+        let paging = freshness.page(first_height, height);
+        // A page is empty while the newest entries are not indexed, and the list must not end
+        // there.
+        let rest = Some(entries.last().map_or(from, |last| last.index + 1)).filter(|rest| *rest < length);
+        let next = rest.map(|rest| paging.next(next_entries(&read.topic, rest, limit)));
+        let found = TopicEntries::new((height, paging.has_moved), (read.topic, length), entries, next);
+        Ok(Json(found).into_response())
+    });
+    answer.await
 }

@@ -1,6 +1,8 @@
 //! Error responses in the format of RFC 9457. Users can look up a response's error code with
 //! `quorate explain`.
 
+use super::escaped;
+use super::shapes::Outcome;
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -27,13 +29,18 @@ pub(crate) struct Problem {
     fix: Option<&'static str>,
     /// When to try again, in milliseconds from now.
     retry_after_ms: Option<u32>,
+    /// The answer that the request would have got without `expect`. Other errors lack this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    outcome: Option<Box<Outcome>>,
 }
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
         let title = status.canonical_reason().unwrap_or("error").to_owned();
         let (r#type, detail) = ("about:blank".to_owned(), detail.into());
-        Self { r#type, status: status.as_u16(), title, detail, code: None, fix: None, retry_after_ms: None }
+        let status = status.as_u16();
+        Self { r#type, status, title, detail, code: None, fix: None, retry_after_ms: None, outcome: None }
     }
 
     pub(crate) fn input(detail: impl Into<String>) -> Self {
@@ -62,9 +69,28 @@ impl Problem {
         Self { status: StatusCode::NOT_FOUND.as_u16(), detail: detail.into(), ..problem }
     }
 
+    pub(super) fn not_found(detail: impl Into<String>) -> Self {
+        Self { detail: detail.into(), ..Self::from(ErrorCode::NotFound) }
+    }
+
+    /// A current read has failed.
+    pub(super) fn not_current(detail: String) -> Self {
+        Self {
+            status: StatusCode::SERVICE_UNAVAILABLE.as_u16(),
+            detail,
+            fix: Some("ask another gateway, or ask again; without read=current, the answer may be stale"),
+            retry_after_ms: Some(1_000),
+            ..Self::from(ErrorCode::TooOld)
+        }
+    }
+
     /// A transaction did not commit, or has not committed yet.
-    pub(super) fn outcome(status: StatusCode, code: ErrorCode, why: String) -> Self {
-        Self { status: status.as_u16(), detail: why, ..Self::from(code) }
+    pub(super) fn not_committed(outcome: Outcome) -> Self {
+        let code = outcome.code.and_then(|code| code.parse().ok()).unwrap_or(ErrorCode::Internal);
+        let status =
+            if outcome.receipt.is_some() { StatusCode::CONFLICT } else { StatusCode::REQUEST_TIMEOUT };
+        let detail = outcome.why.clone().unwrap_or_default();
+        Self { status: status.as_u16(), detail, outcome: Some(Box::new(outcome)), ..Self::from(code) }
     }
 
     /// The gateway refused a transaction.
@@ -110,7 +136,7 @@ impl From<tonic::Status> for Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let body = serde_json::to_string(&self).expect("a problem must have a JSON form");
+        let body = escaped::to_bytes(&self);
         let mut response = (status, [(header::CONTENT_TYPE, TYPE)], body).into_response();
         if status == StatusCode::UNAUTHORIZED {
             let scheme = HeaderValue::from_static(AccessToken::SCHEME);

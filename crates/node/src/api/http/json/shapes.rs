@@ -2,11 +2,13 @@
 //! milliseconds since 1970.
 
 use super::changes::{Appended, Change, changes, committed};
+use super::outputs::{Decoded, Output, revision};
 use super::problem::Problem;
-use axum::http::StatusCode;
 use quorate_api::v1;
+use quorate_crypto::transaction_id;
 use quorate_proof::TrustRoot;
-use quorate_types::{ErrorCode, FailReason, LedgerTime, TransactionResult, operation};
+use quorate_types::operation::StoredValue;
+use quorate_types::{ErrorCode, LedgerTime, TransactionResult, operation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -36,16 +38,28 @@ pub(super) struct Entry {
     expires_ms: Option<u64>,
 }
 
-impl From<v1::KvEntry> for Entry {
-    fn from(entry: v1::KvEntry) -> Self {
-        let revision = format!("{}.{}", entry.height, entry.index);
-        Self { key: entry.key.into(), value: entry.value.into(), revision, expires_ms: entry.expires_ms }
+impl From<(Vec<u8>, StoredValue)> for Entry {
+    fn from((key, StoredValue { value, height, index, expires }): (Vec<u8>, StoredValue)) -> Self {
+        let expires_ms = expires.map(|expires| expires.0);
+        Self { key: key.into(), value: value.into(), revision: revision(height, index), expires_ms }
     }
 }
 
 #[derive(Serialize, ToSchema)]
+pub(super) struct ApplicationEntry {
+    /// The ledger's application.
+    pub(super) app: String,
+    pub(super) key: Bytes,
+    /// Null if the key is not set.
+    pub(super) value: Option<Bytes>,
+}
+
+#[derive(Serialize, ToSchema)]
 pub(super) struct Listed {
+    /// The block whose state this page shows.
     pub(super) height: u64,
+    /// Whether `height` differs from that of the list's first page.
+    pub(super) moved: bool,
     pub(super) entries: Vec<Entry>,
     /// The path of the next page; null if there are no more entries.
     pub(super) next: Option<String>,
@@ -53,7 +67,10 @@ pub(super) struct Listed {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Topics {
+    /// The block whose state this page shows.
     pub(super) height: u64,
+    /// Whether `height` differs from that of the list's first page.
+    pub(super) moved: bool,
     pub(super) topics: Vec<Topic>,
     /// The path of the next page; null if there are no more topics.
     pub(super) next: Option<String>,
@@ -76,7 +93,10 @@ impl From<v1::TopicInfo> for Topic {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct TopicEntries {
+    /// The block whose state this page shows.
     pub(super) height: u64,
+    /// Whether `height` differs from that of the list's first page.
+    pub(super) moved: bool,
     topic: Bytes,
     /// The number of entries that the topic has.
     length: u64,
@@ -87,13 +107,13 @@ pub(super) struct TopicEntries {
 
 impl TopicEntries {
     pub(super) fn new(
-        height: u64,
-        info: v1::TopicInfo,
+        (height, moved): (u64, bool),
+        (topic, length): (Vec<u8>, u64),
         entries: Vec<v1::TopicEntry>,
         next: Option<String>,
     ) -> Self {
         let entries = entries.into_iter().map(TopicEntry::from).collect();
-        Self { height, topic: info.topic.into(), length: info.length, entries, next }
+        Self { height, moved, topic: topic.into(), length, entries, next }
     }
 }
 
@@ -155,6 +175,8 @@ pub(super) struct Standing {
     /// The registry mode, which determines who may send transactions and who may read. One of:
     /// closed, private, open. Reads of a private ledger need an access token.
     registry: String,
+    /// What needs an operator's attention, such as a disk that is nearly full.
+    alarms: Vec<String>,
 }
 
 impl From<v1::Status> for Standing {
@@ -176,6 +198,7 @@ impl From<v1::Status> for Standing {
             certified: status.certified,
             not_ready: status.not_ready,
             registry: status.registry,
+            alarms: status.alarms,
         }
     }
 }
@@ -197,11 +220,17 @@ pub(super) struct Block {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     expired: Option<Vec<Bytes>>,
+    /// True if `expired` may lack keys, and absent otherwise. This happens when a stream begins in
+    /// the past, for keys that got their time to live long before its first block.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    may_miss_expiries: Option<bool>,
 }
 
 impl Block {
-    pub(super) fn with_expired(self, expired: Vec<Vec<u8>>) -> Self {
-        Self { expired: Some(expired.into_iter().map(Bytes::from).collect()), ..self }
+    pub(super) fn with_expired(self, expired: Vec<Vec<u8>>, is_complete: bool) -> Self {
+        let expired = Some(expired.into_iter().map(Bytes::from).collect());
+        Self { expired, may_miss_expiries: (!is_complete).then_some(true), ..self }
     }
 }
 
@@ -224,6 +253,15 @@ pub(super) struct Included {
     appended: Vec<Appended>,
     /// The payload of the transaction; null if the application is `kv`.
     payload: Option<Bytes>,
+    /// What each operation returned, in order. A failed transaction has at most one output: the
+    /// value or lease that made it fail. Empty unless the application is `kv`.
+    outputs: Vec<Output>,
+    /// What an application other than `kv` returned.
+    output: Option<Bytes>,
+    /// Why the transaction failed, in a few words.
+    reason: Option<&'static str>,
+    /// Which operation failed, counted from 0.
+    operation: Option<u32>,
 }
 
 impl Included {
@@ -231,17 +269,22 @@ impl Included {
         let (id, result) = TransactionResult::from_leaf_bytes(&included.result).ok()?;
         let transaction = included.tx?;
         let (changes, appended) = changes(committed(&transaction, &result), time);
-        let reason = reason(&result);
+        let Decoded { word, code, why, outputs, output, reason, operation } =
+            Decoded::of(&transaction.app, &result);
         Some(Self {
             txid: id.to_string(),
             sender: hex::encode(transaction.sender),
-            result: word(&result),
-            code: reason.as_ref().map(|(code, _)| code.code()),
-            why: reason.map(|(_, why)| why),
+            result: word,
+            code: code.map(ErrorCode::code),
+            why,
             changes,
             appended,
             payload: (transaction.app != operation::APP).then(|| transaction.payload.into()),
             app: transaction.app,
+            outputs,
+            output,
+            reason,
+            operation,
         })
     }
 }
@@ -261,34 +304,9 @@ impl From<v1::Block> for Block {
             signers: certificate.votes.iter().map(|vote| vote.member).collect(),
             transactions: block.txs.into_iter().filter_map(|found| Included::of(found, time)).collect(),
             expired: None,
+            may_miss_expiries: None,
         }
     }
-}
-
-fn word(result: &TransactionResult) -> &'static str {
-    match result {
-        TransactionResult::Committed { .. } => "committed",
-        TransactionResult::Failed { .. } => "failed",
-        TransactionResult::Void { .. } => "void",
-    }
-}
-
-/// Explains why a transaction failed or was void. If the application refused the transaction and
-/// wrote an output, the explanation quotes that output instead of the error code's standard reason.
-fn reason(result: &TransactionResult) -> Option<(ErrorCode, String)> {
-    let code = match result {
-        TransactionResult::Committed { .. } => return None,
-        TransactionResult::Failed { reason, .. } => ErrorCode::from(*reason),
-        TransactionResult::Void { reason } => ErrorCode::from(*reason),
-    };
-    let text = code.text();
-    let why = match result {
-        TransactionResult::Failed { reason: FailReason::Application, output, .. } if !output.is_empty() => {
-            String::from_utf8_lossy(output).into_owned()
-        }
-        _ => text.why.to_owned(),
-    };
-    Some((code, format!("{}: {why}", text.what)))
 }
 
 /// A signed transaction to submit. You can send the output of `quorate -o json tx submit --dry-run`
@@ -299,7 +317,7 @@ pub(super) struct Submitted {
     pub(super) hex: String,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Outcome {
     pub(super) txid: String,
     /// One of: committed, failed, superseded, unknown. `superseded` means that the ledger executed
@@ -308,27 +326,35 @@ pub(super) struct Outcome {
     outcome: &'static str,
     /// Why the transaction did not commit, or why its outcome is unknown. `quorate explain CODE`
     /// says more.
-    code: Option<&'static str>,
-    why: Option<String>,
+    pub(super) code: Option<&'static str>,
+    pub(super) why: Option<String>,
     height: Option<u64>,
+    /// The transaction's index in its block. The keys that it has set have the revision
+    /// `height.index`.
+    index: Option<u32>,
+    /// The ledger time of the block.
+    time_ms: Option<u64>,
+    /// What each operation returned, in order. A failed transaction has at most one output: the
+    /// value or lease that made it fail. Empty unless the application is `kv`.
+    outputs: Vec<Output>,
+    /// What an application other than `kv` returned.
+    output: Option<Bytes>,
+    /// Why the transaction failed, in a few words.
+    reason: Option<&'static str>,
+    /// Which operation failed, counted from 0.
+    operation: Option<u32>,
+    /// If the outcome is `superseded`, the id of the other transaction. `height`, `index`,
+    /// `time_ms` and `receipt` then belong to that transaction.
+    superseded_by: Option<String>,
     /// The contents of a receipt file, which `quorate receipt verify FILE` checks.
     pub(super) receipt: Option<String>,
 }
 
 impl Outcome {
-    /// A request with `expect=committed` gets an HTTP error unless the transaction has committed.
-    /// Returns that error, or `None` if the transaction has committed.
-    pub(super) fn not_committed(&self) -> Option<Problem> {
-        let code: ErrorCode = self.code?.parse().unwrap_or(ErrorCode::Internal);
-        let is_known = self.receipt.is_some();
-        let status = if is_known { StatusCode::CONFLICT } else { StatusCode::REQUEST_TIMEOUT };
-        Some(Problem::outcome(status, code, self.why.clone().unwrap_or_default()))
-    }
-
     pub(super) fn of(answer: v1::Outcome, trust: &TrustRoot) -> Result<Self, Problem> {
         use v1::outcome::Result as WireResult;
         let txid = hex::encode(&answer.txid);
-        let (receipt, superseded) = match answer.result {
+        let (receipt, is_superseded) = match answer.result {
             Some(WireResult::Receipt(receipt)) => (receipt, false),
             Some(WireResult::Superseded(receipt)) => (receipt, true),
             Some(WireResult::Refused(refused)) => {
@@ -336,21 +362,48 @@ impl Outcome {
                 return Err(Problem::refused(code, refused.retry_after_ms));
             }
             Some(WireResult::Unknown(unknown)) => {
-                let (code, why) = (Some(ErrorCode::Unknown.code()), Some(unknown.why));
-                return Ok(Self { txid, outcome: "unknown", code, why, height: None, receipt: None });
+                let (code, why) = (Some(ErrorCode::Unknown), Some(unknown.why));
+                return Ok(Self::without_block(
+                    txid,
+                    Decoded { word: "unknown", code, why, ..Decoded::default() },
+                ));
             }
             None => return Err(ErrorCode::Internal.into()),
         };
         let mut receipt = quorate_api::receipt_from(receipt).map_err(|_| ErrorCode::Internal)?;
         receipt.handovers = trust.handovers_to(receipt.certificate.epoch);
-        let (outcome, reason) = if superseded {
-            let text = ErrorCode::Superseded.text();
-            ("superseded", Some((ErrorCode::Superseded, format!("{}: {}", text.what, text.why))))
+        let transaction = &receipt.transaction.transaction;
+        let decoded = if is_superseded {
+            Decoded::because("superseded", ErrorCode::Superseded, None)
         } else {
-            (word(&receipt.result), reason(&receipt.result))
+            Decoded::of(&transaction.app, &receipt.result)
         };
-        let (code, why) = reason.map(|(code, why)| (code.code(), why)).unzip();
-        let height = Some(receipt.header.height.get());
-        Ok(Self { txid, outcome, code, why, height, receipt: Some(receipt.to_json()) })
+        Ok(Self {
+            height: Some(receipt.header.height.get()),
+            index: Some(receipt.transaction_path.index),
+            time_ms: Some(receipt.header.time.0),
+            superseded_by: is_superseded.then(|| transaction_id(transaction).to_string()),
+            receipt: Some(receipt.to_json()),
+            ..Self::without_block(txid, decoded)
+        })
+    }
+
+    fn without_block(txid: String, decoded: Decoded) -> Self {
+        let Decoded { word, code, why, outputs, output, reason, operation } = decoded;
+        Self {
+            txid,
+            outcome: word,
+            code: code.map(ErrorCode::code),
+            why,
+            height: None,
+            index: None,
+            time_ms: None,
+            outputs,
+            output,
+            reason,
+            operation,
+            superseded_by: None,
+            receipt: None,
+        }
     }
 }

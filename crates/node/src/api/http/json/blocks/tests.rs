@@ -37,3 +37,9 @@ fn an_event_that_is_made_again_lists_the_same_expired_keys() {
     assert_eq!(event(2), first);
     assert!(!event(3).contains("gone"));
 }
+
+#[test]
+fn a_stream_that_meets_a_removed_block_names_the_code() {
+    assert_eq!(last_words(&Status::out_of_range("gone\n")), "event: end\ndata: gone  (Q0509)\n\n");
+    assert_eq!(last_words(&Status::unavailable("busy\u{9b}")), "event: end\ndata: busy \n\n");
+}

@@ -7,10 +7,16 @@ pub(crate) fn follow(all: &Arc<ExpiryTables>, first: u64, keys: &[(&[u8], u64)])
         expires_ms: Some(*expires),
         ..Default::default()
     };
-    let page = v1::ReadLocalResponse { entries: keys.iter().map(entry).collect(), ..Default::default() };
-    let (follower, _) = all.follow(first, 1, 1_000);
-    while follower.load(|_| Ok(page.clone()))? {}
+    let entries: Vec<_> = keys.iter().map(entry).collect();
+    let pages = Arc::new(move |_| Ok((entries.clone(), Vec::new())));
+    let (follower, _) = all.follow(first, Origin { pages, ..at(1_000) });
+    while follower.load()? {}
     Ok(follower)
+}
+
+/// A node with all blocks up to `height`, on a ledger where keys have expired.
+fn at(height: u64) -> Origin {
+    Origin { oldest: 1, height, pages: Arc::new(|_| Ok(Default::default())), may_have_expired: true }
 }
 
 /// The keys that expired in an empty block whose time equals its height.
@@ -31,8 +37,8 @@ fn streams_of_new_blocks_share_one_table_of_any_size() {
         let found = [1_001, 1_002, 1_003].map(|height| expired(stream, height).unwrap().concat());
         assert_eq!(found, [&b""[..], b"a", b"b"]);
     }
-    assert_eq!(all.follow(1_002, 1, 1_003).1, 1_002);
-    assert_eq!(all.follow(1_010, 1, 1_009).1, 1_004, "a stream brings its table up to date");
+    assert_eq!(all.follow(1_002, at(1_003)).1, 1_002);
+    assert_eq!(all.follow(1_010, at(1_009)).1, 1_004, "a stream brings its table up to date");
     assert_eq!(lock(&all.tables).len(), 1);
 }
 
@@ -47,10 +53,27 @@ fn a_new_table_beyond_the_limit_is_refused_until_another_ends() {
 }
 
 #[test]
-fn a_table_that_began_in_the_future_is_not_shared() {
+fn a_stream_that_begins_in_the_future_reads_every_block_until_then() {
+    let (stream, from) = Arc::<ExpiryTables>::default().follow(2_000, at(1_000));
+    assert_eq!((from, stream.is_complete(2_000).unwrap()), (1_001, true));
+}
+
+#[test]
+fn a_table_knows_where_it_may_lack_keys() {
+    let complete = |first, origin| {
+        let (stream, _) = Arc::<ExpiryTables>::default().follow(first, origin);
+        [first, 1_000, 1_001].map(|height| stream.is_complete(height).unwrap())
+    };
+    assert_eq!(complete(BLOCKS_BEFORE + 1, at(1_000)), [true; 3], "the stream reads all blocks");
+    assert_eq!(complete(BLOCKS_BEFORE + 2, at(1_000)), [false, false, true]);
+    assert_eq!(complete(10, Origin { oldest: 2, ..at(1_000) }), [false, false, true], "block 1 is pruned");
+    assert_eq!(complete(900, Origin { may_have_expired: false, ..at(1_000) }), [true; 3]);
+
     let all = Arc::default();
-    let _early = follow(&all, 2_000, &[]).unwrap();
-    assert!(all.follow(2_000, 1, 1_999).0.load(|_| Ok(Default::default())).unwrap());
+    let _past = follow(&all, 900, &[]).unwrap();
+    let (shared, _) = all.follow(900, at(1_000));
+    assert!(!shared.is_complete(900).unwrap(), "a shared table hides no gap");
+    assert_eq!(lock(&all.tables).len(), 1);
 }
 
 #[test]

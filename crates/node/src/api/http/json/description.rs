@@ -1,0 +1,35 @@
+//! Completes the OpenAPI document with what the layers around the routes can answer.
+
+use super::problem;
+use crate::api::auth::is_public;
+use crate::api::serving::PROBES;
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder};
+
+const TOKEN: &str = "token";
+
+pub(super) fn add_refusals(description: &mut OpenApi) {
+    let how = "Only a private ledger needs it. `quorate key token` prints the whole header.";
+    let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("authorization", how)));
+    description.components.get_or_insert_default().add_security_scheme(TOKEN, scheme);
+    let refusal = |why: &str| {
+        let content = Content::new(Some(Ref::from_schema_name("Problem")));
+        ResponseBuilder::new().description(why).content(problem::TYPE, content).build().into()
+    };
+    for (path, item) in &mut description.paths.paths {
+        for operation in item.get.iter_mut().chain(&mut item.post) {
+            let responses = &mut operation.responses.responses;
+            if !PROBES.contains(&path.as_str()) {
+                let why = "the node listens on a loopback address, and the request names another host";
+                responses.insert("403".to_owned(), refusal(why));
+            }
+            if !is_public(path) {
+                let why = "the ledger is private, and the request has no valid access token";
+                responses.insert("401".to_owned(), refusal(why));
+                // The empty requirement makes the token optional.
+                let token = SecurityRequirement::new(TOKEN, Vec::<String>::new());
+                operation.security = Some(vec![SecurityRequirement::default(), token]);
+            }
+        }
+    }
+}

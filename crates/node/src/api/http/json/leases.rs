@@ -1,0 +1,145 @@
+//! Shows who holds a lease.
+
+use super::escaped::Json;
+use super::freshness::Freshness;
+use super::input::Written;
+use super::lists::{ListOf, page_after};
+use super::problem::{self, Path, Problem, Query};
+use super::shapes::Bytes;
+use crate::api::access_log;
+use crate::api::reads::max_entries;
+use crate::api::service::Service;
+use crate::pipeline::shared::wall_millis;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use quorate_ledger::{KvScan, Snapshot};
+use quorate_types::{LedgerTime, StateKey};
+use serde::Serialize;
+use serde_json::json;
+use std::io;
+use utoipa::ToSchema;
+
+/// A granted lease.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Lease {
+    /// The fencing token. It is a decimal number in a string, because it can exceed 2^53.
+    fence: String,
+    /// The public key of the client that acquired the lease.
+    sender: String,
+    /// The id, in hex, that tells the holder from other processes with the same key.
+    holder: String,
+    /// What the holder says about itself.
+    about: Bytes,
+    /// The ledger time at which the lease ends, unless it is renewed.
+    expires_ms: u64,
+}
+
+impl From<quorate_types::Lease> for Lease {
+    fn from(lease: quorate_types::Lease) -> Self {
+        Self {
+            fence: lease.fence.to_string(),
+            sender: hex::encode(lease.sender.0),
+            holder: hex::encode(lease.holder),
+            about: lease.about.into(),
+            expires_ms: lease.expires.0,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct NamedLease {
+    name: Bytes,
+    /// Null if nobody holds the lease.
+    lease: Option<Lease>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Leases {
+    /// The block whose state this page shows.
+    height: u64,
+    /// Whether `height` differs from that of the list's first page.
+    moved: bool,
+    leases: Vec<NamedLease>,
+    /// The path of the next page; null if there are no more leases.
+    next: Option<String>,
+}
+
+/// The time by which leases count as ended. No block marks the end of a lease (K6), so the time of
+/// an idle ledger would keep a lease for ever.
+fn now(state: &Snapshot) -> LedgerTime {
+    state.time.max(LedgerTime(wall_millis()))
+}
+
+fn held(leaf: &[u8], now: LedgerTime) -> Option<Lease> {
+    quorate_types::Lease::from_bytes(leaf).ok().filter(|lease| lease.holds_at(now)).map(Lease::from)
+}
+
+/// Who holds a lease. A lease whose end has passed on this replica's clock counts as free.
+#[utoipa::path(
+    get,
+    path = "/v1/leases/{name}",
+    params(("name" = String, Path, description = "the name of the lease, percent-encoded; slashes need no encoding"), Written),
+    responses((status = 200, body = NamedLease), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+)]
+pub(super) async fn lease(
+    State(service): State<Service>,
+    Path(name): Path<String>,
+    Query(asked): Query<Written>,
+) -> Result<Response, Problem> {
+    let name = asked.encoding.read(name)?;
+    access_log::reads(|| json!({ "lock": access_log::text(&name) }));
+    let read = Freshness(asked.read, asked.wait_ms).quickly(&service, |service, state| {
+        let leaf = service.or_stop(state.get(&StateKey::Lease(&name)))?;
+        let lease = leaf.and_then(|leaf| held(&leaf, now(state)));
+        Ok(Json(NamedLease { name: name.into(), lease }).into_response())
+    });
+    read.await
+}
+
+/// The leases that are held, in the order of their names.
+#[utoipa::path(
+    get,
+    path = "/v1/leases",
+    params(ListOf),
+    responses((status = 200, body = Leases), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+)]
+pub(super) async fn leases(
+    State(service): State<Service>,
+    Query(asked): Query<ListOf>,
+) -> Result<Response, Problem> {
+    let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
+    access_log::reads(|| json!({ "locks": access_log::text(&prefix) }));
+    let read = freshness.slowly(&service, move |service, state| {
+        let page = scan(state, &prefix, after.as_deref(), max_entries(asked.limit));
+        let ((leases, last), height) = (service.or_stop(page)?, state.height.get());
+        let paging = freshness.page(asked.first_height, height);
+        let next = last.map(|last| paging.next(page_after("/v1/leases", &prefix, &last, asked.limit)));
+        Ok(Json(Leases { height, moved: paging.has_moved, leases, next }).into_response())
+    });
+    read.await
+}
+
+/// Returns up to `limit` leases, and the name after which the list goes on. Ended leases stay in
+/// the state until writes sweep them away, so the number of examined leaves has a limit too.
+fn scan(
+    state: &Snapshot,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+    limit: usize,
+) -> io::Result<(Vec<NamedLease>, Option<Vec<u8>>)> {
+    let kind = StateKey::Lease(&[]).to_bytes();
+    let from = after.map(|after| [&kind, after, &[0]].concat()).unwrap_or_default();
+    let (now, mut found, mut last) = (now(state), Vec::new(), Vec::new());
+    for (examined, leaf) in state.tree.leaves(&[&kind, prefix].concat(), &from).enumerate() {
+        let (mut key, leaf) = leaf?;
+        let lease = held(&leaf, now);
+        if examined == KvScan::KEYS || (lease.is_some() && found.len() == limit) {
+            return Ok((found, Some(last)));
+        }
+        last = key.split_off(kind.len());
+        if lease.is_some() {
+            found.push(NamedLease { name: last.clone().into(), lease });
+        }
+    }
+    Ok((found, None))
+}

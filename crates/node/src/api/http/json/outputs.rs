@@ -1,0 +1,156 @@
+//! What a transaction returned, in the form in which `quorate -o json` prints it.
+
+use super::leases::Lease;
+use super::shapes::Bytes;
+use quorate_types::{
+    ErrorCode, FailReason, OperationOutput, Refusal, TransactionResult, governance, operation,
+};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// What one operation returned. `get` returns `value` and `revision`, or only a null `value` if the
+/// key is not set. `append` returns `appended`. `acquire` and `holds` return `lease`, which is null
+/// if nobody holds it. The others return `done`, where `existed` says whether the key was set
+/// before, or whether the holder had the lease.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub(super) enum Output {
+    Done {
+        #[schema(inline)]
+        done: Done,
+    },
+    Value {
+        #[schema(required)]
+        value: Option<Bytes>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schema(nullable = false)]
+        revision: Option<String>,
+    },
+    Appended {
+        #[schema(inline)]
+        appended: Index,
+    },
+    Lease {
+        #[schema(required)]
+        lease: Option<Lease>,
+    },
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Done {
+    existed: bool,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Index {
+    index: u64,
+}
+
+impl From<OperationOutput> for Output {
+    fn from(output: OperationOutput) -> Self {
+        match output {
+            OperationOutput::Done { existed } => Self::Done { done: Done { existed } },
+            OperationOutput::Value(found) => Self::Value {
+                revision: found.as_ref().map(|found| revision(found.height, found.index)),
+                value: found.map(|found| found.value.into()),
+            },
+            OperationOutput::Appended { index } => Self::Appended { appended: Index { index } },
+            OperationOutput::Lease(lease) => Self::Lease { lease: lease.map(Lease::from) },
+        }
+    }
+}
+
+/// Names the transaction with the number `index` in the block at `height`.
+pub(super) fn revision(height: u64, index: u32) -> String {
+    format!("{height}.{index}")
+}
+
+/// The decoded result of a transaction.
+#[derive(Default)]
+pub(super) struct Decoded {
+    /// One of: committed, failed, void.
+    pub(super) word: &'static str,
+    pub(super) code: Option<ErrorCode>,
+    pub(super) why: Option<String>,
+    pub(super) outputs: Vec<Output>,
+    pub(super) output: Option<Bytes>,
+    pub(super) reason: Option<&'static str>,
+    pub(super) operation: Option<u32>,
+}
+
+impl Decoded {
+    /// Decodes the `result` of a transaction for the application `app`.
+    pub(super) fn of(app: &str, result: &TransactionResult) -> Self {
+        let (decoded, output) = match result {
+            TransactionResult::Void { reason } => return Self::because("void", (*reason).into(), None),
+            TransactionResult::Committed { output } => {
+                (Self { word: "committed", ..Self::default() }, output)
+            }
+            TransactionResult::Failed { reason, operation, output } => {
+                let told = (*reason == FailReason::Application).then(|| refusal(app, output)).flatten();
+                let failed = Self::because("failed", (*reason).into(), told);
+                (Self { reason: Some(in_words(*reason)), operation: Some(*operation), ..failed }, output)
+            }
+        };
+        // The bytes of another application are no list of outputs, even if they decode as one.
+        if app != operation::APP {
+            return Self { output: Some(output.clone().into()), ..decoded };
+        }
+        let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();
+        Self { outputs: outputs.into_iter().map(Output::from).collect(), ..decoded }
+    }
+
+    /// A result without outputs. `told` takes the place of the code's standard explanation.
+    pub(super) fn because(word: &'static str, code: ErrorCode, told: Option<String>) -> Self {
+        let text = code.text();
+        let why = format!("{}: {}", text.what, told.as_deref().unwrap_or(text.why));
+        Self { word, code: Some(code), why: Some(why), ..Self::default() }
+    }
+}
+
+/// Why the application `app` has refused a transaction, if its `output` says so.
+fn refusal(app: &str, output: &[u8]) -> Option<String> {
+    let known = Refusal::from_code(*output.first()?).filter(|_| app == governance::APP);
+    Some(known.map_or_else(|| String::from_utf8_lossy(output).into_owned(), |known| known.to_string()))
+}
+
+fn in_words(reason: FailReason) -> &'static str {
+    match reason {
+        FailReason::Malformed => "malformed operations",
+        FailReason::CasMismatch => "compare-and-set did not match",
+        FailReason::KeyExists => "key exists",
+        FailReason::LimitExceeded => "limit exceeded",
+        FailReason::Application => "refused by the application",
+        FailReason::LeaseHeld => "another client has the lease",
+        FailReason::LeaseLost => "the lease has ended",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_application_returns_its_bytes() {
+        let list = OperationOutput::list_to_bytes(&[OperationOutput::Appended { index: 255 }]);
+        let result = TransactionResult::Committed { output: list.clone() };
+        let decoded = Decoded::of("tokens", &result);
+        assert!(decoded.outputs.is_empty());
+        assert_eq!(decoded.output, Some(Bytes::Hex { hex: hex::encode(list) }));
+        let decoded = Decoded::of(operation::APP, &result);
+        assert_eq!((decoded.outputs.len(), decoded.output), (1, None));
+    }
+
+    #[test]
+    fn a_refusal_is_explained_in_words() {
+        let refused = |app, output: &[u8]| {
+            let (reason, output) = (FailReason::Application, output.to_vec());
+            Decoded::of(app, &TransactionResult::Failed { reason, operation: 0, output })
+        };
+        let tokens = refused("tokens", b"too few tokens");
+        assert!(tokens.why.unwrap().ends_with(": too few tokens"));
+        assert_eq!(tokens.output, Some(Bytes::Text("too few tokens".to_owned())));
+        let why = refused(governance::APP, &[Refusal::NotAnOperator.code()]).why.unwrap();
+        assert!(why.ends_with(": the sender is not an operator"), "{why}");
+    }
+}

@@ -1,0 +1,107 @@
+//! Serves parts of the state with proofs, as files that `quorate receipt verify` checks.
+
+use super::freshness::{Freshness, Read};
+use super::input::{DEFAULT_WAIT_MS, Encoding};
+use super::problem::{self, Path, Problem, Query};
+use crate::api::service::Service;
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use quorate_api::v1;
+use quorate_proof::{ProvenState, StateProof};
+use quorate_types::{ErrorCode, Handover, StateKey, operation};
+use serde::Deserialize;
+use utoipa::{IntoParams, ToSchema};
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Proven {
+    /// What the key names: a key of the ledger's application (the default), a lease or a topic.
+    #[serde(default)]
+    #[param(inline)]
+    of: Kind,
+    /// The answer must reflect at least this block height.
+    #[serde(default)]
+    at_least: u64,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long to wait for the height `at_least`, or for a current read, in milliseconds: 10,000
+    /// by default, and at most 30,000.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
+    /// The encoding of the key in the URL.
+    #[serde(default)]
+    #[param(inline)]
+    encoding: Encoding,
+}
+
+#[derive(Clone, Copy, Default, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Kind {
+    #[default]
+    Key,
+    Lease,
+    Topic,
+}
+
+/// The value of a key after the last certified block, with a proof. If the key is absent, the proof
+/// shows its absence. `quorate receipt verify FILE` checks the answer.
+#[utoipa::path(
+    get,
+    path = "/v1/proof/{key}",
+    params(("key" = String, Path, description = "the key, percent-encoded"), Proven),
+    responses(
+        (status = 200, body = Object, content_type = "application/json"),
+        (status = 400, body = Problem, content_type = problem::TYPE),
+        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has not reached `at_least` in time"),
+        (status = 503, body = Problem, content_type = problem::TYPE)
+    )
+)]
+pub(super) async fn proof(
+    State(service): State<Service>,
+    Path(key): Path<String>,
+    Query(asked): Query<Proven>,
+) -> Result<Response, Problem> {
+    let (name, app) = (asked.encoding.read(key)?, &service.shared.trust.genesis().app);
+    let key = match asked.of {
+        Kind::Key if app == operation::APP => StateKey::Kv(&name),
+        Kind::Key => StateKey::Of(app, &name),
+        Kind::Lease => StateKey::Lease(&name),
+        Kind::Topic => StateKey::Topic(&name),
+    };
+    let (key, freshness) = (key.to_bytes(), Freshness(asked.read, asked.wait_ms));
+    let keys = vec![key.clone()];
+    let file = move |state, handovers| StateProof { key, state, handovers }.to_json();
+    answer(&service, keys, asked.at_least, freshness, file).await
+}
+
+/// Answers with the `file` that proves `keys`. It gets their state, and the handovers that a client
+/// needs to verify the state's certificate.
+pub(super) async fn answer(
+    service: &Service,
+    keys: Vec<Vec<u8>>,
+    at_least: u64,
+    freshness: Freshness,
+    file: impl FnOnce(ProvenState, Vec<Handover>) -> String + Send + 'static,
+) -> Result<Response, Problem> {
+    // A proven state is certified, so a current read needs nothing more.
+    freshness.catch_up(service).await?;
+    let wait_ms = freshness.1.unwrap_or(DEFAULT_WAIT_MS);
+    let request = v1::ProveStateRequest { keys, at_least, wait_ms, ..v1::ProveStateRequest::default() };
+    let state = service.prove_state(request).await.map_err(|status| match status.code() {
+        tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
+        _ => Problem::from(status),
+    })?;
+    let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
+    let handovers = service.shared.trust.handovers_to(state.certificate.epoch);
+    let mut headers = freshness.consistency("proven");
+    headers.insert("quorate-height", state.header.height.get().into());
+    let json = [(header::CONTENT_TYPE, "application/json")];
+    service.slowly(move |_| Ok((json, headers, file(state, handovers)).into_response())).await
+}

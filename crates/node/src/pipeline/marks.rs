@@ -1,0 +1,247 @@
+//! Makes linearizable reads on behalf of clients that cannot ask the members themselves (X7).
+//!
+//! The node does what an SDK does (X1), but over its links to the other members, so it needs
+//! neither the addresses nor the certificates of their client APIs. It works in rounds. A round has
+//! one nonce, and serves all reads that arrived before it began. However many reads wait, the other
+//! members therefore get one request at a time.
+
+mod wire;
+
+use crate::pipeline::channel::lock;
+use crate::pipeline::shared::Shared;
+use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_network::{Network, Stream};
+use quorate_proof::{Nonce, ReadIndex, ReadMark, TrustRoot};
+use quorate_types::{ReplicaId, Seq, Signature};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+use wire::Frame;
+
+pub(crate) use wire::FEATURE;
+
+/// The least time between the beginnings of two rounds, and between two marks for one peer. It
+/// limits the signatures that a client, or a faulty member, can demand.
+const PACE: Duration = Duration::from_millis(2);
+/// How soon a round asks a silent member again. The member may have been starting or reconnecting.
+const REPEAT: Duration = Duration::from_millis(100);
+
+/// What the rounds need from the node.
+pub(crate) trait Replica {
+    fn trust(&self) -> &TrustRoot;
+    fn me(&self) -> ReplicaId;
+    /// This member's READ-MARK, if it may give one.
+    fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)>;
+    /// The height of the state from which the node answers reads.
+    fn height(&self) -> Seq;
+    /// Changes soon after [`Replica::height`] has grown.
+    fn progress(&self) -> watch::Receiver<Seq>;
+    fn send(&self, to: ReplicaId, frame: Vec<u8>);
+}
+
+/// The [`Replica`] of a running node.
+pub(crate) struct Running<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) network: &'a Network,
+    pub(crate) vote: &'a Ed25519Signer,
+}
+
+impl Replica for Running<'_> {
+    fn trust(&self) -> &TrustRoot {
+        &self.shared.trust
+    }
+
+    fn me(&self) -> ReplicaId {
+        self.shared.me
+    }
+
+    fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)> {
+        let (trust, executed) = (self.trust(), self.shared.read_index()?);
+        let bytes = ReadMark::signed_bytes(&trust.ledger(), trust.members().epoch(), nonce, executed);
+        Some((executed, self.vote.sign(&bytes)))
+    }
+
+    fn height(&self) -> Seq {
+        self.shared.state.read().height()
+    }
+
+    fn progress(&self) -> watch::Receiver<Seq> {
+        self.shared.proven()
+    }
+
+    fn send(&self, to: ReplicaId, frame: Vec<u8>) {
+        self.network.send(to, Stream::Votes, frame.into());
+    }
+}
+
+/// The rounds of one node, and the requests of its peers.
+#[derive(Default)]
+pub(crate) struct Marks {
+    mail: Mutex<Mail>,
+    /// The round that has not begun yet. Its value becomes `true` when it has succeeded.
+    next: Mutex<watch::Sender<bool>>,
+    is_wanted: Notify,
+    is_asked: Notify,
+    is_answered: Notify,
+}
+
+#[derive(Default)]
+struct Mail {
+    /// The connected peers, and whether each one understands the frames of [`wire`].
+    peers: BTreeMap<ReplicaId, bool>,
+    /// The latest request and the latest answer of each peer.
+    asks: BTreeMap<ReplicaId, Nonce>,
+    answers: BTreeMap<ReplicaId, (Nonce, Seq, Signature)>,
+    /// The members with a valid mark in the latest round, and the read index that results.
+    marked: BTreeSet<ReplicaId>,
+    index: Option<Seq>,
+}
+
+impl Marks {
+    /// Records that `peer` has connected with the version text `version`.
+    pub(crate) fn connected(&self, peer: ReplicaId, version: &str) {
+        lock(&self.mail).peers.insert(peer, wire::is_understood_by(version));
+    }
+
+    pub(crate) fn disconnected(&self, peer: ReplicaId) {
+        lock(&self.mail).peers.remove(&peer);
+    }
+
+    /// Takes a frame from `peer` if it concerns marks, and returns whether it does.
+    pub(crate) fn receive(&self, peer: ReplicaId, bytes: &[u8]) -> bool {
+        match Frame::decode(bytes) {
+            None => return false,
+            Some(Frame::Ask(nonce)) => {
+                lock(&self.mail).asks.insert(peer, nonce);
+                self.is_asked.notify_one();
+            }
+            Some(Frame::Mark(nonce, executed, signature)) => {
+                lock(&self.mail).answers.insert(peer, (nonce, executed, signature));
+                self.is_answered.notify_one();
+            }
+        }
+        true
+    }
+
+    /// Resolves once this node has executed every write that was acknowledged before the first
+    /// poll. Without a quorum it never resolves, so the caller must limit the wait.
+    pub(crate) async fn caught_up(&self) {
+        // A round that is running may have collected marks before the caller's write.
+        let mut round = lock(&self.next).subscribe();
+        self.is_wanted.notify_one();
+        if round.wait_for(|has_succeeded| *has_succeeded).await.is_err() {
+            pending::<()>().await;
+        }
+    }
+
+    /// Says what the latest round lacks, on a node whose state is at `height`.
+    pub(crate) fn obstacle(&self, trust: &TrustRoot, height: Seq) -> String {
+        let (mail, members) = (lock(&self.mail), trust.members());
+        match mail.index {
+            Some(index) if index > height => {
+                return format!("it has executed block {height}, but other members report block {index}");
+            }
+            Some(_) => return "the other members did not answer in time".to_owned(),
+            None => {}
+        }
+        let silent = members.iter().filter(|(id, _)| !mail.marked.contains(id)).map(|(id, member)| {
+            let is_older = mail.peers.get(&id) == Some(&false);
+            let note = if is_older { " (its program is too old for such reads: upgrade it)" } else { "" };
+            format!("{}{note}", member.name)
+        });
+        format!(
+            "{} members must report their last block, but there is no answer from {}",
+            members.quorums().strong(),
+            Vec::from_iter(silent).join(", ")
+        )
+    }
+
+    /// Runs the rounds and answers the peers, until the future is dropped.
+    pub(crate) async fn run(&self, replica: &impl Replica) {
+        tokio::join!(self.answer_peers(replica), self.make_rounds(replica));
+    }
+
+    async fn answer_peers(&self, replica: &impl Replica) {
+        loop {
+            self.is_asked.notified().await;
+            let asks = std::mem::take(&mut lock(&self.mail).asks);
+            for (peer, nonce) in asks {
+                if let Some((executed, signature)) = replica.mark(&nonce) {
+                    replica.send(peer, Frame::Mark(nonce, executed, signature).encode());
+                }
+            }
+            sleep(PACE).await;
+        }
+    }
+
+    async fn make_rounds(&self, replica: &impl Replica) {
+        loop {
+            self.is_wanted.notified().await;
+            let (round, begun) = (std::mem::take(&mut *lock(&self.next)), Instant::now());
+            tokio::select! {
+                biased;
+                () = round.closed() => {}
+                () = self.round(replica) => round.send_modify(|has_succeeded| *has_succeeded = true),
+            }
+            sleep_until(begun + PACE).await;
+        }
+    }
+
+    /// Collects marks until this node has reached their read index. The round goes on after a
+    /// quorum has answered, because further marks lower an index that a faulty member has inflated.
+    async fn round(&self, replica: &impl Replica) {
+        let mut nonce = Nonce::default();
+        getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
+        let (trust, mut progress) = (replica.trust(), replica.progress());
+        let (mut index, mut marked) = (ReadIndex::new(nonce), BTreeSet::new());
+        let (mut awaited, mut ask_at) = (BTreeSet::new(), Instant::now());
+        loop {
+            let mut marks = Vec::new();
+            if Instant::now() >= ask_at {
+                ask_at = Instant::now() + REPEAT;
+                awaited = self.ask(replica, nonce, &marked);
+                if !marked.contains(&replica.me()) {
+                    marks.extend(replica.mark(&nonce).map(|mark| (replica.me(), mark)));
+                }
+            }
+            // One request buys a peer one check of a signature.
+            for (peer, (answered, executed, signature)) in std::mem::take(&mut lock(&self.mail).answers) {
+                if answered == nonce && awaited.remove(&peer) {
+                    marks.push((peer, (executed, signature)));
+                }
+            }
+            for (member, (executed, signature)) in marks {
+                let mark = ReadMark { epoch: trust.members().epoch(), member, executed, signature };
+                if index.add(trust, &mark) {
+                    marked.insert(member);
+                }
+            }
+            let needed = index.height(trust);
+            {
+                let mut mail = lock(&self.mail);
+                (mail.marked, mail.index) = (marked.clone(), needed);
+            }
+            if needed.is_some_and(|needed| needed <= replica.height()) {
+                return;
+            }
+            tokio::select! {
+                () = self.is_answered.notified() => {}
+                Ok(()) = progress.changed() => {}
+                () = sleep_until(ask_at) => {}
+            }
+        }
+    }
+
+    /// Sends `nonce` to the peers that can answer and are not `marked`, and returns them.
+    fn ask(&self, replica: &impl Replica, nonce: Nonce, marked: &BTreeSet<ReplicaId>) -> BTreeSet<ReplicaId> {
+        let peers = lock(&self.mail).peers.clone();
+        let able = peers.into_iter().filter(|(peer, understands)| *understands && !marked.contains(peer));
+        able.map(|(peer, _)| peer).inspect(|peer| replica.send(*peer, Frame::Ask(nonce).encode())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;
