@@ -488,6 +488,58 @@ pub struct ReadLocalResponse {
     pub next: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadListRequest {
+    /// 0 for the first page. For later pages, the `height` of the first. If a first page is not the
+    /// last, the node tries to hold its state until the list ends: for up to 30 s between two pages,
+    /// and 10 minutes in all. It holds four states at most. If it does not hold this one, it answers
+    /// from its newest state, so compare the heights of all pages.
+    #[prost(uint64, tag = "5")]
+    pub height: u64,
+    /// The time by the client's own clock, which the answer repeats (X4).
+    #[prost(uint64, tag = "6")]
+    pub asked_ms: u64,
+    #[prost(oneof = "read_list_request::List", tags = "1, 2, 3, 4")]
+    pub list: ::core::option::Option<read_list_request::List>,
+}
+/// Nested message and enum types in `ReadListRequest`.
+pub mod read_list_request {
+    /// Lists the keys that have an expiry time, for a watch that has seen all blocks up to a given one.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct ExpiringSince {
+        #[prost(message, optional, tag = "1")]
+        pub keys: ::core::option::Option<super::read_local_request::KvExpiring>,
+        /// The height and the time of that block.
+        #[prost(uint64, tag = "2")]
+        pub height: u64,
+        #[prost(uint64, tag = "3")]
+        pub block_time_ms: u64,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum List {
+        #[prost(message, tag = "1")]
+        Keys(super::read_local_request::KvScan),
+        #[prost(message, tag = "2")]
+        Topics(super::read_local_request::TopicPage),
+        /// Lists the leases that have not ended. In the answer's `entries`, `key` is a lease's name and
+        /// `value` is the lease, encoded as docs/reference/formats.md describes.
+        #[prost(message, tag = "3")]
+        Leases(super::read_local_request::KvScan),
+        /// Each page of this list comes from the newest state.
+        #[prost(message, tag = "4")]
+        Expiring(ExpiringSince),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPage {
+    #[prost(message, optional, tag = "1")]
+    pub page: ::core::option::Option<ReadLocalResponse>,
+    /// Only for ExpiringSince: a key with the prefix may have expired after the given block, and have
+    /// left the state since. If no page sets this field, the list has every key that was in the state
+    /// after that block and has expired since.
+    #[prost(bool, tag = "2")]
+    pub may_lack: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KvEntry {
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
@@ -1368,6 +1420,29 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "ReadLocal"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads one page of a list, without a proof. Unlike ReadLocal, it can read all pages from the
+        /// state after the same block. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        pub async fn read_list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadListRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListPage>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/ReadList",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "ReadList"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reads keys from the state at a certified block, with proofs of their values or their absence
         /// (X5).
         pub async fn prove_state(
@@ -1761,6 +1836,12 @@ pub mod ledger_server {
             tonic::Response<super::ReadLocalResponse>,
             tonic::Status,
         >;
+        /// Reads one page of a list, without a proof. Unlike ReadLocal, it can read all pages from the
+        /// state after the same block. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        async fn read_list(
+            &self,
+            request: tonic::Request<super::ReadListRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListPage>, tonic::Status>;
         /// Reads keys from the state at a certified block, with proofs of their values or their absence
         /// (X5).
         async fn prove_state(
@@ -2106,6 +2187,49 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadLocalSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/ReadList" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadListSvc<T: Ledger>(pub Arc<T>);
+                    impl<T: Ledger> tonic::server::UnaryService<super::ReadListRequest>
+                    for ReadListSvc<T> {
+                        type Response = super::ListPage;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadListRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::read_list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadListSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

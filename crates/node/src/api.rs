@@ -16,6 +16,7 @@ pub(crate) mod delivery;
 pub(crate) mod expiring;
 pub(crate) mod health;
 pub(crate) mod http;
+pub(crate) mod lists;
 pub(crate) mod members;
 pub(crate) mod outcomes;
 pub(crate) mod pace;

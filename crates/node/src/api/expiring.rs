@@ -41,6 +41,45 @@ pub(crate) fn expiring(
     Ok((entries, Vec::new()))
 }
 
+/// Whether a key may have expired after the block `since`, given as its height and time, without
+/// being in the list. Looks at the expiry records of one page, which ends at the cursor `next`.
+///
+/// An expired key leaves the state in two ways. The ledger removes it together with its record, in
+/// the order of the records, and remembers the last record that it has removed. Or a transaction
+/// writes or deletes the key first, and the record stays.
+pub(crate) fn may_lack(
+    state: &Snapshot,
+    asked: &KvExpiring,
+    next: &[u8],
+    (height, time): (u64, u64),
+) -> io::Result<bool> {
+    if state.time.0 <= time {
+        return Ok(false);
+    }
+    let due_of = |record: &[u8]| record.first_chunk().map_or(u64::MAX, |due| u64::from_be_bytes(*due));
+    let kind = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
+    if state.tree.get(&kind)?.is_some_and(|removed| due_of(removed.get(1..).unwrap_or_default()) > time) {
+        return Ok(true);
+    }
+    for key in state.tree.keys(&kind, &[&kind[..], &asked.after, &[0]].concat()) {
+        let record = &key?[kind.len()..];
+        if !next.is_empty() && record > next {
+            break;
+        }
+        // `due` is the expiry time, rounded up to a multiple of a power of two.
+        let due = due_of(record);
+        let earliest = due & due.wrapping_sub(1);
+        let key = record.get(TIME_BYTES..).unwrap_or_default();
+        if due > time && earliest < state.time.0 && key.starts_with(&asked.prefix) {
+            let stored = state.get(&StateKey::Kv(key))?.and_then(|leaf| StoredValue::from_bytes(&leaf).ok());
+            if stored.is_none_or(|stored| stored.height > height) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
 /// Converts an expiry record, which consists of a time and a key, into an entry of the response.
 /// Returns `None` if the key does not begin with `prefix`, or if the record does not belong to the
 /// key's current expiry time. Adds the size of the key's leaf to `read`.

@@ -89,12 +89,7 @@ impl Service {
                     .collect();
             }
             Query::KvList(_) | Query::KvKeys(_) => unreachable!("these queries are answered by scans"),
-            Query::KvScan(KvScan { prefix, after, limit, without_values }) => {
-                let page = state.kv_scan(&prefix, after.as_deref(), max_entries(limit), !without_values);
-                let page = self.or_stop(page)?;
-                response.entries = page.entries.into_iter().map(kv_entry).collect();
-                (response.more, response.next) = (Some(page.next.is_some()), page.next.unwrap_or_default());
-            }
+            Query::KvScan(scan) => self.or_stop(add_keys(&state, &scan, &mut response))?,
             Query::KvExpiring(asked) => {
                 (response.entries, response.next) =
                     self.or_stop(expiring(&state, &asked, max_entries(asked.limit)))?;
@@ -108,15 +103,7 @@ impl Service {
                 (response.topics, response.more) =
                     self.or_stop(topic_page(&state, &prefix, None, max_entries(limit)))?;
             }
-            Query::TopicPage(TopicPage { prefix, after, limit }) => {
-                let after = Some(&after[..]).filter(|after| !after.is_empty());
-                let page = |limit| self.or_stop(topic_page(&state, &prefix, after, limit));
-                (response.topics, response.more) = page(max_entries(limit))?;
-                // The client could not ask for what follows the empty topic.
-                if response.topics.last().is_some_and(|last| last.topic.is_empty()) {
-                    (response.topics, response.more) = page(2)?;
-                }
-            }
+            Query::TopicPage(page) => self.or_stop(add_topics(&state, &page, &mut response))?,
             Query::TopicRead(read) => {
                 let (leaf, height) = (self.or_stop(state.topic(&read.topic))?, state.height);
                 response.more = Some(false);
@@ -170,6 +157,33 @@ fn query_text(query: &Query) -> Value {
         Query::Session(asked) => ("session-of", &asked.sender),
     };
     json!({ field: access_log::text(name) })
+}
+
+/// Puts one page of keys into `response`.
+pub(super) fn add_keys(
+    state: &Snapshot,
+    KvScan { prefix, after, limit, without_values }: &KvScan,
+    response: &mut v1::ReadLocalResponse,
+) -> io::Result<()> {
+    let page = state.kv_scan(prefix, after.as_deref(), max_entries(*limit), !without_values)?;
+    response.entries = page.entries.into_iter().map(kv_entry).collect();
+    (response.more, response.next) = (Some(page.next.is_some()), page.next.unwrap_or_default());
+    Ok(())
+}
+
+/// Puts one page of topics into `response`.
+pub(super) fn add_topics(
+    state: &Snapshot,
+    TopicPage { prefix, after, limit }: &TopicPage,
+    response: &mut v1::ReadLocalResponse,
+) -> io::Result<()> {
+    let after = Some(&after[..]).filter(|after| !after.is_empty());
+    (response.topics, response.more) = topic_page(state, prefix, after, max_entries(*limit))?;
+    // The client could not ask for what follows the empty topic.
+    if response.topics.last().is_some_and(|last| last.topic.is_empty()) {
+        (response.topics, response.more) = topic_page(state, prefix, after, 2)?;
+    }
+    Ok(())
 }
 
 /// Returns up to `limit` topics, and whether more topics remain.

@@ -128,6 +128,13 @@ impl Ledger for Service {
         Self::read_local(self, request.into_inner()).await.map(Response::new)
     }
 
+    async fn read_list(
+        &self,
+        request: Request<v1::ReadListRequest>,
+    ) -> Result<Response<v1::ListPage>, Status> {
+        self.slowly(|service| service.list_page(request.into_inner())).await.map(Response::new)
+    }
+
     async fn prove_state(
         &self,
         request: Request<v1::ProveStateRequest>,

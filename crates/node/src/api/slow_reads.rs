@@ -4,6 +4,7 @@
 use crate::api::access_log;
 use crate::api::budget::Call;
 use crate::api::http::json::expiry_tables::ExpiryTables;
+use crate::api::lists::held::HeldStates;
 use crate::api::receipts::Receipts;
 use crate::api::service::Service;
 use quorate_storage::blocks::ProvenHeader;
@@ -20,6 +21,7 @@ pub(crate) struct Reading {
     threads: Arc<Semaphore>,
     pub(super) receipts: Mutex<Receipts>,
     pub(super) expiry_tables: Arc<ExpiryTables>,
+    pub(super) held_states: Arc<Mutex<HeldStates>>,
     /// The header with which a state was last proven.
     pub(super) last_proven: Mutex<Option<ProvenHeader>>,
 }
@@ -31,6 +33,7 @@ impl Default for Reading {
             threads,
             receipts: Mutex::default(),
             expiry_tables: Arc::default(),
+            held_states: Arc::default(),
             last_proven: Mutex::default(),
         }
     }

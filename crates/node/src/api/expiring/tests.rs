@@ -10,6 +10,11 @@ use std::sync::Arc;
 /// Returns a ledger with one block, which writes expiring keys at ledger time 1000. Each entry of
 /// `keys` is a key and its time to live in milliseconds.
 fn machine(keys: &[(&str, u64)]) -> Machine {
+    machine_with(keys, None)
+}
+
+/// Like [`machine`]. `later` is the time and the operations of a second block.
+fn machine_with(keys: &[(&str, u64)], later: Option<(u64, Vec<Operation>)>) -> Machine {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([id + 10; 32]));
     let members = (1..5).map(member).collect();
     let genesis =
@@ -20,19 +25,22 @@ fn machine(keys: &[(&str, u64)]) -> Machine {
         let put = Operation::Put { key: key.clone(), value: b"v".to_vec() };
         [put, Operation::Expire { key, lasts_ms: *lasts_ms }]
     };
-    let transaction = Transaction {
-        ledger: genesis_ledger_id(&genesis),
-        sender: PublicKey([9; 32]),
-        session: SessionId::new(0),
-        number: Number::new(0),
-        valid_until: LedgerTime(2_000),
-        app: operation::APP.to_owned(),
-        payload: Operations(keys.iter().flat_map(put).collect()).to_payload(),
-    };
-    let signed = SignedTransaction { transaction, signature: Signature([0; 64]) };
-    let batch = Batch { time: LedgerTime(1_000), transactions: vec![signed] };
-    let next = machine.height().next();
-    machine.execute(next, Some(Arc::new(HashedBatch::new(Arc::new(batch)))));
+    let first = (1_000, keys.iter().flat_map(put).collect());
+    for (number, (time, operations)) in (0..).zip([first].into_iter().chain(later)) {
+        let transaction = Transaction {
+            ledger: genesis_ledger_id(&genesis),
+            sender: PublicKey([9; 32]),
+            session: SessionId::new(0),
+            number: Number::new(number),
+            valid_until: LedgerTime(time + 1_000),
+            app: operation::APP.to_owned(),
+            payload: Operations(operations).to_payload(),
+        };
+        let signed = SignedTransaction { transaction, signature: Signature([0; 64]) };
+        let batch = Batch { time: LedgerTime(time), transactions: vec![signed] };
+        let next = machine.height().next();
+        machine.execute(next, Some(Arc::new(HashedBatch::new(Arc::new(batch)))));
+    }
     machine
 }
 
@@ -63,4 +71,22 @@ fn a_key_whose_time_to_live_was_shortened_is_listed_once() {
         let found: Vec<_> = entries.iter().map(|entry| (&entry.key[..], entry.expires_ms)).collect();
         assert_eq!(found, [(&b"k"[..], Some(1_000 + shorter))]);
     }
+}
+
+#[test]
+fn the_list_says_whether_an_expired_key_may_have_left_it() {
+    let put = |key: &str| Operation::Put { key: key.into(), value: Vec::new() };
+    // The key expires at 1,810, and its record is due at 1,920.
+    let lacks = |time, operations| {
+        let state = machine_with(&[("k", 810)], Some((time, operations))).state().snapshot();
+        let is_listed = !expiring(&state, &KvExpiring::default(), 10).unwrap().0.is_empty();
+        assert!(!may_lack(&state, &KvExpiring::default(), &[], (2, time)).unwrap(), "no block has followed");
+        (is_listed, may_lack(&state, &KvExpiring::default(), &[], (1, 1_000)).unwrap())
+    };
+    assert_eq!(lacks(3_000, Vec::new()), (true, false), "no write has removed it");
+    assert_eq!(lacks(1_850, vec![put("other")]), (true, false), "its record is not due");
+    assert_eq!(lacks(3_000, vec![put("other")]), (false, true));
+    assert_eq!(lacks(1_850, vec![put("k")]), (false, true));
+    assert_eq!(lacks(1_850, vec![Operation::Delete { key: b"k".to_vec() }]), (false, true));
+    assert_eq!(lacks(1_100, vec![put("k")]), (false, false), "it cannot have expired");
 }

@@ -1,0 +1,99 @@
+//! Answers `ReadList`: pages of keys, topics and leases that all come from one state.
+
+pub(super) mod held;
+
+use crate::api::access_log;
+use crate::api::expiring::{expiring, may_lack};
+use crate::api::reads::{add_keys, add_topics, max_entries};
+use crate::api::service::Service;
+use crate::pipeline::channel::lock;
+use quorate_api::v1;
+use quorate_api::v1::read_list_request::List;
+use quorate_api::v1::read_local_request::KvScan;
+use quorate_ledger::Snapshot;
+use quorate_types::{Lease, StateKey};
+use serde_json::{Value, json};
+use std::io;
+use std::time::Instant;
+use tonic::Status;
+
+/// How many leases the node examines for one page, including those that have ended.
+const EXAMINED_LEASES: usize = 2_048;
+
+impl Service {
+    /// Reads one page. This is a slow read.
+    pub(crate) fn list_page(&self, asked: v1::ReadListRequest) -> Result<v1::ListPage, Status> {
+        let list = asked.list.ok_or_else(|| Status::invalid_argument("the request names no list"))?;
+        access_log::reads(|| list_text(&list));
+        let (newest, response) = self.begin_read()?;
+        let response = v1::ReadLocalResponse { asked_ms: asked.asked_ms, ..response };
+        let (states, may_hold) = (&self.reading.held_states, !matches!(list, List::Expiring(_)));
+        let held = if may_hold { lock(states).get(asked.height, Instant::now()) } else { None };
+        // An error in an old state must not stop the node. If the disk is broken, reading the
+        // newest state will show that.
+        if let Some(Ok(found)) = held.map(|state| page(&state, &list, response.clone())) {
+            if !goes_on(&found) {
+                lock(states).release(asked.height);
+            }
+            return Ok(found);
+        }
+        let found = self.or_stop(page(&newest, &list, response))?;
+        if may_hold && asked.height == 0 && goes_on(&found) {
+            held::hold(states, newest);
+        }
+        Ok(found)
+    }
+}
+
+fn goes_on(found: &v1::ListPage) -> bool {
+    found.page.as_ref().is_some_and(|page| page.more == Some(true))
+}
+
+fn page(state: &Snapshot, list: &List, mut page: v1::ReadLocalResponse) -> io::Result<v1::ListPage> {
+    (page.height, page.block_time_ms) = (state.height.get(), state.time.0);
+    let mut lacks = false;
+    match list {
+        List::Keys(scan) => add_keys(state, scan, &mut page)?,
+        List::Topics(topics) => add_topics(state, topics, &mut page)?,
+        List::Leases(scan) => add_leases(state, scan, &mut page)?,
+        List::Expiring(since) => {
+            let keys = since.keys.clone().unwrap_or_default();
+            (page.entries, page.next) = expiring(state, &keys, max_entries(keys.limit))?;
+            page.more = Some(!page.next.is_empty());
+            lacks = may_lack(state, &keys, &page.next, (since.height, since.block_time_ms))?;
+        }
+    }
+    Ok(v1::ListPage { page: Some(page), may_lack: lacks })
+}
+
+fn add_leases(state: &Snapshot, scan: &KvScan, page: &mut v1::ReadLocalResponse) -> io::Result<()> {
+    let kind = StateKey::Lease(&[]).to_bytes();
+    let from = scan.after.as_ref().map(|after| [&kind, &after[..], &[0]].concat()).unwrap_or_default();
+    let leaves = state.tree.leaves(&StateKey::Lease(&scan.prefix).to_bytes(), &from);
+    let mut last = Vec::new();
+    page.more = Some(false);
+    for (examined, leaf) in leaves.enumerate() {
+        if examined == EXAMINED_LEASES || page.entries.len() == max_entries(scan.limit) {
+            (page.more, page.next) = (Some(true), last);
+            break;
+        }
+        let (mut key, value) = leaf?;
+        last = key.split_off(kind.len());
+        if let Some(lease) = Lease::from_bytes(&value).ok().filter(|lease| lease.holds_at(state.time)) {
+            let (key, expires_ms) = (last.clone(), Some(lease.expires.0));
+            page.entries.push(v1::KvEntry { key, value, expires_ms, ..v1::KvEntry::default() });
+        }
+    }
+    Ok(())
+}
+
+/// Describes `list` for the access log.
+fn list_text(list: &List) -> Value {
+    let (field, prefix) = match list {
+        List::Keys(scan) => ("keys", &scan.prefix[..]),
+        List::Topics(topics) => ("topics", &topics.prefix[..]),
+        List::Leases(scan) => ("leases", &scan.prefix[..]),
+        List::Expiring(since) => ("expiring-keys", since.keys.as_ref().map_or(&[][..], |keys| &keys.prefix)),
+    };
+    json!({ field: access_log::text(prefix) })
+}
