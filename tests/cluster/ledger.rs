@@ -2,12 +2,15 @@
 
 mod grpc;
 mod guides;
+mod habits;
 pub(crate) mod http;
 mod http_answers;
 pub(crate) mod imitations;
+mod lists;
 mod lost_rights;
 mod many_clients;
 pub(crate) mod outcomes;
+mod pruned;
 mod readers;
 mod reads;
 mod recipes;

@@ -12,4 +12,5 @@ mod in_process;
 mod links;
 mod locks;
 mod memory;
+mod outage;
 mod unseen;

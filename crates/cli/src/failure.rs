@@ -196,6 +196,13 @@ impl From<ClientError> for Failure {
             }
             ClientError::Unreachable(why) => failure.fix(unreachable_fix(&why)).why(why),
             ClientError::Endpoint(error) => error.into(),
+            ClientError::NotCurrent(_) => failure
+                .what(error.to_string())
+                .why("too few replicas run, or this command knows the gateways of too few")
+                .fix("see which replicas answer: quorate status; name more gateways with --endpoint")
+                .fix(
+                    "kv get and topic read can do with one gateway, and an older block: --consistency proven",
+                ),
             ClientError::NoKey => failure
                 .what("there is no key to sign with")
                 .why("no key was given, and there is no testnet here")

@@ -1,15 +1,16 @@
 //! Submits transactions and reports their outcomes, for all commands that write.
 
-use crate::checks::has_keys;
+use crate::checks::{has_keys, named};
+use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::options::duration;
-use crate::output::{bytes, short, time, to_stderr};
+use crate::options::{duration, fence};
+use crate::output::{bytes, time, to_stderr};
 use clap::Args;
 use quorate_client::{
-    Client, ErrorCode, Lease, Operation, OperationOutput, Operations, Outcome, ProvenOutcome,
+    Client, ClientError, ErrorCode, Lease, Operation, OperationOutput, Operations, Outcome, ProvenOutcome,
     TransactionResult,
 };
 use quorate_crypto::public_key_to_text;
@@ -28,6 +29,25 @@ pub(crate) struct Write {
     pub(crate) receipt: Option<PathBuf>,
 }
 
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Fence {
+    /// Fail unless the lock NAME is still held with this fencing token
+    #[arg(long, value_name = "NAME:TOKEN", value_parser = fence)]
+    fence: Option<(String, u64)>,
+}
+
+impl Fence {
+    /// Puts the check of the fencing token, if there is one, before `operations`.
+    pub(crate) fn before(self, operations: impl IntoIterator<Item = Operation>) -> Result<Operations> {
+        if let Some((name, _)) = &self.fence {
+            named("name of the lock", name.as_bytes())?;
+        }
+        let guard = self.fence.map(|(name, fence)| Operation::Guard { name: name.into_bytes(), fence });
+        Ok(Operations(guard.into_iter().chain(operations).collect()))
+    }
+}
+
 /// A committed transaction, and how long it took.
 pub(crate) struct Committed {
     pub(crate) done: ProvenOutcome,
@@ -39,6 +59,16 @@ pub(crate) struct Committed {
 pub(crate) async fn write(context: &Context, write: &Write, operations: Operations) -> Result<Committed> {
     let client = context.client(Some(write.valid_for)).await?;
     has_keys(&client)?;
+    write_with(context, &client, write, operations).await
+}
+
+/// Like [`write()`], for a command that has a client already.
+pub(crate) async fn write_with(
+    context: &Context,
+    client: &Client,
+    write: &Write,
+    operations: Operations,
+) -> Result<Committed> {
     let start = Instant::now();
     let outcome = with_progress(context, client.execute(&operations)).await?;
     let took = start.elapsed();
@@ -54,7 +84,7 @@ pub(crate) async fn write(context: &Context, write: &Write, operations: Operatio
     }
     match settled(write.receipt.as_deref(), outcome) {
         Ok(done) => Ok(Committed { done, took }),
-        Err(failure) => Err(with_sender(&client, failure).await),
+        Err(failure) => Err(with_sender(client, failure).await),
     }
 }
 
@@ -91,6 +121,15 @@ pub(crate) fn settled(path: Option<&Path>, outcome: Outcome) -> Result<ProvenOut
 /// proof.
 pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
     let (Some(path), Some(text)) = (path, outcome.to_file()) else { return Ok(()) };
+    // Whoever checked this receipt would read "valid  committed", and take that for the outcome.
+    if let Outcome::Superseded(done) = outcome
+        && done.receipt.transaction.transaction.operations().is_some_and(|operations| operations.0.is_empty())
+    {
+        let id = done.verified.id;
+        return Err(Failure::new(ErrorCode::Superseded).txid(id).what("only an empty transaction has a receipt").why(
+            format!("it took the number, and this command saves its receipt: quorate tx status {id} --receipt FILE"),
+        ));
+    }
     std::fs::write(path, text).map_err(|error| match outcome {
         Outcome::Committed(done) => {
             let id = done.verified.id;
@@ -107,7 +146,7 @@ pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
 /// Awaits `work`. On a terminal, prints a progress note after 0.3 s and another after 3 s.
 pub(crate) async fn with_progress<T>(
     context: &Context,
-    work: impl Future<Output = Result<T, quorate_client::ClientError>>,
+    work: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T> {
     use std::io::IsTerminal;
     tokio::pin!(work);
@@ -268,7 +307,7 @@ pub(crate) fn line(committed: &Committed) -> String {
         verified.height,
         verified.index,
         committed.took.as_millis(),
-        short(&verified.id.to_string())
+        verified.id
     )
 }
 
@@ -299,7 +338,7 @@ pub(crate) fn void_text(reason: VoidReason) -> &'static str {
 pub(crate) fn txid(text: &str) -> Result<TransactionId> {
     text.parse().map_err(|_| {
         Failure::input(format!("{text:?} is not a transaction id"), "an id has 64 hex digits")
-            .fix("give the whole id; commands print it with -o json")
+            .fix("give the whole id, as the command that wrote has printed it")
     })
 }
 
@@ -308,12 +347,26 @@ pub(crate) fn to_hex(signed: &SignedTransaction) -> String {
     hex::encode([&signed.transaction.signed_bytes()[..], &signed.signature.0[..]].concat())
 }
 
-/// Resends `signed`, the local copy of an earlier transaction, and waits for the outcome. The
-/// ledger executes the transaction at most once.
-pub(crate) async fn resubmit(
+/// Sends `signed`, perhaps not for the first time, and waits for the outcome. The ledger executes the
+/// transaction at most once.
+///
+/// A proof of expiry needs a block after the transaction's deadline, and an idle ledger makes none. So
+/// if the user wants a proof and the deadline has passed, an empty transaction makes that block first.
+pub(crate) async fn submit_signed(
     context: &Context,
     client: &Client,
     signed: SignedTransaction,
+    wants_proof: bool,
 ) -> Result<Outcome> {
-    with_progress(context, client.submit(signed)).await
+    let submitted = async {
+        if wants_proof
+            && signed.transaction.valid_until.0 < wall_ms()
+            && matches!(client.expiry(&signed).await, Err(ClientError::TooOld(_)))
+        {
+            // If this fails, the submission below reports why.
+            let _ = client.execute(&Operations::default()).await;
+        }
+        client.submit(signed).await
+    };
+    with_progress(context, submitted).await
 }

@@ -1,35 +1,46 @@
 //! Paginates lists that do not fit into a single gateway response.
 
 use crate::context::Context;
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::output::List;
+use clap::Args;
 use quorate_client::v1::ReadLocalResponse;
-use quorate_client::v1::read_local_request::Query;
-use quorate_client::{Client, ClientError, LocalRead};
-use quorate_types::ErrorCode;
+use quorate_client::v1::read_local_request::KvScan;
+use quorate_client::{ClientError, ListHeights, LocalRead, Pager};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
-
-/// The pages of one list can come from different gateways, and a gateway may not yet have reached
-/// the height at which the first page was read. This is how long a command waits for that gateway
-/// to catch up.
-const BEHIND_LIMIT: Duration = Duration::from_secs(5);
-/// The delay before a request is retried because the gateway was behind.
-const BEHIND_PAUSE: Duration = Duration::from_millis(50);
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 
 /// The largest number of entries that one request asks for. A gateway returns fewer if the response
 /// would be too large.
 const PAGE: usize = 1_000;
 
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Prefix {
+    /// List only names with this prefix
+    #[arg(value_name = "PREFIX")]
+    begins_with: Option<OsString>,
+    /// The same as PREFIX
+    #[arg(long, conflicts_with = "begins_with")]
+    prefix: Option<OsString>,
+}
+
+impl Prefix {
+    pub(crate) fn into_vec(self) -> Vec<u8> {
+        self.begins_with.or(self.prefix).unwrap_or_default().into_vec()
+    }
+}
+
 /// A function that returns the list of entries within a response.
 type Entries<E> = fn(&mut ReadLocalResponse) -> &mut Vec<E>;
 
 /// A list that a command reads page by page.
-pub(crate) struct Pages<E, Q, A> {
+pub(crate) struct Pages<E, S, Q, A> {
+    /// What `ask` reads from.
+    pub(crate) pager: S,
     /// The gateway that sent the first page.
     pub(crate) endpoint: String,
-    /// The height at which the first page was read. Later pages may be read at greater heights.
-    pub(crate) height: u64,
     /// The last entry that [`Pages::next`] has returned.
     pub(crate) last: Option<E>,
     /// Whether the list has more entries than the user's limit allows the command to print.
@@ -44,22 +55,28 @@ pub(crate) struct Pages<E, Q, A> {
     entries: Entries<E>,
 }
 
-impl<E, Q, A> Pages<E, Q, A>
+impl<E, S, R, Q, A> Pages<E, S, Q, A>
 where
     E: Clone + PartialEq,
-    Q: Fn(Option<&E>, u32) -> Query,
-    A: AsyncFnMut(Query) -> Result<LocalRead>,
+    Q: Fn(Option<&E>, u32) -> R,
+    A: AsyncFnMut(&mut S, R) -> Result<LocalRead>,
 {
     /// Requests the first page of a list. `limit` caps the total number of entries. `query` builds
     /// each request; its arguments are the last entry read and the page size. `ask` sends the
     /// request.
-    pub(crate) async fn begin(limit: Option<u32>, query: Q, mut ask: A, entries: Entries<E>) -> Result<Self> {
+    pub(crate) async fn begin(
+        mut pager: S,
+        limit: Option<u32>,
+        query: Q,
+        mut ask: A,
+        entries: Entries<E>,
+    ) -> Result<Self> {
         let left = limit.map_or(usize::MAX, |limit| limit as usize);
-        let LocalRead { endpoint, answer } = ask(query(None, page_size(left))).await?;
-        let (height, first) = (answer.height, Some(answer));
+        let LocalRead { endpoint, answer } = ask(&mut pager, query(None, page_size(left))).await?;
+        let first = Some(answer);
         Ok(Self {
+            pager,
             endpoint,
-            height,
             last: None,
             more: false,
             first,
@@ -78,7 +95,7 @@ where
             None if self.has_ended => return Ok(None),
             None => {
                 let request = (self.query)(self.last.as_ref(), page_size(self.left));
-                not_before(self.height, &request, &mut self.ask).await?
+                (self.ask)(&mut self.pager, request).await?.answer
             }
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
@@ -98,15 +115,14 @@ where
     }
 }
 
-/// Sends `query`. A scan that meets only expired keys returns an empty page, so this function follows
-/// the cursor until it has a key or the list ends. The answer has the lowest height of those pages.
-pub(crate) async fn some_keys(client: &Client, mut query: Query) -> Result<LocalRead> {
-    let mut height = u64::MAX;
+/// Sends `scan` with `ask`. A scan that meets only expired keys or leases returns an empty page, so
+/// this function follows the cursor until it has an entry or the list ends.
+pub(crate) async fn some_keys(
+    mut scan: KvScan,
+    mut ask: impl AsyncFnMut(KvScan) -> Result<LocalRead, ClientError>,
+) -> Result<LocalRead> {
     loop {
-        let mut read = client.read_local(query.clone()).await?;
-        height = height.min(read.answer.height);
-        read.answer.height = height;
-        let Query::KvScan(scan) = &mut query else { return Ok(read) };
+        let read = ask(scan.clone()).await?;
         if !read.answer.entries.is_empty() || read.answer.more != Some(true) {
             return Ok(read);
         }
@@ -124,37 +140,42 @@ fn page_size(left: usize) -> u32 {
     u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
 }
 
-/// Retries `request` until a gateway answers at `height` or above. An older state may lack entries
-/// that exist at `height`.
-async fn not_before(
-    height: u64,
-    request: &Query,
-    ask: &mut impl AsyncFnMut(Query) -> Result<LocalRead>,
-) -> Result<ReadLocalResponse> {
-    let begun = Instant::now();
-    loop {
-        let read = ask(request.clone()).await?;
-        if read.answer.height >= height {
-            return Ok(read.answer);
-        }
-        if begun.elapsed() > BEHIND_LIMIT {
-            return Err(Failure::new(ErrorCode::TooOld)
-                .what("the list is not complete")
-                .why(format!("{} has not reached block {height}, at which the list began", read.endpoint))
-                .fix("run the command again"));
-        }
-        tokio::time::sleep(BEHIND_PAUSE).await;
+/// Says where a list without a proof comes from, and returns the JSON fields that say the same.
+pub(crate) fn source(context: &Context, schema: &str, endpoint: &str, pager: &Pager) -> Value {
+    let height = pager.heights().first;
+    let worth =
+        if pager.is_current() { "current, but not proven" } else { "not proven, and perhaps not current" };
+    context.output.note(format!("local: state of {endpoint} at block {height}; {worth}"));
+    json!({ "schema": schema, "height": height, "consistency": "local", "current": pager.is_current() })
+}
+
+/// Adds to `document` from which blocks its list comes, and warns if they are several.
+pub(crate) fn tell_heights(context: &Context, document: &mut Value, heights: ListHeights) {
+    let ListHeights { first, last, .. } = heights;
+    document["snapshot"] = json!(heights.is_snapshot());
+    (document["first_height"], document["last_height"]) = (json!(first), json!(last));
+    if !heights.is_snapshot() {
+        context.output.loud().note(format!(
+            "warning: the list is not one moment: its parts come from blocks {first} to {last}, so it may \
+             show a transaction only in part. To get one moment, run the command again, or while no \
+             client writes"
+        ));
     }
 }
 
-/// Finishes printing a list. If entries remain, tells the user how to get them, as [`tell_rest`]
-/// does. `list` is `None` if the command prints raw output.
-pub(crate) fn end(context: &Context, list: Option<List<'_>>, option: &str, next: Option<(Value, String)>) {
+/// Finishes printing a list that comes from the blocks `heights`. If entries remain, tells the user how
+/// to get them, as [`tell_rest`] does. `list` is `None` if the command prints raw output.
+pub(crate) fn end(
+    context: &Context,
+    (list, heights): (Option<List<'_>>, ListHeights),
+    option: &str,
+    next: Option<(Value, String)>,
+) {
+    let mut tail = json!({});
+    tell_heights(context, &mut tail, heights);
+    tell_rest(context, &mut tail, option, next);
     if let Some(list) = list {
-        list.end(&json!({ "more": next.is_some(), "next": next.as_ref().map(|(value, _)| value) }));
-    }
-    if let Some((_, text)) = next {
-        note_rest(context, option, &text);
+        list.end(&tail);
     }
 }
 
@@ -170,13 +191,9 @@ pub(crate) fn tell_rest(
     document["more"] = Value::Bool(next.is_some());
     document["next"] = Value::Null;
     if let Some((value, text)) = next {
-        note_rest(context, option, &text);
+        context.output.note(format!("the list goes on; to see the next part, add: {option} {text}"));
         document["next"] = value;
     }
-}
-
-fn note_rest(context: &Context, option: &str, text: &str) {
-    context.output.note(format!("the list goes on; to see the next part, add: {option} {text}"));
 }
 
 #[cfg(test)]
@@ -197,15 +214,9 @@ mod tests {
                 topic: Vec::new(),
             })
         };
-        let (mut asked, mut is_behind) = (0, false);
-        let ask = async |query| {
+        let ask = async |asked: &mut usize, query| {
             let Query::TopicRead(TopicRead { from, limit, .. }) = query else { panic!("another query") };
-            // Simulate one empty answer from a lagging gateway.
-            is_behind = asked == 1 && !is_behind;
-            if is_behind {
-                return Ok(LocalRead { endpoint: String::new(), answer: ReadLocalResponse::default() });
-            }
-            asked += 1;
+            *asked += 1;
             let until = length.min(from + u64::from(limit.min(400)));
             let topic_entries =
                 (from..until).map(|index| TopicEntry { index, ..TopicEntry::default() }).collect();
@@ -214,14 +225,14 @@ mod tests {
             Ok(LocalRead { endpoint: String::new(), answer })
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
-        let pages = Pages::begin(limit, page, ask, |answer| &mut answer.topic_entries);
+        let pages = Pages::begin(0, limit, page, ask, |answer| &mut answer.topic_entries);
         let (mut pages, mut entries) = (runtime.block_on(pages).expect("a list"), Vec::new());
         while let Some(page) = runtime.block_on(pages.next()).expect("a page") {
             assert!(page.len() <= 400, "a page has the entries of only one answer");
             entries.extend(page);
         }
         assert!(entries.iter().zip(0..).all(|(entry, index)| entry.index == index), "in order, without gaps");
-        (entries.len(), pages.more, asked)
+        (entries.len(), pages.more, pages.pager)
     }
 
     #[test]

@@ -53,8 +53,16 @@ pub(crate) const SENDER: Fields = &[("sender?", "string"), ("sender_name?", "any
 /// The fields of a list. `more` says whether the list continues. To continue a list of keys or
 /// topics, the user passes `next` to `--after`. For topic entries and blocks, the option is
 /// `--from`.
-pub(crate) const LIST: Fields =
-    &[("height", "integer"), ("consistency", "string"), ("more", "boolean"), ("next", "any")];
+pub(crate) const LIST: Fields = &[
+    ("height", "integer"),
+    ("consistency", "string"),
+    ("current", "boolean"),
+    ("snapshot", "boolean"),
+    ("first_height", "integer"),
+    ("last_height", "integer"),
+    ("more", "boolean"),
+    ("next", "any"),
+];
 
 fn fragment(kind: &str) -> Value {
     match kind {
@@ -98,8 +106,12 @@ fn document_schema(name: &str, fields: impl Iterator<Item = &'static (&'static s
 fn transaction_schema() -> Value {
     let bytes = fragment("bytes");
     let operation = |name: &str, fields: &[&str]| {
+        // A number may also be text, because many JSON libraries round large numbers.
+        let count = |least| json!({ "type": ["integer", "string"], "minimum": least, "pattern": "^[0-9]+$" });
         let form = |field: &str| match field {
-            "lasts-ms" => json!({ "type": "integer", "minimum": 1 }),
+            "lasts-ms" => count(1),
+            "fence" => count(0),
+            "expect" => json!({ "oneOf": [bytes, { "type": "null" }] }),
             "holder" => json!({ "type": "string", "pattern": "^[0-9a-fA-F]{32}$" }),
             _ => bytes.clone(),
         };

@@ -1,23 +1,25 @@
 //! Follows the ledger, for `kv watch`, `topic watch` and `block watch`.
 
 use crate::context::Context;
-use crate::failure::{Result, tls_fix};
+use crate::failure::{Failure, Result, tls_fix};
 use crate::key_names::KeyNames;
 use clap::Args;
-use quorate_client::{Client, ClientError, PublicKey, VerifiedBlock};
+use quorate_client::{Client, ClientError, Freshness, PublicKey, StateKey, VerifiedBlock};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, Args)]
 #[group(skip)]
 pub(crate) struct Watch {
     /// Start at the block with this height (1 or more); by default, start at the next new block
-    #[arg(long, value_name = "HEIGHT")]
+    #[arg(long = "from-block", visible_alias = "from", value_name = "HEIGHT")]
     pub(crate) from: Option<u64>,
     /// End after the first result
     #[arg(long)]
     pub(crate) once: bool,
 }
 
+/// How long a watch waits for a quorum to say which block is the newest.
+const QUORUM_WAIT: Duration = Duration::from_secs(2);
 /// How long to wait before trying again when no gateway can be reached.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a watch says again that no gateway can be reached.
@@ -25,14 +27,25 @@ const REMINDER: Duration = Duration::from_secs(60);
 
 /// The height of the first block to look at.
 pub(crate) async fn first_height(client: &Client, watch: Watch) -> Result<u64> {
-    match watch.from {
-        Some(from) => Ok(from),
-        None => match client.block(0).await {
-            Ok(newest) => Ok(newest.header.height.get() + 1),
-            Err(ClientError::NotFound(_)) => Ok(1),
-            Err(error) => Err(error.into()),
-        },
+    if let Some(from) = watch.from {
+        return Ok(from);
     }
+    // A single gateway may be far behind. It could also invent a block, to make the watch skip those
+    // before it. So its word is the last resort.
+    let (hasty, keys) = (client.with_timeout(QUORUM_WAIT), [StateKey::Registry]);
+    let proven = match hasty.read_current(&keys).await {
+        Err(_) => client.read_proven(&keys, Freshness::default()).await,
+        current => current,
+    };
+    let newest = match proven {
+        Ok(proven) => proven.state.header.height.get(),
+        Err(_) => match client.block(0).await {
+            Ok(block) => block.header.height.get(),
+            Err(ClientError::NotFound(_)) => 0,
+            Err(error) => return Err(error.into()),
+        },
+    };
+    Ok(newest.saturating_add(1))
 }
 
 /// The clients that sent the transactions of a block.
@@ -90,6 +103,11 @@ pub(crate) async fn after_outages<T>(
                     }
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            Err(error) if error.is_pruned() => {
+                return Err(Failure::from(error)
+                    .fix("read the present state, and watch from the block after it: --from-block HEIGHT")
+                    .fix("or ask a replica that keeps all blocks: --endpoint URL"));
             }
             done => return Ok(done?),
         }

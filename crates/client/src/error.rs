@@ -131,13 +131,14 @@ pub enum ClientError {
     /// No gateway has a certified block that is new enough.
     #[error("no gateway has a certified block that is new enough: {0}")]
     TooOld(String),
-    /// None of the gateways has the requested data.
+    /// None of the gateways has the requested data. [`ClientError::is_pruned`] tells whether they
+    /// have removed it.
     #[error("{0}")]
     NotFound(String),
     /// Too few members answered a linearizable read. The field is the quorum size.
     #[error(
         "fewer than {0} members answered, so the read cannot be proven current; the client must know and \
-         reach the gateways of {0} members, or read in a transaction"
+         reach the gateways of {0} members"
     )]
     NotCurrent(usize),
     /// The client tried to prove that a transaction expired, but the ledger's state does not show
@@ -172,7 +173,36 @@ impl From<TrustFileError> for ClientError {
 /// too large.
 pub(crate) const TRANSACTION: &str = "the transaction";
 
+/// How the text of [`ClientError::NotFound`] begins if the data was pruned. A variant of its own
+/// would break programs that match all variants.
+const PRUNED: &str = "the block was removed: ";
+
+/// Whether a gateway's `refusal` says that it has pruned a block, or joined after it.
+pub(crate) fn says_pruned(refusal: &str) -> bool {
+    refusal.contains("has removed")
+}
+
+/// The first block that a gateway still has, if its `refusal` names one.
+pub(crate) fn first_kept(refusal: &str) -> Option<u64> {
+    refusal.split_once("it has the blocks from ")?.1.split(' ').next()?.parse().ok()
+}
+
 impl ClientError {
+    pub(crate) fn pruned(why: &str) -> Self {
+        Self::NotFound(format!("{PRUNED}{why}"))
+    }
+
+    /// The error for a gateway's `refusal` to send something that it lacks.
+    pub(crate) fn lacking(refusal: String) -> Self {
+        if says_pruned(&refusal) { Self::pruned(&refusal) } else { Self::NotFound(refusal) }
+    }
+
+    /// Whether the call needs a block that the gateways have pruned, or that is older than their
+    /// first one. Such an error is a [`ClientError::NotFound`] with the code Q0509.
+    pub fn is_pruned(&self) -> bool {
+        matches!(self, Self::NotFound(why) if why.starts_with(PRUNED))
+    }
+
     /// Copies this error. The client may combine the reads of several callers into one request. If
     /// that request fails, each caller needs its own copy of the error.
     pub(crate) fn for_shared_read(&self) -> Self {
@@ -207,6 +237,7 @@ impl ClientError {
             Self::BadAnswer { .. } => ErrorCode::AnswerInvalid,
             Self::TooOld(_) | Self::NotCurrent(_) => ErrorCode::TooOld,
             Self::MayNotRead(_) => ErrorCode::MayNotRead,
+            Self::NotFound(_) if self.is_pruned() => ErrorCode::Pruned,
             Self::NotFound(_) => ErrorCode::NotFound,
             Self::NotExpired(_) => ErrorCode::Unknown,
         }

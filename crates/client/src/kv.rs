@@ -4,7 +4,7 @@
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::history::{KeyHistory, TopicHistory};
-use crate::read::{Changes, KeyValue, TopicEntry};
+use crate::read::{Changes, Guarantee, KeyValue, Listing, ProvenEntries, TopicEntry};
 use crate::submit::Outcome;
 use quorate_types::{Operation, Operations, StateKey};
 use std::time::Duration;
@@ -57,14 +57,27 @@ impl Kv<'_> {
     /// Reads all keys that start with `prefix`, together with their values, in key order. An empty
     /// prefix matches all keys.
     ///
-    /// The list includes every write that was acknowledged before this call. The list is not a
-    /// snapshot: while the client reads, later writes may change the keys that it has not read yet.
-    /// One gateway sends the list, and nothing proves that the list is complete.
+    /// The list includes every write that was acknowledged before this call. One gateway sends it,
+    /// and nothing proves that it is complete. It is the state after one block, unless the gateway
+    /// cannot hold that state while the client reads. [`Kv::listing`] tells which is the case.
     ///
     /// # Errors
     /// If the client knows too few gateways, or if fewer than a quorum of them respond. Also if no
     /// gateway sends the list.
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<KeyValue>, ClientError> {
+        let Listing { entries, heights } = self.listing(prefix).await?;
+        if !heights.is_snapshot() {
+            tracing::warn!(heights.first, heights.last, "the list mixes the states of several blocks");
+        }
+        Ok(entries)
+    }
+
+    /// Like [`Kv::list`], but also tells from which blocks the list comes. To follow the keys from
+    /// there, start a [`Kv::watch`] at the block after `heights.first`.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Kv::list`].
+    pub async fn listing(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, ClientError> {
         self.client.list_keys(prefix.as_ref()).await
     }
 
@@ -75,8 +88,7 @@ impl Kv<'_> {
     /// The expiry of a key also counts as a change. In that case the value is `None`, and
     /// [`crate::Change::is_expiry`] is true. The stream reports the expiry at the first block whose
     /// state lacks the key. A stream that starts at a past block may miss the expiry of a key that
-    /// was set long before that block. The client learns past expiry times from earlier blocks, and
-    /// reads only a limited number of them.
+    /// was set long before that block. [`Changes::expiry_gap`] tells whether this one may.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
         self.client.changes(prefix.into(), from)
     }
@@ -224,5 +236,15 @@ impl Topic<'_> {
     /// Fails in the same cases as [`Topic::read`].
     pub async fn read_from(&self, index: u64) -> Result<Vec<TopicEntry>, ClientError> {
         self.client.topic_entries(&self.name, index).await
+    }
+
+    /// Reads the entries starting at `index`, proves them, and needs memory for only one page. The
+    /// proof covers the topic as a whole, so this call downloads all entries once, and the pages
+    /// are a second download. `guarantee` says how new the topic must be.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Topic::read`]. [`Guarantee::Proven`] needs no quorum.
+    pub async fn proven_pages(&self, index: u64, guarantee: Guarantee) -> Result<ProvenEntries, ClientError> {
+        self.client.proven_entries((self.name.clone(), index), guarantee).await
     }
 }

@@ -80,6 +80,24 @@ impl LeaseError {
             Self::Undecided(outcome) => outcome.code().unwrap_or(ErrorCode::Unknown),
         }
     }
+
+    /// Whether another attempt may succeed, for example once the ledger has a quorum again.
+    pub fn is_temporary(&self) -> bool {
+        use ErrorCode as E;
+        !matches!(self, Self::Client(ClientError::Closed))
+            && matches!(
+                self.code(),
+                E::Unknown
+                    | E::Busy
+                    | E::NotReady
+                    | E::Unreachable
+                    | E::Indexing
+                    | E::Pruned
+                    | E::Expired
+                    | E::Superseded
+                    | E::NumberOutsideWindow
+            )
+    }
 }
 
 /// The result of an attempt to acquire a lease.
@@ -315,7 +333,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Fails in the same cases as [`Client::candidate`] and [`Candidate::take`].
+    /// Fails in the same cases as [`Client::candidate`] and [`Candidate::take`]. Once the ledger has
+    /// answered, the call waits out errors that [are temporary](LeaseError::is_temporary).
     pub async fn lock(
         &self,
         name: impl Into<Vec<u8>>,
@@ -323,8 +342,18 @@ impl Client {
         about: &str,
     ) -> Result<LeaseGuard, LeaseError> {
         let candidate = self.candidate(name, lasts, about)?;
+        let mut is_waiting = false;
         loop {
-            match candidate.take().await? {
+            let taken = match candidate.take().await {
+                Err(error) if is_waiting && error.is_temporary() => {
+                    tracing::warn!(%error, "the client keeps waiting for the lock");
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+                taken => taken?,
+            };
+            is_waiting = true;
+            match taken {
                 Taken::Held(held) if held.until() > Instant::now() => return Ok(candidate.keep(held)),
                 // The ledger granted the lease, but the answer came too late: `held.until()`, the
                 // time until which the holder may act, has already passed. So try again. The next

@@ -90,8 +90,8 @@ pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
 pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
 pub use read::{
-    Appended, Blocks, Change, Changes, Freshness, Guarantee, KeyValue, LocalRead, ProvenRead, TopicEntry,
-    VerifiedBlock,
+    Appended, Blocks, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue, ListHeights, Listing,
+    LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{NotCommitted, Outcome, ProvenOutcome};

@@ -6,13 +6,13 @@ mod block;
 mod history;
 mod hold;
 mod kv;
+mod leases;
 mod receipt;
 mod topic;
 mod tx;
 
 use crate::context::Context;
 use crate::failure::Result;
-use crate::governance;
 use crate::options::KeyUse;
 use crate::runtime::online;
 use crate::schema::Document;
@@ -22,7 +22,6 @@ use clap::Subcommand;
 use history::History;
 use hold::{Elect, Hold, Lease};
 use kv::Kv;
-use quorate_types::AccessChange;
 use topic::Topic;
 use tx::Tx;
 
@@ -63,8 +62,8 @@ pub(crate) enum Command {
     #[command(after_help = "On each machine:\n  quorate elect scheduler --restart -- ./scheduler --port \
                             9000\n\nFor exit codes and environment variables, see: quorate lock --help")]
     Elect(Elect),
-    /// Show who holds a lock and until when, or revoke the lock
-    #[command(subcommand, alias = "leases")]
+    /// List locks, show who holds one and until when, or revoke it
+    #[command(subcommand, aliases = ["leases", "locks"])]
     Lease(Lease),
     /// Show and watch blocks and their certificates
     #[command(subcommand, alias = "blocks")]
@@ -83,6 +82,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     history::DOCUMENTS,
     app::DOCUMENTS,
     hold::DOCUMENTS,
+    leases::DOCUMENTS,
     block::DOCUMENTS,
     receipt::DOCUMENTS,
 ];
@@ -90,13 +90,16 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
 impl Command {
     pub(super) fn key_use(&self) -> KeyUse {
         match self {
-            Self::Kv(Kv::Get { consistency, .. }) if consistency != "ordered" => KeyUse::Reads,
+            Self::Kv(Kv::Get(get)) => get.key_use(),
             Self::History(_)
-            | Self::Kv(Kv::List { .. } | Kv::Watch { .. })
-            | Self::Topic(Topic::List { .. } | Topic::Read { .. } | Topic::Watch { .. })
+            | Self::App(_)
+            | Self::Kv(Kv::History { .. } | Kv::List { .. } | Kv::Watch { .. })
+            | Self::Topic(
+                Topic::History { .. } | Topic::List { .. } | Topic::Read { .. } | Topic::Watch { .. },
+            )
             | Self::Tx(Tx::Show { .. } | Tx::Status { .. })
             | Self::Block(Block::Show { .. } | Block::List { .. } | Block::Watch { .. })
-            | Self::Lease(Lease::Show { .. }) => KeyUse::Reads,
+            | Self::Lease(Lease::List(_) | Lease::Show { .. }) => KeyUse::Reads,
             _ => KeyUse::Signs,
         }
     }
@@ -111,9 +114,8 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::App(command) => online(app::run(context, command)),
         Command::Lock(hold) => return online(hold::run(context, &hold, false)),
         Command::Elect(elect) => return online(hold::run(context, &elect.hold, elect.restart)),
-        Command::Lease(Lease::End { name, wait }) => {
-            online(governance::decide(&wait.onto(context), AccessChange::EndLease(name.into_bytes())))
-        }
+        Command::Lease(Lease::End { name, wait }) => online(leases::revoke(&wait.onto(context), name)),
+        Command::Lease(Lease::List(asked)) => online(leases::list(context, asked)),
         Command::Lease(Lease::Show { name, receipt }) => {
             online(hold::show(context, &name, receipt.as_deref()))
         }

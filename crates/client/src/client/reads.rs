@@ -4,8 +4,8 @@ use super::Client;
 use crate::checks::check_keys;
 use crate::error::ClientError;
 use crate::read::{
-    Blocks, Changes, Freshness, KeyValue, LocalRead, ProvenRead, TopicEntry, VerifiedBlock, read_all_keys,
-    read_block, read_index, read_keys, read_local, read_topic,
+    Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry,
+    VerifiedBlock, read_all_keys, read_block, read_index, read_keys, read_local, read_topic,
 };
 use quorate_api::v1;
 use quorate_types::StateKey;
@@ -18,6 +18,12 @@ impl Client {
     /// If no gateway answers.
     pub async fn read_local(&self, query: v1::read_local_request::Query) -> Result<LocalRead, ClientError> {
         self.in_time(read_local(&self.pool, query)).await
+    }
+
+    /// Begins a list that the caller reads page by page. Asks a quorum which block is the newest, and
+    /// does without if none answers.
+    pub async fn pager(&self) -> Pager {
+        Pager::new(self.pool.clone()).await
     }
 
     /// Reads `keys` from the state as of a certified block. The block header proves each key's
@@ -85,7 +91,7 @@ impl Client {
     }
 
     /// Returns all keys that start with `prefix`. See [`crate::Kv::list`] for details.
-    pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Vec<KeyValue>, ClientError> {
+    pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Listing, ClientError> {
         let height = self.read_index().await?;
         self.in_time(read_all_keys(&self.pool, prefix, height)).await
     }
@@ -99,6 +105,16 @@ impl Client {
     ) -> Result<Vec<TopicEntry>, ClientError> {
         let height = self.read_index().await?;
         self.in_time(read_topic(&self.pool, (topic, from), height)).await
+    }
+
+    /// See [`crate::Topic::proven_pages`].
+    pub(crate) async fn proven_entries(
+        &self,
+        asked: (Vec<u8>, u64),
+        guarantee: Guarantee,
+    ) -> Result<ProvenEntries, ClientError> {
+        let height = if guarantee == Guarantee::Current { self.read_index().await? } else { 0 };
+        self.in_time(ProvenEntries::new(self.pool.clone(), asked, height)).await
     }
 
     /// Returns the read index (X1): a height whose state includes every write that was acknowledged

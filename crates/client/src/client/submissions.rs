@@ -22,6 +22,11 @@ use tokio::time::Instant;
 /// request's timeout is that wait plus this margin.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 
+/// Whether a gateway knows no outcome, and says that it may have pruned the transaction's block.
+fn may_be_pruned(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Unknown { why, .. } if why.contains(ErrorCode::Pruned.code()))
+}
+
 impl Client {
     /// Signs and submits `operations` as a transaction for the `kv` application. Waits until the
     /// outcome is known or the client's timeout elapses.
@@ -230,6 +235,7 @@ impl Client {
                 // Keep an earlier refusal, which is more informative than `Unknown`. For example,
                 // the refusal may say that a gateway has pruned the transaction's block.
                 Ok(Outcome::Unknown { .. }) if matches!(last, Ok(Outcome::Refused { .. })) => {}
+                Ok(Outcome::Unknown { .. }) if last.as_ref().is_ok_and(may_be_pruned) => {}
                 Ok(Outcome::Unknown { .. } | Outcome::Refused { .. }) => last = answer,
                 Ok(outcome) => {
                     if let Some(pending) = self.session.pending() {

@@ -62,6 +62,11 @@ impl Pool {
         self.root().members().quorums().weak()
     }
 
+    /// How many gateways must say the same before the client believes it: f + 1, or all that it has.
+    pub(crate) fn witnesses(&self) -> usize {
+        self.weak_quorum().min(self.gateways.len())
+    }
+
     /// All gateways: the preferred one first, and those that sent invalid answers last.
     pub(crate) fn in_order(&self) -> std::vec::IntoIter<&Gateway> {
         let count = self.gateways.len();
@@ -90,6 +95,8 @@ impl Pool {
         let mut asked = FuturesUnordered::new();
         let mut last = ClientError::Unreachable(String::new());
         let (mut refusals, mut end) = (0, None);
+        // Of the gateways that lack the data, how many more say that they have pruned it than not.
+        let mut pruned_lead = 0;
         loop {
             if asked.is_empty() {
                 let Some(next) = others.next() else { return Err(last) };
@@ -104,7 +111,12 @@ impl Pool {
                     Ok(found) => return Ok(found),
                     Err(why) => {
                         refusals += usize::from(is_refusal(&why));
-                        if is_more_useful(&why, &last) {
+                        let mut is_outvoted = false;
+                        if matches!(why, ClientError::NotFound(_)) {
+                            pruned_lead += if why.is_pruned() { 1 } else { -1 };
+                            is_outvoted = why.is_pruned() != (pruned_lead >= 0);
+                        }
+                        if !is_outvoted && is_more_useful(&why, &last) {
                             last = why;
                         }
                     }
@@ -149,7 +161,7 @@ impl Pool {
                 let why = format!("{endpoint}: {}", status.message());
                 Err(match status.code() {
                     tonic::Code::FailedPrecondition => ClientError::TooOld(why),
-                    tonic::Code::NotFound => ClientError::NotFound(why),
+                    tonic::Code::NotFound => ClientError::lacking(why),
                     tonic::Code::Unauthenticated => ClientError::MayNotRead(why),
                     _ => ClientError::Unreachable(why),
                 })

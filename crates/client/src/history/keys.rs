@@ -6,8 +6,8 @@
 
 use super::{PastWrite, WriteKind};
 use crate::client::Client;
-use crate::error::ClientError;
-use crate::read::VerifiedBlock;
+use crate::error::{ClientError, first_kept};
+use crate::read::{Guarantee, VerifiedBlock};
 use futures_util::future::try_join_all;
 use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
 use std::collections::VecDeque;
@@ -38,12 +38,13 @@ pub struct KeyHistory {
     run: u64,
     walk: Walk,
     found: VecDeque<PastWrite>,
+    stale_at: Option<u64>,
 }
 
 impl KeyHistory {
     pub(crate) fn new(client: Client, key: Vec<u8>) -> Self {
         let (run, walk, found) = (FIRST_RUN, Walk::default(), VecDeque::new());
-        Self { client, key, before: None, from: 1, top: None, run, walk, found }
+        Self { client, key, before: None, from: 1, top: None, run, walk, found, stale_at: None }
     }
 
     /// Limits the history to the writes that come before transaction `index` of the block at
@@ -94,10 +95,17 @@ impl KeyHistory {
         read.map_or(u64::MAX, |height| height + 1)
     }
 
+    /// `Some(height)` if the history may lack its newest writes, because no quorum answered when it
+    /// began. It then begins at this block, which one gateway chose. Call [`KeyHistory::next`] first.
+    pub fn stale_at(&self) -> Option<u64> {
+        self.stale_at
+    }
+
     /// Finds the highest block that may contain a write to the key.
     async fn begin(&mut self) -> Result<u64, ClientError> {
         let read = self.client.read_newest(StateKey::Kv(&self.key)).await?;
         let newest = read.state.header.height.get();
+        self.stale_at = (read.guarantee != Guarantee::Current).then_some(newest);
         // If the key exists, the state records the height of its last write. The scan can skip all
         // later blocks.
         let last = read.kv(0).map_or(newest, |stored| stored.height);
@@ -128,9 +136,13 @@ impl KeyHistory {
                 self.top = Some(low - 1);
                 self.run = if self.found.is_empty() { (self.run * 2).min(LONGEST_RUN) } else { FIRST_RUN };
             }
-            // Every reachable gateway has pruned the oldest blocks of `low..=top`. A gateway may
-            // still have the newer blocks, so retry with the upper half of the range.
-            Err(ClientError::NotFound(_)) if low < top => self.run = (top - low).div_ceil(2),
+            // Every reachable gateway has pruned the oldest blocks of `low..=top`, and `why` names
+            // the lowest block that one of them claims to have. If that claim is missing or false,
+            // halving the range finds the block.
+            Err(ClientError::NotFound(why)) if low < top => {
+                self.from = self.from.max(first_kept(&why).unwrap_or(0).min(top + 1));
+                self.run = (top - low).div_ceil(2);
+            }
             Err(ClientError::NotFound(_)) => self.from = top + 1,
             Err(error) => return Err(error),
         }

@@ -8,6 +8,7 @@
 use super::{PastWrite, WriteKind};
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::read::Guarantee;
 use crate::submit::Outcome;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_api::v1;
@@ -40,12 +41,13 @@ pub struct TopicHistory {
     page: u64,
     found: VecDeque<PastWrite>,
     is_over: bool,
+    stale_at: Option<u64>,
 }
 
 impl TopicHistory {
     pub(crate) fn new(client: Client, topic: Vec<u8>) -> Self {
         let found = VecDeque::new();
-        Self { client, topic, end: None, before: u64::MAX, page: PAGE, found, is_over: false }
+        Self { client, topic, end: None, before: u64::MAX, page: PAGE, found, is_over: false, stale_at: None }
     }
 
     /// Leaves out the entry at index `entry` and all later ones. To continue where you stopped
@@ -96,8 +98,15 @@ impl TopicHistory {
         unread.or(self.end).unwrap_or(u64::MAX)
     }
 
+    /// `Some(height)` if the history may lack its newest entries, because no quorum answered when it
+    /// began. It then begins at this block, which one gateway chose. Call [`TopicHistory::next`] first.
+    pub fn stale_at(&self) -> Option<u64> {
+        self.stale_at
+    }
+
     async fn begin(&mut self) -> Result<u64, ClientError> {
         let read = self.client.read_newest(StateKey::Topic(&self.topic)).await?;
+        self.stale_at = (read.guarantee != Guarantee::Current).then_some(read.state.header.height.get());
         let leaf = read.state.leaves.first().and_then(|leaf| leaf.value.as_deref());
         let length = leaf.and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).map_or(0, |leaf| leaf.length);
         let end = length.min(self.before);

@@ -7,7 +7,7 @@
 
 use super::block::VerifiedBlock;
 use super::feed::{Feed, Position, Received};
-use crate::error::ClientError;
+use crate::error::{ClientError, first_kept};
 use crate::gateways::{Api, Pool};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
@@ -57,7 +57,7 @@ pub struct Blocks {
 }
 
 /// The gateways that have failed to send the next block, by index.
-type Failures = BTreeMap<usize, Code>;
+type Failures = BTreeMap<usize, (Code, String)>;
 
 /// Adds its own lifetime to a total, even if a future is cancelled.
 struct Stopwatch<'a>(&'a mut Duration, Instant);
@@ -88,9 +88,9 @@ impl Blocks {
     /// It is also safe to retry after an error.
     ///
     /// # Errors
-    /// If no gateway can be reached, all gateways have pruned the block
-    /// ([`ClientError::NotFound`]), or the client may not read the ledger any more
-    /// ([`ClientError::MayNotRead`]).
+    /// If no gateway can be reached, or the client may not read the ledger any more
+    /// ([`ClientError::MayNotRead`]). Also if no gateway sends the block, and f + 1 of them say that
+    /// they have pruned it ([`ClientError::is_pruned`]).
     pub async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
         let mut failures = Failures::new();
         loop {
@@ -129,11 +129,6 @@ impl Blocks {
                 }
             }
         }
-    }
-
-    /// The height of the next block.
-    pub(super) fn height(&self) -> u64 {
-        self.proven.front().map_or(self.next.height, |block| block.header.height.get())
     }
 
     /// Converts `self` into a [`crate::Stream`], for programs that combine streams. The stream
@@ -185,24 +180,31 @@ impl Blocks {
             return Ok(());
         }
         self.feeds.remove(at);
-        failures.insert(gateway, status.code());
+        let why = format!("{}: {}", self.pool.gateways[gateway].url, status.message());
+        failures.insert(gateway, (status.code(), why.clone()));
         // If the gateway was racing, it has shown nothing about the others.
         self.next_race = 0;
-        let count = |code| failures.values().filter(|failure| **failure == code).count();
-        let gateways = self.pool.gateways.len();
-        let why = format!("{}: {}", self.pool.gateways[gateway].url, status.message());
+        let saying = |code| failures.values().filter(move |(said, _)| *said == code).map(|(_, why)| why);
         // Among f + 1 gateways, at least one is correct. So if that many gateways deny access, this
         // client really has no right to read blocks.
-        if count(Code::Unauthenticated) >= self.pool.weak_quorum().min(gateways) {
-            Err(ClientError::MayNotRead(why))
-        } else if count(Code::OutOfRange) == gateways {
-            Err(ClientError::NotFound(why))
-        } else if failures.len() == gateways {
-            let lasting = self.pool.gateways.iter().find_map(|gateway| gateway.tls_problem());
-            Err(ClientError::Unreachable(lasting.unwrap_or(why)))
-        } else {
-            Ok(())
+        if saying(Code::Unauthenticated).count() >= self.pool.witnesses() {
+            return Err(ClientError::MayNotRead(why));
         }
+        if failures.len() < self.pool.gateways.len() {
+            return Ok(());
+        }
+        let Some(pruned) = saying(Code::OutOfRange).min_by_key(|why| first_kept(why)) else {
+            let lasting = self.pool.gateways.iter().find_map(|gateway| gateway.tls_problem());
+            return Err(ClientError::Unreachable(lasting.unwrap_or(why)));
+        };
+        let silent = failures.iter().filter(|(_, (code, _))| *code != Code::OutOfRange);
+        let silent: Vec<&str> = silent.map(|(at, _)| self.pool.gateways[*at].url.as_str()).collect();
+        let why = match &silent[..] {
+            [] => pruned.clone(),
+            _ => format!("{pruned}; no answer from {}", silent.join(", ")),
+        };
+        let is_believed = saying(Code::OutOfRange).count() >= self.pool.witnesses();
+        Err(if is_believed { ClientError::pruned(&why) } else { ClientError::Unreachable(why) })
     }
 
     /// Ends the race if it has a winner, and asks the other gateways for their heights.

@@ -147,33 +147,38 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 /// answered, a faulty member can no longer inflate the read index.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
     loop {
-        let mut nonce = Nonce::default();
-        getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
-        let mut index = ReadIndex::new(nonce);
-        let start = Instant::now();
-        let mut asked: FuturesUnordered<_> =
-            pool.gateways.iter().map(|gateway| ask_mark(pool, gateway, nonce)).collect();
-        let (mut found, mut timeout) = (None, MARK_TIMEOUT);
-        while let Ok(Some(mark)) = tokio::time::timeout(timeout, asked.next()).await {
-            let Some(mark) = mark else { continue };
-            let trust = pool.root();
-            index.add(&trust, &mark);
-            let had_quorum = found.is_some();
-            found = index.height(&trust);
-            if found.is_some() && !had_quorum {
-                timeout = straggler_wait(start.elapsed());
-            }
-            if found.is_some() && !wait_for_all {
-                break;
-            }
-        }
-        if let Some(height) = found {
-            return height.get();
+        if let Some(height) = try_read_index(pool, wait_for_all).await {
+            return height;
         }
         // No quorum has answered. Some members might still be starting, or entering a new epoch. So
         // pause, and then ask all members again.
         tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+/// Like [`read_index`], but asks each member only once. `None` if no quorum answers.
+pub(super) async fn try_read_index(pool: &Pool, wait_for_all: bool) -> Option<u64> {
+    let mut nonce = Nonce::default();
+    getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
+    let mut index = ReadIndex::new(nonce);
+    let start = Instant::now();
+    let mut asked: FuturesUnordered<_> =
+        pool.gateways.iter().map(|gateway| ask_mark(pool, gateway, nonce)).collect();
+    let (mut found, mut timeout) = (None, MARK_TIMEOUT);
+    while let Ok(Some(mark)) = tokio::time::timeout(timeout, asked.next()).await {
+        let Some(mark) = mark else { continue };
+        let trust = pool.root();
+        index.add(&trust, &mark);
+        let had_quorum = found.is_some();
+        found = index.height(&trust);
+        if found.is_some() && !had_quorum {
+            timeout = straggler_wait(start.elapsed());
+        }
+        if found.is_some() && !wait_for_all {
+            break;
+        }
+    }
+    found.map(Seq::get)
 }
 
 async fn ask_mark(pool: &Pool, gateway: &Gateway, nonce: Nonce) -> Option<ReadMark> {

@@ -3,21 +3,20 @@
 //! The client reads each list page by page from a single gateway. The client first asks a quorum
 //! for the height of the ledger, and then refuses answers from any state below that height. Nothing
 //! proves that a list of keys is complete. The entries of a topic are proven by the topic's hash in
-//! the certified state.
+//! the certified state. The gateway holds the state of the first page for the others, if it can.
 
-use super::proven::{Freshness, read_keys, read_local};
-use super::scan::ask_local;
-use crate::checks::MAX_KEYS;
+use super::pager::ListHeights;
+use super::proven::{Freshness, read_keys};
+use super::scan::{ask_local, ask_page};
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT, wall_ms};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::v1::read_local_request::{KvExpiring, KvScan, Query, TopicRead};
-use quorate_api::v1::{self, ReadLocalResponse};
+use quorate_api::v1::read_local_request::{KvScan, Query, TopicRead};
+use quorate_api::v1::{self, ReadLocalResponse, read_list_request};
 use quorate_crypto::sha256;
-use quorate_types::operation::StoredValue;
 use quorate_types::{PublicKey, StateKey, TopicLeaf, TransactionId, limits};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// The pause before the client asks a gateway again that had not yet reached the required height.
@@ -25,10 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How many entries the client asks for at once.
 #[expect(clippy::cast_possible_truncation, reason = "the limit is 1,000")]
-const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
-/// The maximum number of pages that the client reads when it lists the keys with an expiry time.
-/// Only a lying gateway sends more.
-const MAX_EXPIRING_PAGES: usize = 100_000;
+pub(super) const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
 
 /// A key with its value, from [`crate::Kv::list`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +39,16 @@ pub struct KeyValue {
     /// The zero-based index of the transaction that set the value. That transaction is in block
     /// `height`.
     pub index: u32,
+}
+
+/// All keys with a prefix, from [`crate::Kv::listing`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The keys with their values, in key order.
+    pub entries: Vec<KeyValue>,
+    /// The blocks from whose states the keys were read.
+    pub heights: ListHeights,
 }
 
 /// An entry of a topic, from [`crate::Topic::read`].
@@ -64,6 +70,18 @@ pub struct TopicEntry {
     pub sender: Option<PublicKey>,
 }
 
+impl TopicEntry {
+    pub(super) fn from_wire(found: v1::TopicEntry) -> Self {
+        Self {
+            index: found.index,
+            entry: found.entry,
+            id: TransactionId(found.txid.try_into().unwrap_or_default()),
+            height: found.height,
+            sender: found.sender.try_into().ok().map(PublicKey),
+        }
+    }
+}
+
 /// What the client reads from one gateway.
 enum List<'a> {
     /// All keys with this prefix.
@@ -75,55 +93,42 @@ enum List<'a> {
 }
 
 /// Why a gateway did not send a list.
-enum Lack {
+pub(super) enum Lack {
     /// The gateway's state is older than the client needs.
     Behind,
     Other(String),
 }
 
-/// All keys with `prefix`, in order, from a state at `height` or later.
-pub(crate) async fn read_all_keys(
-    pool: &Pool,
-    prefix: &[u8],
-    height: u64,
-) -> Result<Vec<KeyValue>, ClientError> {
-    let answer = read_list(pool, &List::Keys(prefix), height).await?;
+/// All keys with `prefix`, in order, from a state at `height` or later. If the pages come from
+/// several states, reads the list a second time.
+pub(crate) async fn read_all_keys(pool: &Pool, prefix: &[u8], height: u64) -> Result<Listing, ClientError> {
+    let list = List::Keys(prefix);
+    let read =
+        || from_any(pool, height, ClientError::Unreachable, |gateway| read_from(gateway, &list, height));
+    let first = Some(read().await?).filter(|(_, heights)| heights.is_snapshot());
+    let (answer, heights) = match first {
+        Some(first) => first,
+        None => read().await?,
+    };
     let key_value = |found: v1::KvEntry| KeyValue {
         key: found.key,
         value: found.value,
         height: found.height,
         index: found.index,
     };
-    Ok(answer.entries.into_iter().map(key_value).collect())
+    Ok(Listing { entries: answer.entries.into_iter().map(key_value).collect(), heights })
 }
 
-/// Returns the keys that start with `prefix` and have an expiry time, each with its proven value.
-/// The answers may come from states at different heights, so this function also returns the lowest
-/// of those heights.
-pub(super) async fn read_expiring(
+/// The proven leaf of `topic` in a state at `height` or later, and the height of that state.
+pub(super) async fn read_leaf(
     pool: &Pool,
-    prefix: &[u8],
-) -> Result<(u64, Vec<(Vec<u8>, StoredValue)>), ClientError> {
-    let (mut height, mut after, mut keys) = (u64::MAX, Vec::new(), BTreeSet::new());
-    for _ in 0..MAX_EXPIRING_PAGES {
-        let page = KvExpiring { prefix: prefix.to_vec(), after, limit: LIMIT };
-        let answer = read_local(pool, Query::KvExpiring(page)).await?.answer;
-        height = height.min(answer.height);
-        keys.extend(answer.entries.into_iter().map(|found| found.key));
-        after = answer.next;
-        if after.is_empty() {
-            break;
-        }
-    }
-    let keys = Vec::from_iter(keys);
-    let mut found = Vec::new();
-    for some in keys.chunks(MAX_KEYS) {
-        let encoded = some.iter().map(|key| StateKey::Kv(key).to_bytes()).collect();
-        let read = read_keys(pool, encoded, Freshness::default()).await?;
-        height = height.min(read.state.header.height.get());
-        found.extend(some.iter().enumerate().filter_map(|(at, key)| Some((key.clone(), read.kv(at)?))));
-    }
-    Ok((height, found))
+    topic: &[u8],
+    height: u64,
+) -> Result<(TopicLeaf, u64), ClientError> {
+    let key = StateKey::Topic(topic).to_bytes();
+    let read = read_keys(pool, vec![key], Freshness { height, max_age: None }).await?;
+    let leaf = read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok());
+    Ok((leaf.unwrap_or(TopicLeaf::EMPTY), read.state.header.height.get()))
 }
 
 /// The entries of `topic`, beginning at index `from`. They come from a state at `height` or later.
@@ -133,41 +138,48 @@ pub(crate) async fn read_topic(
     (topic, from): (&[u8], u64),
     height: u64,
 ) -> Result<Vec<TopicEntry>, ClientError> {
-    let key = StateKey::Topic(topic).to_bytes();
-    let read = read_keys(pool, vec![key], Freshness { height, max_age: None }).await?;
-    let leaf = read.state.leaves.first().and_then(|leaf| leaf.value.as_deref());
-    let Some(leaf) = leaf.and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()) else { return Ok(Vec::new()) };
+    let (leaf, height) = read_leaf(pool, topic, height).await?;
     if from >= leaf.length {
         return Ok(Vec::new());
     }
-    let height = read.state.header.height.get();
-    let answer = read_list(pool, &List::Topic(topic, from, leaf), height).await?;
-    let entry = |found: v1::TopicEntry| TopicEntry {
-        index: found.index,
-        entry: found.entry,
-        id: TransactionId(found.txid.try_into().unwrap_or_default()),
-        height: found.height,
-        sender: found.sender.try_into().ok().map(PublicKey),
-    };
-    Ok(answer.topic_entries.into_iter().map(entry).collect())
+    let list = List::Topic(topic, from, leaf);
+    let (answer, _) =
+        from_any(pool, height, lacks_topic, |gateway| read_from(gateway, &list, height)).await?;
+    Ok(answer.topic_entries.into_iter().map(TopicEntry::from_wire).collect())
 }
 
-/// Reads a whole list from the first gateway that can serve it. The gateway's state must be at
-/// `height` or later.
+/// The error if no gateway sends a topic, for the reasons `why`.
+pub(super) fn lacks_topic(why: String) -> ClientError {
+    ClientError::lacking(format!("no gateway sends the whole topic: {why}"))
+}
+
+/// The leaf of a topic after `entry` is appended.
+pub(super) fn leaf_after(before: TopicLeaf, entry: &v1::TopicEntry) -> TopicLeaf {
+    TopicLeaf { length: before.length + 1, running_hash: sha256(&before.entry_bytes(&sha256(&entry.entry))) }
+}
+
+/// Reads a whole list with `read`, from the first gateway that can serve it. The gateway's state must
+/// be at `height` or later. If none can, `failed` makes the error from their reasons.
 ///
 /// A list may take long, so the client does not interrupt a gateway that is sending one. It asks
 /// another gateway too, after waits that double.
-async fn read_list(pool: &Pool, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, ClientError> {
+pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
+    pool: &'p Pool,
+    height: u64,
+    failed: fn(String) -> ClientError,
+    read: impl Fn(&'p Gateway) -> F,
+) -> Result<T, ClientError> {
     let mut waiting: VecDeque<_> = pool.in_order().map(|gateway| (gateway, Duration::ZERO)).collect();
     let (mut asked, mut patience) = (FuturesUnordered::new(), READ_TIMEOUT);
     let (mut behind_since, mut is_behind, mut whys) = (None, false, Vec::new());
     loop {
         if let Some((gateway, pause)) = waiting.pop_front() {
+            let answer = read(gateway);
             asked.push(async move {
                 if !pause.is_zero() {
                     tokio::time::sleep(pause).await;
                 }
-                (gateway, read_from(gateway, list, height).await)
+                (gateway, answer.await)
             });
         }
         match tokio::time::timeout(patience, asked.next()).await {
@@ -187,22 +199,28 @@ async fn read_list(pool: &Pool, list: &List<'_>, height: u64) -> Result<ReadLoca
     if is_behind {
         return Err(ClientError::TooOld(format!("no gateway that answers has reached block {height}")));
     }
-    let why = whys.join("; ");
-    Err(match list {
-        List::Keys(_) => ClientError::Unreachable(why),
-        List::Topic(..) => ClientError::NotFound(format!("no gateway sends the whole topic: {why}")),
-    })
+    Err(failed(whys.join("; ")))
 }
 
-async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<ReadLocalResponse, Lack> {
-    let (mut whole, mut after) = (ReadLocalResponse::default(), None);
-    loop {
-        let query = next_page(list, &whole, after.clone());
-        let ask = |api: Api| ask_local(api, query.clone(), wall_ms());
+async fn read_from(
+    gateway: &Gateway,
+    list: &List<'_>,
+    height: u64,
+) -> Result<(ReadLocalResponse, ListHeights), Lack> {
+    let (mut whole, mut after, mut before) = (ReadLocalResponse::default(), None, None::<ListHeights>);
+    let heights = loop {
+        let (query, first) = (&next_page(list, &whole, after.clone()), before.map_or(0, |all| all.first));
+        let ask = |api: Api| async move {
+            let Query::KvScan(scan) = query else { return ask_local(api, query.clone(), wall_ms()).await };
+            let keys = read_list_request::List::Keys(scan.clone());
+            Ok(ask_page(api, keys, first, wall_ms()).await?.map(|(page, _)| page))
+        };
         let mut page = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await.map_err(Lack::Other)?;
         if page.height < height {
             return Err(Lack::Behind);
         }
+        let heights = ListHeights::at(page.height).with(before);
+        before = Some(heights);
         let is_last = match list {
             List::Keys(_) => {
                 let before = after.replace(std::mem::take(&mut page.next));
@@ -223,11 +241,11 @@ async fn read_from(gateway: &Gateway, list: &List<'_>, height: u64) -> Result<Re
         whole.entries.append(&mut page.entries);
         whole.topic_entries.append(&mut page.topic_entries);
         if is_last {
-            break;
+            break heights;
         }
-    }
+    };
     match check(list, &mut whole) {
-        Ok(()) => Ok(whole),
+        Ok(()) => Ok((whole, heights)),
         Err(why) => {
             gateway.record_invalid_answer();
             Err(Lack::Other(why.to_owned()))
@@ -266,11 +284,8 @@ fn check(list: &List<'_>, whole: &mut ReadLocalResponse) -> Result<(), &'static 
             if !(*from..).zip(&whole.topic_entries).all(|(index, found)| found.index == index) {
                 return Err("it sends other entries than requested");
             }
-            let next = |before: TopicLeaf, found: &v1::TopicEntry| TopicLeaf {
-                length: before.length + 1,
-                running_hash: sha256(&before.entry_bytes(&sha256(&found.entry))),
-            };
-            let is_proven = *from > 0 || whole.topic_entries.iter().fold(TopicLeaf::EMPTY, next) == *leaf;
+            let is_proven =
+                *from > 0 || whole.topic_entries.iter().fold(TopicLeaf::EMPTY, leaf_after) == *leaf;
             if is_proven { Ok(()) } else { Err("its entries do not match the certified state") }
         }
     }

@@ -1,9 +1,34 @@
-//! Sends local reads, and emulates the query `KvScan` for nodes of earlier versions.
+//! Sends local reads, and emulates `ReadList` and the query `KvScan` for nodes of earlier versions.
 
 use crate::gateways::Api;
+use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query};
-use quorate_api::v1::{ReadLocalRequest, ReadLocalResponse};
+use quorate_api::v1::{ListPage, ReadListRequest, ReadLocalRequest, ReadLocalResponse};
 use tonic::{Code, Response, Status};
+
+/// Asks one gateway for a page of `list`. `height` is that of the first page, or 0 to ask for the
+/// first page. Also returns [`ListPage::may_lack`].
+pub(super) async fn ask_page(
+    mut api: Api,
+    list: List,
+    height: u64,
+    asked_ms: u64,
+) -> Result<Response<(ReadLocalResponse, bool)>, Status> {
+    match api.read_list(ReadListRequest { list: Some(list.clone()), height, asked_ms }).await {
+        Err(status) if status.code() == Code::Unimplemented => {}
+        answer => return Ok(answer?.map(|ListPage { page, may_lack }| (page.unwrap_or_default(), may_lack))),
+    }
+    let (query, since_ms) = match list {
+        List::Keys(scan) => (Query::KvScan(scan), u64::MAX),
+        List::Topics(topics) => (Query::TopicPage(topics), u64::MAX),
+        List::Expiring(since) => (Query::KvExpiring(since.keys.unwrap_or_default()), since.block_time_ms),
+        List::Leases(_) => return Err(Status::unimplemented("its version cannot list leases")),
+    };
+    Ok(ask_local(api, query, asked_ms).await?.map(|page| {
+        let may_lack = page.block_time_ms > since_ms;
+        (page, may_lack)
+    }))
+}
 
 /// Asks one gateway for `query`.
 pub(super) async fn ask_local(

@@ -32,7 +32,7 @@ pub(crate) enum Block {
     /// List blocks, oldest first
     List {
         /// Height of the first block; by default the newest blocks are listed
-        #[arg(long)]
+        #[arg(long = "from-block", visible_alias = "from", value_name = "HEIGHT")]
         from: Option<u64>,
         /// List at most this many blocks
         #[arg(long, default_value_t = 10)]
@@ -112,7 +112,7 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     }
     let mut document = json!({ "schema": "quorate.block.list.v1", "blocks": documents });
     let rest = further(from, begins_there, limit, newest);
-    tell_rest(context, &mut document, "--from", rest.map(|height| (json!(height), height.to_string())));
+    tell_rest(context, &mut document, "--from-block", rest.map(|height| (json!(height), height.to_string())));
     context.output.table(&document, &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
     Ok(())
 }

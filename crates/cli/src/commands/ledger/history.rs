@@ -1,17 +1,19 @@
 //! `quorate history`: who wrote a key or a topic, and when.
 
 use crate::checks::has_keys;
+use crate::commands::ledger::tx::is_pruned;
 use crate::context::Context;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::revision;
-use crate::output::{bytes, time};
+use crate::output::{Format, bytes, time};
 use crate::schema::Document;
 use clap::Args;
 use quorate_client::{Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, TopicHistory};
 use serde_json::{Value, json};
 use std::ffi::OsString;
+use std::io::IsTerminal;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -25,16 +27,23 @@ pub(crate) struct History {
     /// Show who appended the entries of this topic
     #[arg(long)]
     pub(crate) topic: Option<OsString>,
-    /// Largest number of writes to show
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) limit: u32,
-    /// Show only writes before this revision (such as 17.3) or block height. With --topic, give an
-    /// entry index instead
-    #[arg(long, value_name = "WRITE")]
-    pub(crate) before: Option<Place>,
     /// Do not search blocks below this height
     #[arg(long, value_name = "HEIGHT", conflicts_with = "topic")]
     pub(crate) down_to: Option<u64>,
+    #[command(flatten)]
+    pub(crate) range: Range,
+}
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Range {
+    /// Largest number of writes to show
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) limit: u32,
+    /// Show only writes before this revision (such as 17.3) or block height. For a topic, give an
+    /// entry index instead
+    #[arg(long, value_name = "WRITE")]
+    pub(crate) before: Option<Place>,
     /// Save the receipt of each write in this directory; `receipt verify` checks it
     #[arg(long, value_name = "DIR")]
     pub(crate) receipts: Option<PathBuf>,
@@ -66,6 +75,9 @@ const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 /// older blocks.
 const NOTE_AFTER: Duration = Duration::from_secs(5);
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
+/// The widths of the columns on a terminal. They are fixed, because each write is printed as soon as it
+/// is found.
+const WIDTHS: [usize; 6] = [10, 24, 13, 10, 62, 0];
 
 enum Source {
     Key(KeyHistory),
@@ -86,6 +98,13 @@ impl Source {
         match self {
             Self::Key(history) => history.complete_from(),
             Self::Topic(history) => history.complete_from(),
+        }
+    }
+
+    fn stale_at(&self) -> Option<u64> {
+        match self {
+            Self::Key(history) => history.stale_at(),
+            Self::Topic(history) => history.stale_at(),
         }
     }
 
@@ -111,12 +130,12 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     let client = context.client(None).await?;
     has_keys(&client)?;
     let (subject, mut source) = source(&client, &asked)?;
-    if let Some(directory) = &asked.receipts {
+    if let Some(directory) = &asked.range.receipts {
         std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, &error))?;
     }
     let (mut names, mut documents, mut last) = (KeyNames::default(), Vec::new(), None);
     let mut is_over = false;
-    for _ in 0..asked.limit {
+    for _ in 0..asked.range.limit {
         let next = with_note(context, source.next()).await;
         let Some(write) = next.map_err(|error| stopped(error, last.as_ref(), &subject))? else {
             is_over = true;
@@ -124,14 +143,15 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
         };
         names.add(&client, [write.sender]).await;
         let mut document = document(&write, &names);
-        if let Some(directory) = &asked.receipts {
+        if let Some(directory) = &asked.range.receipts {
             document["receipt"] = json!(save_receipt(&client, &write, directory).await?);
         }
         if !context.output.is_json() {
+            let is_aligned = context.output.format == Format::Table && std::io::stdout().is_terminal();
             if last.is_none() {
-                context.output.event(&document, || COLUMNS.join("\t"));
+                context.output.event(&document, || line(COLUMNS.map(str::to_owned), is_aligned));
             }
-            context.output.event(&document, || line(&write, &names));
+            context.output.event(&document, || line(cells(&write, &names), is_aligned));
         }
         documents.push(document);
         last = Some(write);
@@ -148,10 +168,15 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     if let Some(gap) = source.gap(asked.down_to).filter(|_| is_over) {
         context.output.note(gap);
     }
+    if let Some(height) = source.stale_at() {
+        context.output.note(format!(
+            "warning: no quorum of gateways has answered, so the list may lack writes after block {height}"
+        ));
+    }
     if context.output.is_json() {
         let mut document = json!({
             "schema": "quorate.history.v1", "writes": documents, "complete_from": source.complete_from(),
-            "next": next,
+            "next": next, "current": source.stale_at().is_none(),
         });
         document[if asked.topic.is_some() { "topic" } else { "key" }] = bytes(&subject);
         context.output.data(&document, String::new);
@@ -175,7 +200,7 @@ fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
     if let Some(topic) = &asked.topic {
         let topic = topic.clone().into_vec();
         let mut history = client.topic(&topic[..]).history();
-        if let Some(before) = asked.before {
+        if let Some(before) = asked.range.before {
             if before.index.is_some() {
                 return Err(Failure::input(
                     "--before names a revision",
@@ -189,7 +214,7 @@ fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
     }
     let key = asked.name.clone().unwrap_or_default().into_vec();
     let mut history = client.kv().history(&key[..]);
-    if let Some(before) = asked.before {
+    if let Some(before) = asked.range.before {
         history = history.before(before.number, before.index);
     }
     if let Some(height) = asked.down_to {
@@ -219,24 +244,32 @@ fn document(write: &PastWrite, names: &KeyNames) -> Value {
     document
 }
 
-fn line(write: &PastWrite, names: &KeyNames) -> String {
+fn line(cells: [String; 6], is_aligned: bool) -> String {
+    if !is_aligned {
+        return cells.join("\t");
+    }
+    let padded: Vec<_> = cells.iter().zip(WIDTHS).map(|(cell, width)| format!("{cell:<width$}")).collect();
+    padded.join("  ")
+}
+
+fn cells(write: &PastWrite, names: &KeyNames) -> [String; 6] {
     let name = names.get(&write.sender).map_or_else(|| "-".to_owned(), crate::names::word);
     let key = quorate_crypto::public_key_to_text(&write.sender);
     let value = write.value.as_deref().map(shown).unwrap_or_default();
-    format!("{}\t{}\t{}\t{name}\t{key}\t{value}", place(write), time(write.time.0), write.kind)
+    [place(write), time(write.time.0), write.kind.to_string(), name, key, value]
 }
 
 /// Saves the receipt for `write` in `directory`, and returns the path of the file.
 async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> Result<String> {
-    let missing = |why: String| {
-        Failure::new(ErrorCode::NotFound)
+    let missing = |outcome: Outcome| {
+        Failure::new(if is_pruned(&outcome) { ErrorCode::Pruned } else { ErrorCode::NotFound })
             .what(format!("no gateway has the receipt of transaction {}", write.id))
-            .why(why)
+            .why(outcome.to_string())
             .fix("ask a replica that keeps all blocks: --endpoint URL")
     };
     let done = match client.outcome(write.id, RECEIPT_WAIT).await? {
         Outcome::Committed(done) => done,
-        other => return Err(missing(other.to_string())),
+        other => return Err(missing(other)),
     };
     let path = directory.join(format!("{}.json", revision(done.verified.height.get(), done.verified.index)));
     std::fs::write(&path, done.receipt.to_json()).map_err(|error| Failure::io(&path, &error))?;
@@ -259,13 +292,21 @@ fn stopped(error: ClientError, last: Option<&PastWrite>, subject: &[u8]) -> Fail
 
 pub(super) const DOCUMENTS: &[Document] = &[(
     "history",
-    &[("writes", "objects"), ("complete_from", "integer"), ("next", "any")],
+    &[("writes", "objects"), ("complete_from", "integer"), ("next", "any"), ("current", "boolean")],
     &[("key?", "bytes"), ("topic?", "bytes")],
 )];
 
 #[cfg(test)]
 mod tests {
-    use super::Place;
+    use super::{COLUMNS, Place, line};
+
+    #[test]
+    fn columns_are_aligned_for_a_terminal_and_separated_by_tabs_otherwise() {
+        let row = ["17.3", "2026-12-26T11:41:21.001Z", "put-if-absent", "shop", &"k".repeat(62), "VALUE"];
+        let [head, row] = [COLUMNS, row].map(|cells| line(cells.map(str::to_owned), true));
+        assert!(head.find("VALUE") == row.find("VALUE") && !row.contains('\t'), "{head}\n{row}");
+        assert_eq!(line(COLUMNS.map(str::to_owned), false), COLUMNS.join("\t"));
+    }
 
     #[test]
     fn a_place_is_a_revision_or_a_number() {

@@ -72,6 +72,8 @@ pub(crate) enum Lease {
         #[command(flatten)]
         wait: Wait,
     },
+    /// List the locks that are held, as one replica reports them, without a proof
+    List(super::leases::Asked),
     /// Show who holds a lock now, and until when
     ///
     /// The answer is up to date and comes with a proof.
@@ -376,6 +378,8 @@ fn is_temporary(code: ErrorCode) -> bool {
             | E::Busy
             | E::NotReady
             | E::Unreachable
+            | E::Indexing
+            | E::Pruned
             | E::Expired
             | E::Superseded
             | E::NumberOutsideWindow

@@ -18,7 +18,9 @@ use quorate_client::{
 use quorate_proof::{KeyProof, KeyRights, StateProof};
 use quorate_types::operation::StoredValue;
 use quorate_types::text_file::TextFileError;
-use quorate_types::{BlockCertificate, Handover, LedgerId, RegistryMode, ReplicaId, StateKey};
+use quorate_types::{
+    BlockCertificate, Handover, LedgerId, RegistryMode, ReplicaId, StateKey, Transaction, TransactionResult,
+};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -102,7 +104,28 @@ fn read(path: &Path) -> Result<Proof> {
         }
         _ => Receipt::from_json(&text).map(Proof::Receipt),
     };
-    proof.map_err(|error| unreadable(path, &error.to_string()))
+    proof.map_err(|error| match has_other_result(&text) {
+        true => Failure::new(ErrorCode::ReceiptInvalid)
+            .what(format!("{} does not verify", path.display()))
+            .why("its result belongs to another transaction, so one of the two was altered"),
+        false => unreadable(path, &error.to_string()),
+    })
+}
+
+/// Whether `text` has the transaction and the result of a receipt, and they do not belong together.
+fn has_other_result(text: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Parts {
+        transaction: String,
+        result: String,
+    }
+    let ids = || {
+        let parts: Parts = serde_json::from_str(text).ok()?;
+        let transaction = Transaction::from_signed_bytes(&hex::decode(parts.transaction).ok()?).ok()?;
+        let (id, _) = TransactionResult::from_leaf_bytes(&hex::decode(parts.result).ok()?).ok()?;
+        Some((id, quorate_crypto::transaction_id(&transaction)))
+    };
+    ids().is_some_and(|(of_result, of_transaction)| of_result != of_transaction)
 }
 
 /// Writes the proof of `key`'s value to `path`. `key` must be the first key in `read`.

@@ -1,23 +1,25 @@
 //! `quorate topic`: appends to, reads and watches replicated logs.
 
+mod read;
+
 use crate::checks::{has_keys, named};
+use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
-use crate::escape::{quoted, shell_word, shown};
-use crate::failure::{Failure, Result};
-use crate::key_names::KeyNames;
-use crate::outcome::{Write, document, line, write};
+use crate::escape::{shell_word, shown};
+use crate::failure::Result;
+use crate::outcome::{Fence, Write, document, line, write};
 use crate::output::{List, bytes};
-use crate::pages::{Pages, end};
+use crate::pages::{Pages, Prefix, end, source};
 use crate::schema::{Document, LIST, SENDER, WRITTEN};
 use crate::values;
 use crate::watch::{Watch, blocks};
 use clap::Subcommand;
-use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage, TopicRead};
+use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
 use quorate_client::{
-    Appended, Client, ClientError, ErrorCode, LocalRead, Operation, OperationOutput, Operations, PublicKey,
-    VerifiedBlock, v1,
+    Appended, ClientError, Guarantee, LocalRead, Operation, OperationOutput, Pager, VerifiedBlock, v1,
 };
-use serde_json::{Value, json};
+use read::Read;
+use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
@@ -35,15 +37,30 @@ pub(crate) enum Topic {
         #[arg(long, conflicts_with = "entry")]
         file: Option<PathBuf>,
         #[command(flatten)]
+        fence: Fence,
+        #[command(flatten)]
         write: Write,
     },
-    /// List entries in order, as one replica reports them, without a proof
+    /// List entries in order
+    ///
+    /// The list is the topic as of one block. By default, one replica reports it without a proof.
     Read {
         /// Name of the topic
         topic: OsString,
         /// Start at the entry with this index
-        #[arg(long, default_value_t = 0)]
+        #[arg(long = "from-index", visible_alias = "from", value_name = "INDEX", default_value_t = 0)]
         from: u64,
+        /// What the answer guarantees
+        ///
+        /// `local`: the entries come from a single replica and have no proof.
+        ///
+        /// `proven`: a block that a quorum signed proves the entries, and that none is missing. There
+        /// may be newer blocks. The proof needs all entries from the first on.
+        ///
+        /// `current`: like `proven`, and includes everything that was committed before the read
+        /// began. A quorum of replicas must answer.
+        #[arg(long, value_parser = ["local", "proven", "current"], default_value = "local")]
+        consistency: String,
         /// List at most this many entries; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
@@ -64,16 +81,25 @@ pub(crate) enum Topic {
         raw: bool,
     },
     /// List topics, as one replica reports them, without a proof
+    ///
+    /// The list is the state after one block. If the replica cannot hold that state until the list
+    /// ends, the command warns, and the JSON field `snapshot` is false.
     List {
-        /// List only topics with this prefix
-        #[arg(default_value = "")]
-        prefix: OsString,
+        #[command(flatten)]
+        prefix: Prefix,
         /// List only topics that come after this one, in byte order
         #[arg(long, value_name = "TOPIC")]
         after: Option<OsString>,
         /// List at most this many topics; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
+    },
+    /// List who appended the entries, newest first, as `quorate history --topic` does
+    History {
+        /// Name of the topic
+        topic: OsString,
+        #[command(flatten)]
+        range: Range,
     },
 }
 
@@ -82,12 +108,12 @@ const FIRST_TOPICS: u32 = 1_000;
 
 pub(crate) async fn run(context: &Context, command: Topic) -> Result {
     match command {
-        Topic::Append { topic, entry, file, write: how } => {
+        Topic::Append { topic, entry, file, fence, write: how } => {
             let topic = topic.into_vec();
             named("topic", &topic)?;
             let entry = values::given(entry, file.as_deref())?;
             let operation = Operation::Append { topic, entry };
-            let committed = write(context, &how, Operations(vec![operation])).await?;
+            let committed = write(context, &how, fence.before([operation])?).await?;
             let index = committed.done.outputs().into_iter().find_map(|output| match output {
                 OperationOutput::Appended { index } => Some(index),
                 _ => None,
@@ -97,7 +123,19 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             });
             Ok(())
         }
-        Topic::Read { topic, from, limit, raw } => read(context, topic.into_vec(), from, limit, raw).await,
+        Topic::Read { topic, from, consistency, limit, raw } => {
+            let client = context.client(None).await?;
+            has_keys(&client)?;
+            let read = Read { context, client, topic: topic.into_vec(), from, limit, raw };
+            match consistency.as_str() {
+                "proven" => read.proven(Guarantee::Proven).await,
+                "current" => read.proven(Guarantee::Current).await,
+                _ => read.local().await,
+            }
+        }
+        Topic::History { topic, range } => {
+            history::run(context, History { name: None, topic: Some(topic), down_to: None, range }).await
+        }
         Topic::List { prefix, after, limit } => {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit).await
         }
@@ -132,84 +170,12 @@ async fn follow(context: &Context, topic: &[u8], watch: Watch, raw: bool) -> Res
     .await
 }
 
-/// Builds the error for a failed read of `topic`. A `NotFound` error means that the replicas have
-/// pruned some of the entries, and is reported as `Pruned`.
-fn incomplete(topic: &[u8], error: ClientError) -> Failure {
-    match error {
-        ClientError::NotFound(why) => Failure::new(ErrorCode::Pruned)
-            .what(format!("no replica that was asked has all entries of {}", shown(topic)))
-            .why(why)
-            .fix("begin at a later entry: --from INDEX; or ask a replica that keeps all blocks"),
-        other => other.into(),
-    }
-}
-
-async fn read(context: &Context, topic: Vec<u8>, from: u64, limit: Option<u32>, raw: bool) -> Result {
-    let client = context.client(None).await?;
-    has_keys(&client)?;
-    let page = |last: Option<&v1::TopicEntry>, limit| {
-        let from = last.map_or(from, |last| last.index + 1);
-        Query::TopicRead(TopicRead { topic: topic.clone(), from, limit })
-    };
-    // If a gateway has pruned the blocks that hold the entries, `read_local` tries another gateway.
-    let ask = async |query| client.read_local(query).await.map_err(|error| incomplete(&topic, error));
-    let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.topic_entries).await?;
-    note(context, &pages.endpoint, pages.height);
-    let head = json!({
-        "schema": "quorate.topic.read.v1", "topic": bytes(&topic), "height": pages.height,
-        "consistency": "local",
-    });
-    let mut names = context.output.shows_names().then(KeyNames::default);
-    let columns = &["INDEX", "BLOCK", "ENTRY", "BY"][..if names.is_some() { 4 } else { 3 }];
-    let mut list = (!raw).then(|| List::new(context.output, head, "entries", columns));
-    while let Some(entries) = pages.next().await? {
-        let Some(list) = &mut list else {
-            entries.iter().for_each(|entry| context.output.bytes_of(&Value::Null, &entry.entry));
-            continue;
-        };
-        if let Some(names) = &mut names {
-            names.add(&client, entries.iter().filter_map(sender)).await;
-        }
-        let names = names.as_ref();
-        list.page(&entries, |entry| entry_document(entry, names), |entry| entry_row(entry, names));
-    }
-    let next = pages.last.as_ref().map_or(from, |last| last.index + 1);
-    end(context, list, "--from", pages.more.then(|| (json!(next), next.to_string())));
-    if pages.last.is_none() && !pages.more {
-        context.output.note(format!("the topic {} has no entries from index {from} on", quoted(&topic)));
-    }
-    Ok(())
-}
-
-/// The author of an entry. `None` if the node runs an older version of Quorate, which does not
-/// report authors.
-fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
-    entry.sender[..].try_into().ok().map(PublicKey)
-}
-
-fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Value {
-    let mut document = json!({
-        "index": entry.index, "entry": bytes(&entry.entry), "txid": hex::encode(&entry.txid),
-        "height": entry.height,
-    });
-    if let Some((names, sender)) = names.zip(sender(entry)) {
-        names.add_sender(&mut document, &sender);
-    }
-    document
-}
-
-fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Vec<String> {
-    let mut row = vec![entry.index.to_string(), entry.height.to_string(), shown(&entry.entry)];
-    row.extend(names.zip(sender(entry)).map(|(names, sender)| names.author(&sender)));
-    row
-}
-
 /// Reads a page of topics from a node that runs an older release. That node can list only the first
 /// `FIRST_TOPICS` topics.
-async fn first_topics(client: &Client, asked: TopicPage) -> Result<LocalRead> {
+async fn first_topics(pager: &mut Pager, asked: TopicPage) -> Result<LocalRead> {
     let TopicPage { prefix, after, .. } = asked;
     let list = TopicList { prefix, limit: FIRST_TOPICS };
-    let mut read = client.read_local(Query::TopicList(list)).await?;
+    let mut read = pager.page(Query::TopicList(list)).await?;
     let topics = &mut read.answer.topics;
     let is_full = topics.len() >= FIRST_TOPICS as usize;
     topics.retain(|topic| after.is_empty() || topic.topic > after);
@@ -230,38 +196,28 @@ async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit:
         let after = last.map_or_else(|| after.clone(), |last| last.topic.clone());
         Query::TopicPage(TopicPage { prefix: prefix.clone(), after, limit })
     };
-    let ask = async |query: Query| {
-        let mut read = match (client.read_local(query.clone()).await, query) {
-            (Err(ClientError::Unreachable(_)), Query::TopicPage(asked)) => {
-                first_topics(&client, asked).await?
-            }
+    let ask = async |pager: &mut Pager, query: Query| {
+        let mut read = match (pager.page(query.clone()).await, query) {
+            (Err(ClientError::Unreachable(_)), Query::TopicPage(asked)) => first_topics(pager, asked).await?,
             (read, _) => read?,
         };
         read.answer.topics.retain(|topic| !(skips_empty && topic.topic.is_empty()));
         Ok(read)
     };
-    let mut pages = Pages::begin(limit, page, ask, |answer| &mut answer.topics).await?;
-    note(context, &pages.endpoint, pages.height);
+    let mut pages = Pages::begin(client.pager().await, limit, page, ask, |answer| &mut answer.topics).await?;
+    let head = source(context, "quorate.topic.list.v1", &pages.endpoint, &pages.pager);
     let document = |topic: &v1::TopicInfo| {
         json!({
             "topic": bytes(&topic.topic), "length": topic.length, "running_hash": hex::encode(&topic.hash),
         })
     };
-    let head = json!({ "schema": "quorate.topic.list.v1", "height": pages.height, "consistency": "local" });
     let mut list = List::new(context.output, head, "topics", &["TOPIC", "ENTRIES"]);
     while let Some(topics) = pages.next().await? {
         list.page(&topics, document, |topic| vec![shown(&topic.topic), topic.length.to_string()]);
     }
     let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.topic), shell_word(&last.topic)));
-    end(context, Some(list), "--after", next);
+    end(context, (Some(list), pages.pager.heights()), "--after", next);
     Ok(())
-}
-
-fn note(context: &Context, endpoint: &str, height: u64) {
-    context.output.note(format!(
-        "local: state of {endpoint} at block {height}; not proven, and perhaps not current. An entry is \
-         proven by the receipt of its transaction"
-    ));
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[

@@ -7,7 +7,7 @@ use crate::escape::shown;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::{
-    Committed, Write, committed, document, fail_text, line, resubmit, save_proof, settled, to_hex, txid,
+    Committed, Write, committed, document, fail_text, line, save_proof, settled, submit_signed, to_hex, txid,
     with_progress, with_sender,
 };
 use crate::output::{bytes, time};
@@ -130,7 +130,7 @@ async fn submit(context: &Context, content: Content, raw: bool, dry_run: bool, w
         return dry(context, &client, &signed);
     }
     let start = Instant::now();
-    let outcome = with_progress(context, client.submit(signed)).await?;
+    let outcome = submit_signed(context, &client, signed, write.receipt.is_some()).await?;
     let took = start.elapsed();
     let done = match settled(write.receipt.as_deref(), outcome) {
         Ok(done) => done,
@@ -216,7 +216,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
     let timeout = if wait { context.global.timeout } else { Duration::ZERO };
     let kept = client.session().pending().and_then(|pending| pending.find(&id));
     let outcome = match kept {
-        Some(signed) if wait => resubmit(context, &client, signed).await?,
+        Some(signed) if wait => submit_signed(context, &client, signed, receipt.is_some()).await?,
         _ => with_progress(context, client.outcome(id, timeout)).await?,
     };
     save_proof(receipt, &outcome)?;
@@ -247,6 +247,13 @@ async fn show(context: &Context, id: &str) -> Result {
     let client = context.client(None).await?;
     let outcome = client.outcome(id, Duration::ZERO).await?;
     let Some(done) = outcome.done() else {
+        if is_pruned(&outcome) {
+            return Err(Failure::new(ErrorCode::Pruned)
+                .what(format!("no replica that answers has transaction {id}"))
+                .why("they lack old blocks, so either its block was removed, or it has not been executed")
+                .fix("ask a replica that keeps all blocks: --endpoint URL")
+                .fix(format!("if it was sent just now, wait for it: quorate tx status {id} --wait")));
+        }
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("transaction {id} has no known outcome"))
             .why("the gateway has no certified block with this transaction")
@@ -263,6 +270,14 @@ async fn show(context: &Context, id: &str) -> Result {
     shown_document["operations"] = operations_document(transaction);
     context.output.data(&shown_document, || text(done, &names));
     Ok(())
+}
+
+/// Whether the gateways know no outcome, and say that they have pruned the block, or may have.
+pub(crate) fn is_pruned(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Unknown { why, .. } => why.contains(ErrorCode::Pruned.code()),
+        other => other.code() == Some(ErrorCode::Pruned),
+    }
 }
 
 pub(crate) fn operations_document(transaction: &Transaction) -> serde_json::Value {

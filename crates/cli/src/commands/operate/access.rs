@@ -384,7 +384,11 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("changes?", "objects"),
         ],
     ),
-    ("client.list", &[("height", "integer"), ("registry", "string"), ("clients", "objects")], &[]),
+    (
+        "client.list",
+        &[("height", "integer"), ("registry", "string"), ("clients", "objects")],
+        &[("snapshot", "boolean"), ("first_height", "integer"), ("last_height", "integer")],
+    ),
     ("client.rotate", &[("key", "string"), ("height", "integer"), ("replaced", "string")], &[]),
     ("client.show", RIGHTS, &[("signers", "integers")]),
     (

@@ -4,6 +4,7 @@ use super::survey::{ask_one, caught_up, survey, unreadable};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway};
+use crate::read::ListHeights;
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_types::{Genesis, NamedKey};
@@ -39,6 +40,8 @@ pub(super) struct Claims {
     pub(super) gateways: usize,
     /// Each entry, with the indexes of those of these gateways that list it.
     pub(super) entries: BTreeMap<Entry, Vec<usize>>,
+    /// The heights of the pages of each of these gateways.
+    pub(super) heights: Vec<ListHeights>,
 }
 
 /// Reads the entries called `name` of one list from all gateways that have reached `height`, until
@@ -63,15 +66,15 @@ pub(super) async fn collect(
     let (trust, note) = (client.trust(), &note);
     let genesis = trust.genesis();
     let asked = client.pool.gateways.iter().enumerate().map(|(at, gateway)| async move {
-        pages(gateway, genesis, list, height, |page| note(at, page)).await.map(|()| at)
+        pages(gateway, genesis, list, height, |page| note(at, page)).await.map(|heights| (at, heights))
     });
-    let done = survey(client, asked.collect(), enough).await?;
+    let (done, heights): (Vec<_>, _) = survey(client, asked.collect(), enough).await?.into_iter().unzip();
     let mut entries = entries.into_inner().unwrap_or_else(PoisonError::into_inner);
     entries.retain(|_, by| {
         by.retain(|at| done.contains(at));
         !by.is_empty()
     });
-    Ok(Claims { gateways: done.len(), entries })
+    Ok(Claims { gateways: done.len(), entries, heights })
 }
 
 /// Passes each page of a gateway's list to `take`.
@@ -81,8 +84,8 @@ async fn pages(
     (kind, name): (Kind, &str),
     height: u64,
     take: impl Fn(Vec<Entry>),
-) -> Result<(), ClientError> {
-    let (mut after, mut bytes) = (Vec::new(), 0);
+) -> Result<ListHeights, ClientError> {
+    let (mut after, mut bytes, mut before) = (Vec::new(), 0, None);
     loop {
         let page = v1::AccessPage { after: after.clone(), limit: 0, name: name.to_owned() };
         let list = match kind {
@@ -98,8 +101,9 @@ async fn pages(
         let mut found = caught_up(gateway, height, recent).await?;
         if is_unknown(&found) {
             take(of_genesis(genesis, (kind, name)));
-            return Ok(());
+            return Ok(ListHeights::at(height));
         }
+        let heights = ListHeights::at(found.height).with(before);
         let next = std::mem::take(&mut found.next);
         let entries = entries_in(found)?;
         let size = |entry: &Entry| ENTRY_BYTES + entry.name.len() + entry.data.len();
@@ -110,9 +114,9 @@ async fn pages(
         }
         take(entries);
         if next.is_empty() {
-            return Ok(());
+            return Ok(heights);
         }
-        after = next;
+        (after, before) = (next, Some(heights));
     }
 }
 

@@ -9,6 +9,7 @@ use super::Access;
 use super::claims::{self, Entry, Kind, is_unknown};
 use super::survey::{agreed, faults, survey, unreadable};
 use crate::error::ClientError;
+use crate::read::ListHeights;
 use quorate_api::v1;
 use quorate_types::{
     Genesis, KeyRecord, OperatorRecord, PendingAccess, PublicKey, RegistryMode, StateKey, TransactionId,
@@ -161,6 +162,22 @@ impl Access<'_> {
         self.list(Kind::FormerClients, name).await?.map(client_key).collect()
     }
 
+    /// Returns [`Access::clients`], or all [`Access::former_clients`] if `former` is set, with the
+    /// blocks that the gateways name for the list. It counts as a snapshot if they all send the same
+    /// entries, each from one state. If they differ, the client asks a second time.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::clients`].
+    pub async fn client_listing(&self, former: bool) -> Result<(Vec<ClientKey>, ListHeights), ClientError> {
+        let kind = if former { Kind::FormerClients } else { Kind::Clients };
+        let first = Some(self.listing(kind, "").await?).filter(|(_, heights)| heights.is_snapshot());
+        let (entries, heights) = match first {
+            Some(first) => first,
+            None => self.listing(kind, "").await?,
+        };
+        Ok((entries.into_values().map(client_key).collect::<Result<_, _>>()?, heights))
+    }
+
     /// All keys of operators.
     ///
     /// # Errors
@@ -188,6 +205,14 @@ impl Access<'_> {
 
     /// Returns the entries of a list, sorted by id. An empty `name` matches all entries.
     async fn list(&self, kind: Kind, name: &str) -> Result<impl Iterator<Item = Entry> + use<>, ClientError> {
+        Ok(self.listing(kind, name).await?.0.into_values())
+    }
+
+    async fn listing(
+        &self,
+        kind: Kind,
+        name: &str,
+    ) -> Result<(BTreeMap<[u8; 32], Entry>, ListHeights), ClientError> {
         let (client, floor) = (self.client, self.floor().await);
         let weak = faults(&client.pool) + 1;
         let (height, enough) = floor.as_ref().map_or((0, client.pool.quorum()), |height| (*height, weak));
@@ -199,6 +224,10 @@ impl Access<'_> {
             Err(error) if claims.gateways < weak => return Err(error),
             Err(_) => weak,
         };
+        let is_one_list = claims.entries.values().all(|by| by.len() == claims.gateways)
+            && claims.heights.iter().all(ListHeights::is_snapshot);
+        let all = claims.heights.iter().fold(None, |all, one| Some(one.with(all))).unwrap_or_default();
+        let heights = if is_one_list { ListHeights::at(all.first) } else { all };
         let (mut found, mut doubted) = (BTreeMap::new(), Vec::new());
         for (entry, by) in claims.entries {
             if by.len() >= witnesses {
@@ -210,7 +239,7 @@ impl Access<'_> {
         if floor.is_ok() {
             self.confirm((kind, name), height, doubted, &mut found).await?;
         }
-        Ok(found.into_values())
+        Ok((found, heights))
     }
 
     /// Looks up each id in `doubted` with a proof, and puts the truth about it into `found`.

@@ -1,5 +1,6 @@
 //! Tests how a client's stream of blocks behaves when a gateway omits, repeats or alters blocks.
 
+mod gaps;
 mod links;
 
 use super::*;

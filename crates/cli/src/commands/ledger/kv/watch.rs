@@ -48,6 +48,13 @@ pub(super) async fn follow(
     has_keys(&client)?;
     let from = first_height(&client, watch).await?;
     let mut changes = client.kv().watch(name.unwrap_or(prefix), from);
+    let gap = after_outages(context, async || changes.expiry_gap().await).await?;
+    let complete_from = gap.as_ref().map_or(Some(from.max(1)), |gap| gap.complete_from);
+    // Without a first block, the user has asked for nothing that happened while the watch was starting.
+    let gap = gap.filter(|_| watch.from.is_some() || complete_from.is_none());
+    if let Some(gap) = &gap {
+        context.output.loud().note(format!("warning: {gap}. To see which keys still exist: quorate kv list"));
+    }
     let mut names = KeyNames::default();
     loop {
         let (height, change) = after_outages(context, async || changes.next().await).await?;
@@ -58,7 +65,7 @@ pub(super) async fn follow(
         if context.output.shows_names() {
             names.add(&client, sender).await;
         }
-        show(context, form.raw, (height, &change), (sender, &names));
+        show(context, form.raw, (height, &change), (sender, &names), (gap.is_some(), complete_from));
         if !form.command.is_empty() {
             run_for(context, form, height, &change).await?;
         }
@@ -87,6 +94,7 @@ fn show(
     raw: bool,
     (height, change): (u64, &Change),
     (sender, names): (Option<PublicKey>, &KeyNames),
+    (may_miss_expiries, expiries_complete_from): (bool, Option<u64>),
 ) {
     let mut document = json!({
         "schema": "quorate.kv.watch.v1",
@@ -96,6 +104,7 @@ fn show(
         "revision": revision_of(height, change),
         "height": height,
         "txid": (!change.is_expiry()).then(|| change.id.to_string()),
+        "expiries_complete_from": expiries_complete_from, "may_miss_expiries": may_miss_expiries,
     });
     if let Some(sender) = &sender {
         names.add_sender(&mut document, sender);

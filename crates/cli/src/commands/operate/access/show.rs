@@ -22,7 +22,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let client = context.client(None).await?;
     let access = recent::newest(&client).await.unwrap_or(client.access());
     let settings = access.settings().await?;
-    let mut clients = if former { access.former_clients("").await? } else { access.clients().await? };
+    let (mut clients, heights) = access.client_listing(former).await?;
     clients.sort_by_cached_key(|client| look(&client.name));
     let now = LedgerTime(wall_ms());
     let entry = |client: &ClientKey| {
@@ -47,6 +47,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
         };
         rows = clients.iter().map(row).collect();
     }
+    crate::pages::tell_heights(context, &mut document, heights);
     context.output.table(&document, &["NAME", "KEY", "STATE"], &rows);
     if settings.registry == RegistryMode::Open && !former {
         context.output.note("the ledger is open: keys that are not in this list may write too");

@@ -36,7 +36,7 @@ struct Mock {
     subscriptions: AtomicUsize,
 }
 
-fn framed(message: &impl Message) -> Vec<u8> {
+pub(super) fn framed(message: &impl Message) -> Vec<u8> {
     let length = u32::try_from(message.encoded_len()).unwrap();
     [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()].concat()
 }
@@ -49,10 +49,11 @@ async fn answer(State(mock): State<Arc<Mock>>, request: Request) -> Response {
     let messages: Vec<Vec<u8>> = match &method[..] {
         "GetStatus" => vec![framed(&v1::Status { certified, ..Default::default() })],
         "GetBlock" => from(v1::GetBlockRequest::decode(request).unwrap().height).take(1).collect(),
-        "ReadLocal" => {
+        "ReadList" => {
             let entries =
                 vec![v1::KvEntry { key: vec![1], value: vec![0; LARGE_BYTES], ..Default::default() }];
-            vec![framed(&v1::ReadLocalResponse { entries, more: Some(false), ..Default::default() })]
+            let page = Some(v1::ReadLocalResponse { entries, more: Some(false), ..Default::default() });
+            vec![framed(&v1::ListPage { page, may_lack: false })]
         }
         _ => {
             mock.subscriptions.fetch_add(1, Ordering::Relaxed);
@@ -117,7 +118,7 @@ async fn large_answers_arrive_through_slow_links() {
     let reads = async { tokio::join!(stream.next(), read_block(&pool, 1), read_all_keys(&pool, b"", 0)) };
     let (streamed, read, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
-    assert_eq!(listed.unwrap()[0].value.len(), LARGE_BYTES);
+    assert_eq!(listed.unwrap().entries[0].value.len(), LARGE_BYTES);
     assert!(mocks.iter().all(|mock| mock.subscriptions.load(Ordering::Relaxed) <= 1), "no download restarts");
 }
 
@@ -149,7 +150,7 @@ async fn a_gateway_that_drips_bytes_holds_no_read() {
     let (streamed, read, missing, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
     assert!(matches!(missing, Err(ClientError::NotFound(_))), "{missing:?}");
-    assert_eq!(listed.unwrap().len(), 1);
+    assert_eq!(listed.unwrap().entries.len(), 1);
 }
 
 #[tokio::test]

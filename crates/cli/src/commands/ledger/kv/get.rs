@@ -1,0 +1,229 @@
+//! `quorate kv get`: reads one key, with the guarantee that the user chooses.
+
+use crate::checks::has_keys;
+use crate::clock::wall_ms;
+use crate::commands::ledger::receipt::write_proof;
+use crate::context::Context;
+use crate::escape::quoted;
+use crate::failure::{Failure, Result};
+use crate::options::{KeyUse, duration};
+use crate::outcome::{Write, revision, write_with};
+use crate::output::{bytes, time};
+use clap::Args;
+use quorate_client::v1::read_local_request::Query;
+use quorate_client::{
+    Client, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
+};
+use quorate_types::StateKey;
+use quorate_types::operation::StoredValue;
+use serde_json::{Value, json};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
+
+/// How long a read without `--consistency` waits for a quorum of gateways, if it can send a transaction
+/// instead.
+const CURRENT_WAIT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Get {
+    /// Key
+    name: OsString,
+    /// What the answer guarantees
+    ///
+    /// `ordered`: the read is a transaction, ordered with all writes and proven by a receipt.
+    ///
+    /// `current`: the answer includes everything that was committed before the read began. It
+    /// is proven and needs no transaction, but a quorum of replicas must answer.
+    ///
+    /// `proven`: the answer is the value at a block that a quorum signed. There may be newer
+    /// blocks.
+    ///
+    /// `local`: the answer comes from a single replica and has no proof.
+    #[arg(long, value_parser = ["ordered", "current", "proven", "local"])]
+    consistency: Option<String>,
+    /// Maximum age of the state for a `proven` read. If every replica's state is older, the
+    /// command falls back to a `current` read
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    max_age: Option<Duration>,
+    /// Minimum block height for a `proven` read
+    #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
+    at_least: u64,
+    #[command(flatten)]
+    write: Write,
+}
+
+impl Get {
+    pub(crate) fn key_use(&self) -> KeyUse {
+        match self.consistency.as_deref() {
+            None | Some("ordered") => KeyUse::Signs,
+            Some(_) => KeyUse::Reads,
+        }
+    }
+}
+
+pub(super) async fn run(context: &Context, asked: &Get) -> Result {
+    let Get { name, consistency, max_age, at_least, write: how } = asked;
+    let (name, consistency) = (name.as_bytes(), consistency.as_deref());
+    if consistency != Some("proven") && (max_age.is_some() || *at_least > 0) {
+        context.output.note("warning: --max-age and --at-least have no effect without --consistency proven");
+    }
+    if consistency == Some("local") && how.receipt.is_some() {
+        context.output.note("warning: a local read has no proof, so --receipt writes none");
+    }
+    let client = context.client((asked.key_use() == KeyUse::Signs).then_some(how.valid_for)).await?;
+    has_keys(&client)?;
+    let keys = [StateKey::Kv(name)];
+    let read = match consistency {
+        Some("local") => return get_local(context, &client, name).await,
+        Some("proven") => {
+            client.read_proven(&keys, Freshness { height: *at_least, max_age: *max_age }).await?
+        }
+        Some("current") => client.read_current(&keys).await?,
+        None if client.public_key().is_none() => client.read_current(&keys).await?,
+        // Programs rely on the transaction that JSON and the receipt name.
+        None if !context.output.is_json() && how.receipt.is_none() => {
+            let hasty = client.with_timeout(CURRENT_WAIT.min(context.global.timeout / 4));
+            match hasty.read_current(&keys).await {
+                Ok(read) if !is_overdue(&read) => read,
+                _ => return get_ordered(context, &client, how, name).await,
+            }
+        }
+        _ => return get_ordered(context, &client, how, name).await,
+    };
+    if consistency.is_some() {
+        note_state(context, &read);
+    }
+    print_proven(context, &client, how, name, &read)
+}
+
+/// Whether the key's time has passed, but no block has followed. A transaction would not find the key.
+fn is_overdue(read: &ProvenRead) -> bool {
+    read.kv(0).and_then(|stored| stored.expires).is_some_and(|expires| expires.0 <= wall_ms())
+}
+
+fn absent(name: &[u8], why: String) -> Failure {
+    let what = if name.is_empty() {
+        "the empty key is not set; perhaps its name came from a variable that is not set".to_owned()
+    } else {
+        format!("the key {} is not set", quoted(name))
+    };
+    Failure::new(ErrorCode::NotFound)
+        .what(what)
+        .why(why)
+        .fix("check the key; to list all keys that are set, run: quorate kv list")
+}
+
+/// Reads a key with a transaction. The receipt proves which value the key had when the ledger
+/// executed the transaction.
+async fn get_ordered(context: &Context, client: &Client, how: &Write, name: &[u8]) -> Result {
+    let operation = Operation::Get { key: name.to_vec() };
+    let committed = write_with(context, client, how, Operations(vec![operation])).await?;
+    let verified = &committed.done.verified;
+    let found = match committed.done.outputs().into_iter().next() {
+        Some(OperationOutput::Value(found)) => found,
+        _ => return Err(Failure::new(ErrorCode::AnswerInvalid).what("the receipt contains no value")),
+    };
+    let Some(found) = found else {
+        let why = format!("proven absent in block {} by {} members", verified.height, verified.signers.len());
+        return Err(absent(name, why));
+    };
+    let proof =
+        json!({ "kind": "receipt", "txid": verified.id.to_string(), "signers": verified.signers.len() });
+    print_value(context, name, &found, ("ordered", proof), (verified.height.get(), verified.time.0));
+    Ok(())
+}
+
+fn note_state(context: &Context, read: &ProvenRead) {
+    let header = &read.state.header;
+    context.output.note(format!(
+        "state at block {} ({}), proven by {} members; {} says that it {}",
+        header.height,
+        time(header.time.0),
+        read.state.certificate.signatures.len(),
+        read.endpoint,
+        last_contact(read.silent.as_millis())
+    ));
+}
+
+/// Prints a key that was read from the state at a certified block, and saves the proof.
+fn print_proven(context: &Context, client: &Client, how: &Write, name: &[u8], read: &ProvenRead) -> Result {
+    let consistency = match read.guarantee {
+        Guarantee::Proven => "proven",
+        Guarantee::Current => "current",
+    };
+    let (header, signers) = (&read.state.header, read.state.certificate.signatures.len());
+    if let Some(path) = &how.receipt {
+        write_proof(client, &StateKey::Kv(name), read, path)?;
+    }
+    let Some(found) = read.kv(0) else {
+        return Err(absent(name, format!("proven absent in block {} by {signers} members", header.height)));
+    };
+    let proof = json!({ "kind": "state", "signers": signers });
+    print_value(context, name, &found, (consistency, proof), (header.height.get(), header.time.0));
+    Ok(())
+}
+
+/// Describes a replica's claim of how long it has been cut off (X4). A replica that has heard from
+/// no quorum since it started claims the longest time that the API can express.
+fn last_contact(silent_ms: u128) -> String {
+    if silent_ms >= u128::from(u64::MAX) {
+        return "has not heard from a quorum since it started".to_owned();
+    }
+    format!("last heard from a quorum {silent_ms} ms ago")
+}
+
+/// Reads a key from one replica, without proof.
+async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result {
+    let read = client.read_local(Query::KvGet(name.to_vec())).await?;
+    let answer = &read.answer;
+    context.output.note(format!(
+        "local: state of {} at block {} ({}); not proven, and perhaps not current: the replica says that \
+         it {}",
+        read.endpoint,
+        answer.height,
+        time(answer.block_time_ms),
+        last_contact(answer.silent_ms.into())
+    ));
+    let Some(entry) = answer.entries.first() else {
+        return Err(absent(
+            name,
+            format!("{} does not have the key at block {}", read.endpoint, answer.height),
+        ));
+    };
+    let found =
+        StoredValue { height: entry.height, index: entry.index, value: entry.value.clone(), expires: None };
+    print_value(context, name, &found, ("local", Value::Null), (answer.height, answer.block_time_ms));
+    Ok(())
+}
+
+/// Prints the value in `found`. The JSON output also includes `consistency`, `proof`, `height` and
+/// `block_time`. `height` and `block_time` describe the block at which the value was read.
+fn print_value(
+    context: &Context,
+    name: &[u8],
+    found: &StoredValue,
+    (consistency, proof): (&str, Value),
+    (height, block_time): (u64, u64),
+) {
+    let document = json!({
+        "schema": "quorate.kv.get.v1",
+        "key": bytes(name),
+        "value": bytes(&found.value),
+        "revision": revision(found.height, found.index),
+        "height": height,
+        "block_time": time(block_time),
+        "consistency": consistency,
+        "proof": proof,
+    });
+    context.output.value(&document, &found.value);
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_replica_that_never_heard_from_a_quorum_names_no_time() {
+        assert_eq!(super::last_contact(27), "last heard from a quorum 27 ms ago");
+        assert_eq!(super::last_contact(u64::MAX.into()), "has not heard from a quorum since it started");
+    }
+}

@@ -1,0 +1,94 @@
+//! `quorate lease list` and `quorate lease end`.
+
+use crate::checks::has_keys;
+use crate::clock::wall_ms;
+use crate::context::Context;
+use crate::escape::{shell_word, shown};
+use crate::failure::Result;
+use crate::governance;
+use crate::key_names::KeyNames;
+use crate::outcome::lease_document;
+use crate::output::{List, bytes, time};
+use crate::pages::{Pages, Prefix, end, some_keys, source};
+use crate::schema::{Document, LIST};
+use clap::Args;
+use quorate_client::v1::read_local_request::KvScan;
+use quorate_client::{AccessChange, Lease, Pager, v1};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Asked {
+    #[command(flatten)]
+    prefix: Prefix,
+    /// List only locks that come after this one, in byte order
+    #[arg(long, value_name = "NAME")]
+    after: Option<OsString>,
+    /// List at most this many locks; without this option, all are listed
+    #[arg(long)]
+    limit: Option<u32>,
+}
+
+pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Asked) -> Result {
+    let client = context.client(None).await?;
+    has_keys(&client)?;
+    let (prefix, after) = (prefix.into_vec(), after.map(OsString::into_vec));
+    let page = |last: Option<&v1::KvEntry>, limit| {
+        let after = last.map(|last| last.key.clone()).or_else(|| after.clone());
+        KvScan { prefix: prefix.clone(), after, limit, without_values: false }
+    };
+    // An idle ledger makes no blocks, so its state may still have leases that have expired.
+    let now = wall_ms();
+    let ask = async |pager: &mut Pager, scan| {
+        let held = async |scan| {
+            let mut read = pager.leases(scan).await?;
+            read.answer.entries.retain(|entry| entry.expires_ms > Some(now));
+            Ok(read)
+        };
+        some_keys(scan, held).await.map_err(|failure| {
+            match failure.sentence().contains("cannot list leases") {
+                true => failure
+                    .what("the replicas that answer are too old to list locks")
+                    .only_fix("upgrade them; or ask for one lock: quorate lease show NAME"),
+                false => failure,
+            }
+        })
+    };
+    let mut pages =
+        Pages::begin(client.pager().await, limit, page, ask, |answer| &mut answer.entries).await?;
+    let head = source(context, "quorate.lease.list.v1", &pages.endpoint, &pages.pager);
+    let mut list = List::new(context.output, head, "leases", &["NAME", "FENCE", "UNTIL", "CLIENT", "HOLDER"]);
+    let mut names = KeyNames::default();
+    while let Some(entries) = pages.next().await? {
+        let decoded = |entry: v1::KvEntry| Some((entry.key, Lease::from_bytes(&entry.value).ok()?));
+        let leases: Vec<_> = entries.into_iter().filter_map(decoded).collect();
+        names.add(&client, leases.iter().map(|(_, lease)| lease.sender)).await;
+        let document = |(name, lease): &(Vec<u8>, Lease)| {
+            let mut document = lease_document(lease);
+            names.add_sender(&mut document, &lease.sender);
+            document["name"] = bytes(name);
+            document
+        };
+        list.page(&leases, document, |(name, lease)| {
+            let (fence, until) = (lease.fence.to_string(), time(lease.expires.0));
+            vec![shown(name), fence, until, names.author(&lease.sender), shown(&lease.about)]
+        });
+    }
+    let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));
+    end(context, (Some(list), pages.pager.heights()), "--after", next);
+    Ok(())
+}
+
+/// Revokes the lock `name`.
+pub(super) async fn revoke(context: &Context, name: String) -> Result {
+    governance::decide(context, AccessChange::EndLease(name.into_bytes())).await.map_err(|failure| {
+        match failure.sentence().contains("is not an operator's key") {
+            true => failure
+                .what("only an operator can end a lease")
+                .fix("or stop the process that holds the lock; to find it: quorate lease list"),
+            false => failure,
+        }
+    })
+}
+
+pub(super) const DOCUMENTS: &[Document] = &[("lease.list", LIST, &[("leases", "objects")])];

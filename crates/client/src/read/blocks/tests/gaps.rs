@@ -1,0 +1,184 @@
+//! Tests that reads say what they lack: beside gateways that have pruned blocks, are down, run an
+//! earlier version, or lie.
+
+use super::links::framed;
+use super::*;
+use crate::read::{Changes, ExpiryGap, Pager, read_all_keys, read_block};
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State};
+use axum::response::Response;
+use http_body::Frame;
+use http_body_util::{BodyExt, StreamBody};
+use prost::Message;
+use quorate_api::v1::read_local_request::{KvScan, Query};
+use quorate_types::ErrorCode;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+#[derive(Clone, Default)]
+struct Mock {
+    is_down: bool,
+    blocks: Arc<Vec<v1::Block>>,
+    /// How many of the first blocks it has pruned.
+    pruned: u64,
+    /// Its list of expiring keys, and its value for `may_lack`. `None` if it lacks `ReadList`.
+    expiring: Option<(Vec<v1::KvEntry>, bool)>,
+    /// The height of its next page of keys, which grows with each page.
+    height: Arc<AtomicU64>,
+}
+
+impl Mock {
+    fn blocks_from(&self, height: u64, if_pruned: Code) -> Result<impl Iterator<Item = Vec<u8>>, Status> {
+        if height <= self.pruned {
+            let why = format!(
+                "this node has removed block {height}; it has the blocks from {} on",
+                self.pruned + 1
+            );
+            return Err(Status::new(if_pruned, why));
+        }
+        Ok(self.blocks.iter().skip(usize::try_from(height).unwrap() - 1).map(framed))
+    }
+
+    fn answer(&self, method: &str, request: Bytes) -> Result<Vec<Vec<u8>>, Status> {
+        match (method, &self.expiring) {
+            _ if self.is_down => Err(Status::unavailable("down")),
+            ("Subscribe", _) => {
+                let from = v1::SubscribeRequest::decode(request).unwrap().from_height;
+                Ok(self.blocks_from(from, Code::OutOfRange)?.collect())
+            }
+            ("GetBlock", _) => {
+                let height = v1::GetBlockRequest::decode(request).unwrap().height;
+                let block = self.blocks_from(height, Code::NotFound)?.next();
+                Ok(vec![block.ok_or_else(|| Status::not_found("this node has no such block"))?])
+            }
+            ("ReadList", Some((entries, may_lack))) => {
+                let (entries, height) = (entries.clone(), self.blocks.len() as u64);
+                let page = Some(v1::ReadLocalResponse { entries, height, ..Default::default() });
+                Ok(vec![framed(&v1::ListPage { page, may_lack: *may_lack })])
+            }
+            ("ReadLocal", _) => {
+                let v1::ReadLocalRequest { query, asked_ms } = Message::decode(request).unwrap();
+                let Some(Query::KvScan(scan)) = query else {
+                    return Err(Status::invalid_argument("no query"));
+                };
+                let key = vec![u8::from(scan.after.is_some())];
+                Ok(vec![framed(&v1::ReadLocalResponse {
+                    height: self.height.fetch_add(1, Ordering::Relaxed),
+                    entries: vec![v1::KvEntry { key: key.clone(), ..Default::default() }],
+                    more: Some(scan.after.is_none()),
+                    next: key,
+                    asked_ms,
+                    ..Default::default()
+                })])
+            }
+            _ => Err(Status::unimplemented("")),
+        }
+    }
+}
+
+async fn respond(State(mock): State<Mock>, request: Request) -> Response {
+    let method = request.uri().path().rsplit('/').next().unwrap().to_owned();
+    let request = request.into_body().collect().await.unwrap().to_bytes().slice(5..);
+    let (data, status) = match mock.answer(&method, request) {
+        Ok(messages) => (messages.concat(), Status::ok("")),
+        Err(status) => (Vec::new(), status),
+    };
+    let mut trailers = axum::http::HeaderMap::new();
+    status.add_header(&mut trailers).unwrap();
+    let frames = [Frame::data(Bytes::from(data)), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
+    let body = Body::new(StreamBody::new(futures_util::stream::iter(frames)));
+    Response::builder().header("content-type", "application/grpc").body(body).unwrap()
+}
+
+async fn serve(mocks: &[&Mock]) -> Arc<Pool> {
+    let mut addresses = Vec::new();
+    for mock in mocks {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        addresses.push(listener.local_addr().unwrap().to_string());
+        let app = axum::Router::new().fallback(respond).with_state(Mock::clone(mock));
+        tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
+    }
+    Arc::new(pool(trust_root(), &addresses))
+}
+
+#[tokio::test]
+async fn a_block_counts_as_pruned_if_none_sends_it_and_two_of_four_say_so() {
+    let whole =
+        Mock { blocks: Arc::new(ledger(&trust_root(), vec![vec![put("a", "1")]; 3])), ..Mock::default() };
+    let (pruned, down) = (&Mock { pruned: 2, ..whole.clone() }, &Mock { is_down: true, ..Mock::default() });
+    let first = async |mocks: &[&Mock]| Blocks::new(serve(mocks).await, 1).next().await;
+    let error = first(&[down, pruned, down, pruned, down]).await.unwrap_err();
+    assert!(error.is_pruned() && error.to_string().contains("no answer from"), "{error}");
+    assert_eq!((error.code(), first_kept(&error.to_string())), (ErrorCode::Pruned, Some(3)));
+    assert!(first(&[pruned, pruned, pruned, &whole]).await.is_ok());
+    let alone = first(&[pruned, down, down, down]).await;
+    assert!(matches!(alone, Err(ClientError::Unreachable(_))), "one liar could say this: {alone:?}");
+    let pool = serve(&[pruned, down, pruned, &Mock::default()]).await;
+    assert_eq!(read_block(&pool, 1).await.unwrap_err().code(), ErrorCode::Pruned);
+    let pool = serve(&[&whole, &whole, &whole, &Mock { pruned: 9, ..Mock::default() }]).await;
+    assert_eq!(read_block(&pool, 4).await.unwrap_err().code(), ErrorCode::NotFound);
+}
+
+/// Resumes a watch at block 298. Returns its gap, and whether it begins with an expiry.
+async fn resumed(mocks: &[&Mock]) -> (Option<ExpiryGap>, bool) {
+    let mut changes = Changes::new(serve(mocks).await, b"w/".to_vec(), 298);
+    (changes.expiry_gap().await.unwrap(), changes.next().await.unwrap().1.is_expiry())
+}
+
+#[tokio::test]
+async fn a_resumed_watch_reports_an_expiry_or_a_gap() {
+    // Block 1 sets a key that expires in block 299.
+    let expire = Operation::Expire { key: b"w/1".to_vec(), lasts_ms: 298 };
+    let mut applied = vec![vec![put("other", "")]; 300];
+    applied[0] = vec![put("w/1", "up"), (expire, OperationOutput::Done { existed: true })];
+    applied[299] = vec![put("w/2", "up")];
+    let blocks = Arc::new(ledger(&trust_root(), applied));
+    let forgot = Mock { blocks, expiring: Some((Vec::new(), true)), ..Mock::default() };
+    assert_eq!(resumed(&[&forgot; 4]).await, (None, true), "block 1 has the time");
+
+    let pruned = Mock { pruned: 289, ..forgot.clone() };
+    let (gap, has_expiry) = resumed(&[&pruned; 4]).await;
+    assert_eq!(
+        (gap.map(|gap| (gap.set_before, gap.complete_from)), has_expiry),
+        (Some((290, Some(301))), false)
+    );
+
+    let entry = v1::KvEntry { key: b"w/1".to_vec(), height: 1, expires_ms: Some(299), ..Default::default() };
+    let lists = Mock { expiring: Some((vec![entry], false)), ..pruned.clone() };
+    assert_eq!(resumed(&[&lists; 4]).await, (None, true), "the state has the time");
+    let at_the_edge = Mock { pruned: 297, ..lists.clone() };
+    assert_eq!(resumed(&[&at_the_edge; 4]).await, (None, true));
+
+    // These gateways prove no state, so the client cannot settle who is right.
+    let hides = Mock { expiring: Some((Vec::new(), false)), ..pruned.clone() };
+    let refuses = Mock { expiring: None, ..pruned };
+    for mocks in [[&hides, &lists], [&hides, &refuses]] {
+        assert_eq!(resumed(&mocks).await.0.map(|gap| gap.complete_from), Some(None));
+    }
+}
+
+#[tokio::test]
+async fn a_list_from_an_earlier_node_names_its_blocks() {
+    let at = |height| Mock { height: Arc::new(AtomicU64::new(height)), ..Mock::default() };
+    let mut pager = Pager::new(serve(&[&at(7)]).await).await;
+    for after in [None, Some(vec![0])] {
+        pager.page(Query::KvScan(KvScan { after, ..KvScan::default() })).await.unwrap();
+    }
+    let heights = pager.heights();
+    assert_eq!(
+        (heights.first, heights.last, heights.is_snapshot(), pager.is_current()),
+        (7, 8, false, false)
+    );
+    let listing = read_all_keys(&*serve(&[&at(7)]).await, b"", 0).await.unwrap();
+    assert_eq!((listing.entries.len(), listing.heights.first, listing.heights.last), (2, 9, 10));
+}
+
+#[tokio::test]
+async fn a_list_waits_for_a_gateway_that_has_fallen_behind_its_first_page() {
+    let mock = Mock { height: Arc::new(AtomicU64::new(7)), ..Mock::default() };
+    let mut pager = Pager::new(serve(&[&mock]).await).await;
+    pager.page(Query::KvScan(KvScan::default())).await.unwrap();
+    mock.height.store(3, Ordering::Relaxed);
+    let next = pager.page(Query::KvScan(KvScan { after: Some(vec![0]), ..KvScan::default() })).await;
+    assert_eq!(next.unwrap().answer.height, 7);
+}

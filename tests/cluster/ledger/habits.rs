@@ -1,0 +1,75 @@
+//! Tests what a newcomer expects of the commands that read and write.
+
+use crate::ledger::outcomes::late;
+use crate::support::harness::{Net, Place, until};
+use crate::tools::commands::check;
+use serde_json::{Value, json};
+use std::process::Stdio;
+
+fn text(net: &Net<'_>, arguments: &[&str]) -> String {
+    let output = net.run(arguments);
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn the_commands_of_a_client_fit_together() {
+    let place = Place::beside_others(155);
+    let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
+    reading_writes_nothing(&net);
+    proofs_are_of_the_right_transaction(&net);
+    every_write_takes_a_fence(&net);
+}
+
+fn reading_writes_nothing(net: &Net<'_>) {
+    let written = text(net, &["kv", "put", "a", "1"]);
+    let height = net.json(&["tx", "show", written.split_whitespace().last().unwrap()])["height"].clone();
+    assert_eq!(text(net, &["kv", "get", "a"]), "1");
+    assert_eq!(net.run(&["kv", "get", "b"]).status.code(), Some(3));
+    let without_key = net.place.succeed(&["--genesis", "net/genesis.toml", "-o", "json", "kv", "get", "a"]);
+    let without_key: Value = serde_json::from_str(&without_key).unwrap();
+    assert_eq!((&without_key["consistency"], &without_key["height"]), (&json!("current"), &height));
+    assert_eq!(net.json(&["kv", "get", "a"])["proof"]["kind"], "receipt");
+}
+
+fn proofs_are_of_the_right_transaction(net: &Net<'_>) {
+    net.succeed(&["kv", "put", "price", "100", "--receipt", "receipt.json"]);
+    let mut receipt: Value =
+        serde_json::from_slice(&std::fs::read(net.dir().join("receipt.json")).unwrap()).unwrap();
+    let signed = receipt["transaction"].as_str().unwrap().strip_suffix("313030").unwrap();
+    receipt["transaction"] = json!(format!("{signed}393030"));
+    std::fs::write(net.dir().join("receipt.json"), receipt.to_string()).unwrap();
+    assert_eq!(net.fail(&["receipt", "verify", "receipt.json"], 6)["code"], "Q0601");
+
+    let expired = net.fail(&["tx", "submit", "--hex", &late(net), "--receipt", "expiry.json"], 5);
+    let proof = net.json(&["receipt", "verify", "expiry.json"]);
+    assert_eq!((&proof["outcome"], &proof["txid"]), (&json!("expired"), &expired["txid"]));
+}
+
+fn every_write_takes_a_fence(net: &Net<'_>) {
+    let mut holder = net.command(&["-q", "lock", "job/1", "--ttl", "5m", "--", "cat"]);
+    let mut holder = holder.stdin(Stdio::piped()).spawn().unwrap();
+    until("the lock is listed", || net.json(&["lease", "list", "job/"])["leases"][0]["name"] == "job/1");
+    let list = net.json(&["locks", "list"]);
+    check(net.place, &list);
+    assert_eq!(net.json(&["lease", "list", "--after", "job/1"])["leases"], json!([]));
+    let token = list["leases"][0]["fence"].as_str().unwrap();
+    for write in [
+        &["kv", "cas", "a", "2", "--expect", "1"][..],
+        &["kv", "delete", "a"],
+        &["topic", "append", "t", "e"],
+    ] {
+        assert_eq!(net.fail(&[write, &["--fence", "job/1:1"]].concat(), 4)["code"], "Q0419", "{write:?}");
+        net.succeed(&[write, &["--fence", &format!("job/1:{token}")]].concat());
+    }
+    let refused = net.fail(&["--key", "keys/client.pem", "lease", "end", "job/1"], 4);
+    assert_eq!(refused["what"], "only an operator can end a lease");
+    drop(holder.stdin.take());
+    assert!(holder.wait().unwrap().success());
+    assert_eq!(net.json(&["lease", "list"])["leases"], json!([]));
+
+    let schema = jsonschema::validator_for(&net.json(&["schema", "transaction"])).unwrap();
+    let guard = |fence: Value| json!({ "operations": [{ "guard": { "name": "job/1", "fence": fence } }] });
+    assert!(schema.is_valid(&guard(json!(7))) && schema.is_valid(&guard(json!(token))));
+    assert!(!schema.is_valid(&guard(json!("seven"))));
+}
