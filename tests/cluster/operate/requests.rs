@@ -92,6 +92,14 @@ fn g3_only_a_node_that_runs_and_follows_is_admitted_by_its_request() {
     nodes.0.push(start(&net, "home"));
     assert!(by(&net, "operator2", &approve)["effective_from"].is_number());
     until("eve votes", || votes(&net, &address));
+    until("`status` and `why` ask eve at the address that the ledger has", || {
+        let eve = &net.status().1["nodes"][4];
+        let why = String::from_utf8(net.run(&["why"]).stdout).unwrap();
+        eve["node"] == "eve"
+            && eve["state"] == "normal"
+            && why.contains("5 replicas vote")
+            && !why.contains("not seen")
+    });
     refused(&net, "operator", "member add eve.toml", "a member already");
 
     rotates(&net, &address);

@@ -106,7 +106,7 @@ fn entries(lines: &[&str]) -> Vec<[String; 2]> {
             Some([_, text]) => *text += &format!("<br>{}", plain(line).replace("=]", "]")),
             None => {
                 let (name, text) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
-                entries.push([name.to_owned(), plain(text)]);
+                entries.push([name.to_owned(), plain(text).replace("=]", "]")]);
             }
         }
     }
