@@ -10,6 +10,7 @@ pub(crate) mod members;
 mod new_disk;
 pub(crate) mod operating;
 mod proposals;
+mod raises;
 pub(crate) mod recording;
 mod requests;
 mod rules;

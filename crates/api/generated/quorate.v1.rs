@@ -898,6 +898,47 @@ pub struct RulesDeclaration {
     #[prost(bytes = "vec", tag = "4")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
 }
+/// A proposal to raise the rules step by step. docs/reference/formats.md says what is signed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RaiseProposal {
+    /// The application whose rules are raised. Empty for the ledger's own rules.
+    #[prost(string, tag = "1")]
+    pub application: ::prost::alloc::string::String,
+    /// The versions that the first and the last step reach. There are at most 64 steps.
+    #[prost(uint32, tag = "2")]
+    pub first_version: u32,
+    #[prost(uint32, tag = "3")]
+    pub last_version: u32,
+    /// The deadline of all steps, at most a day from now.
+    #[prost(uint64, tag = "4")]
+    pub until_ms: u64,
+    /// The key of the operator who proposes, and this operator's signature.
+    #[prost(bytes = "vec", tag = "5")]
+    pub proposer: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "6")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, repeated, tag = "7")]
+    pub approvals: ::prost::alloc::vec::Vec<RaiseApproval>,
+    /// The proposer's signature on the withdrawal. Empty unless the proposal is withdrawn.
+    #[prost(bytes = "vec", tag = "8")]
+    pub withdrawal: ::prost::alloc::vec::Vec<u8>,
+}
+/// One operator's approval of all steps of a RaiseProposal.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RaiseApproval {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    /// One signature for each step, in order, as in RulesApproval.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub signatures: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRaiseProposalsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RaiseProposals {
+    #[prost(message, repeated, tag = "1")]
+    pub proposals: ::prost::alloc::vec::Vec<RaiseProposal>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetStatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1712,6 +1753,53 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "DeclareRules"));
             self.inner.unary(req, path, codec).await
         }
+        /// Hands this node a proposal to raise the rules, further approvals of it, or its withdrawal.
+        /// Returns the proposal with all signatures that the node then holds. The ledger's state cannot
+        /// hold such a proposal, and nodes do not pass it on, so send it to every member.
+        pub async fn put_raise_proposal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RaiseProposal>,
+        ) -> std::result::Result<tonic::Response<super::RaiseProposal>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/PutRaiseProposal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "PutRaiseProposal"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the proposals to raise the rules that this node holds, withdrawn ones included. A node
+        /// can leave something out, so ask every member, verify the signatures, and unite the answers.
+        pub async fn get_raise_proposals(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRaiseProposalsRequest>,
+        ) -> std::result::Result<tonic::Response<super::RaiseProposals>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/GetRaiseProposals",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "GetRaiseProposals"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reads the state at the last checkpoint. The state is split into parts. The call returns either
         /// the list of these parts, or the keys and values of one part. The list comes with a certificate
         /// and has a hash for each part, so the client can verify every part. `quorate backup` uses this
@@ -1928,6 +2016,19 @@ pub mod ledger_server {
             tonic::Response<super::RulesDeclaration>,
             tonic::Status,
         >;
+        /// Hands this node a proposal to raise the rules, further approvals of it, or its withdrawal.
+        /// Returns the proposal with all signatures that the node then holds. The ledger's state cannot
+        /// hold such a proposal, and nodes do not pass it on, so send it to every member.
+        async fn put_raise_proposal(
+            &self,
+            request: tonic::Request<super::RaiseProposal>,
+        ) -> std::result::Result<tonic::Response<super::RaiseProposal>, tonic::Status>;
+        /// Returns the proposals to raise the rules that this node holds, withdrawn ones included. A node
+        /// can leave something out, so ask every member, verify the signatures, and unite the answers.
+        async fn get_raise_proposals(
+            &self,
+            request: tonic::Request<super::GetRaiseProposalsRequest>,
+        ) -> std::result::Result<tonic::Response<super::RaiseProposals>, tonic::Status>;
         /// Reads the state at the last checkpoint. The state is split into parts. The call returns either
         /// the list of these parts, or the keys and values of one part. The list comes with a certificate
         /// and has a hash for each part, so the client can verify every part. `quorate backup` uses this
@@ -2710,6 +2811,94 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeclareRulesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/PutRaiseProposal" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutRaiseProposalSvc<T: Ledger>(pub Arc<T>);
+                    impl<T: Ledger> tonic::server::UnaryService<super::RaiseProposal>
+                    for PutRaiseProposalSvc<T> {
+                        type Response = super::RaiseProposal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaiseProposal>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::put_raise_proposal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutRaiseProposalSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/GetRaiseProposals" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetRaiseProposalsSvc<T: Ledger>(pub Arc<T>);
+                    impl<
+                        T: Ledger,
+                    > tonic::server::UnaryService<super::GetRaiseProposalsRequest>
+                    for GetRaiseProposalsSvc<T> {
+                        type Response = super::RaiseProposals;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRaiseProposalsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::get_raise_proposals(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetRaiseProposalsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -3,6 +3,7 @@
 mod certificates;
 mod convert;
 mod endpoint;
+pub mod raises;
 mod tls_files;
 
 /// Generated from `proto/quorate/v1/ledger.proto`.

@@ -3,6 +3,7 @@
 mod access;
 mod blocked;
 mod names;
+mod raises;
 mod reads;
 mod reports;
 mod state;

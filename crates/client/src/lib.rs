@@ -97,7 +97,7 @@ pub use session::{PendingFile, Session, SessionError};
 pub use submit::{NotCommitted, Outcome, ProvenOutcome};
 
 pub use futures_util::stream::{BoxStream, Stream};
-pub use quorate_api::{EndpointError, v1};
+pub use quorate_api::{EndpointError, raises, v1};
 pub use quorate_crypto::{
     Ed25519Signer, KeyError, MerklePath, Signer, SparsePath, public_key_from_text, public_key_to_text,
     transaction_id,

@@ -21,6 +21,7 @@ pub(crate) mod members;
 pub(crate) mod outcomes;
 pub(crate) mod pace;
 pub(crate) mod proofs;
+pub(crate) mod raise_proposals;
 pub(crate) mod reads;
 pub(crate) mod receipts;
 pub(crate) mod rules;

@@ -340,6 +340,7 @@ fn start(
         readiness: Arc::new(Readiness::new(store, keys.vote_keys(), config.clone())),
         subscriptions: Arc::new(Semaphore::new(limits::SUBSCRIPTIONS)),
         reading: Arc::default(),
+        raises: Arc::default(),
         tls,
     };
     log_start(&handles.shared, api, peer);

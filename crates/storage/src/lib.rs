@@ -27,6 +27,8 @@
 //!   the state and lists its files.
 //! - `state.redb`: a redb database that holds the state and the index. Backups have this file
 //!   instead of `state`. So do older data directories, until their [`migration`].
+//! - `raise-proposals`: the proposals to raise the rules. The node's API keeps this file, and this
+//!   crate never reads it.
 //! - `*.damaged`: the blocks and the state that a node last set aside because it could not start
 //!   from them. No program reads them.
 //! - `set-aside-*`: former contents of the directory; see [`directory::set_aside`].

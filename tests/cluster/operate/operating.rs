@@ -3,7 +3,7 @@
 use crate::support::harness::{Place, copy};
 use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::pages;
-use quorate_types::rules::{FIRST, NEWEST};
+use quorate_types::rules::NEWEST;
 use std::path::Path;
 use std::sync::Mutex;
 
@@ -121,12 +121,9 @@ fn start(machines: &[Machine; 4], blocks: &Blocks, prepare: impl Fn(&Machine, &s
     }
     alice.until(blocks.take(SET_UP, "export QUORATE_GENESIS"));
     let commands: Vec<&str> = blocks.take(SET_UP, "quorate rules raise").lines().collect();
-    let (write, raises) = commands.split_last().unwrap();
-    assert_eq!(raises.len(), (FIRST..NEWEST).count(), "the page must reach the newest rules");
-    for raise in raises {
-        // A raise needs every member, and so fails while one of them changes views.
-        alice.until(&format!("{raise} || quorate rules show | grep 'follows version {NEWEST}'"));
-    }
+    let [raise, write] = commands[..] else { panic!("one raise must be enough") };
+    // A raise needs every member, and so fails while one of them starts.
+    assert!(alice.until(raise).contains(&format!("follows version {NEWEST}")));
     alice.run(write);
 }
 
@@ -274,14 +271,9 @@ fn consortium(blocks: &Blocks) {
     dave.run("quorate node status --dir dave");
 
     // Three operators, each on their own machine, raise the rules.
-    let raise: Vec<&str> = blocks.take(UPGRADING, "quorate rules approve").lines().collect();
-    for _ in FIRST..NEWEST {
-        alice.run(raise[0]);
-        send(alice, bob, &["alice.txt"]);
-        bob.run(raise[1]);
-        send(bob, carol, &["alice.txt", "bob.txt"]);
-        carol.until(raise[2]);
-    }
+    alice.run("quorate rules propose --key operator.pem");
+    bob.run("quorate rules propose --key operator.pem");
+    carol.until("quorate rules raise --key operator.pem");
     alice.run("quorate kv put hello world");
     alice.until(&format!("{} | grep world", blocks.take(ACCESS, "curl --cacert").trim()));
     let without_key = "env -u QUORATE_KEY quorate kv get hello --consistency proven";

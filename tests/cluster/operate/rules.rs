@@ -48,7 +48,7 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     assert!(meta(&net, 3).contains("format = 1") && meta(&net, 0).contains("format = 4"));
     net.succeed(&["testnet", "start", "3"]);
     until("all vote", || net.status().0);
-    let raised = net.json(&["rules", "raise"]);
+    let raised = net.json(&["rules", "raise", "--to", "2"]);
     assert_eq!(raised["version"], 2);
     net.succeed(&["kv", "put", "after", "1"]);
     net.succeed(&["testnet", "restart", "1"]);
@@ -88,5 +88,5 @@ fn approvals_of_several_operators_are_put_together() {
     approve(&["first.txt", "--key", "keys/operator2.pem"], "second.txt");
     assert_eq!(versions(&net), [(1, 3); 4]);
     net.succeed(&["rules", "raise", "first.txt", "second.txt", "--key", "keys/client.pem"]);
-    assert_eq!(versions(&net), [(2, 3); 4]);
+    assert_eq!(versions(&net), [(3, 3); 4]);
 }

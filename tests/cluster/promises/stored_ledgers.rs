@@ -36,7 +36,7 @@ fn commits_new_transactions(net: &Net<'_>) {
     until("all vote", || net.status().0);
     runs_with_rules(net, 1);
     net.succeed(&["kv", "put", "after", "1"]);
-    net.succeed(&["rules", "raise"]);
+    net.succeed(&["rules", "raise", "--to", "2"]);
     runs_with_rules(net, 2);
     // The test now needs a backup of a state that uses the new rules. `backup create` copies the
     // state of the last checkpoint, so first commit enough blocks to reach a new checkpoint. Every

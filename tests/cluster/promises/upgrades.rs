@@ -7,7 +7,7 @@ use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
 use quorate_client::{Client, Outcome};
 use quorate_types::{
     Approval, Declaration, FailReason, LedgerTime, PublicKey, Raise, RaiseTarget, Signature, StoreId,
-    TransactionResult, governance, raise, rules,
+    TransactionResult, governance, raise,
 };
 use std::fs::File;
 use std::path::PathBuf;
@@ -201,7 +201,7 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 fn operations_of_the_next_rules_fail_until_the_raise() {
     let place = Place::new(96);
     let mut mixed = Mixed::start(&place, [THIS; 4]);
-    (rules::FIRST..rules::NEWEST).for_each(|_| mixed.net.succeed(&["rules", "raise"]));
+    mixed.net.succeed(&["rules", "raise"]);
     let load = load(&mixed);
     let long = "k".repeat(1_500);
     let put = |mixed: &Mixed<'_>, key: &str| {

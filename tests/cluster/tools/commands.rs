@@ -158,7 +158,7 @@ fn every_command_runs_against_a_live_testnet() {
     ];
     run.extend(changes.map(str::to_owned));
     // The tests in rules.rs raise the rules version and downgrade a node.
-    run.extend(["rules raise", "node downgrade"].map(str::to_owned));
+    run.extend(["rules propose", "rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` cover `app get`.
     run.insert("app get".to_owned());
     // The tests in locks.rs cover leases.

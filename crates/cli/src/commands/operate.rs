@@ -114,7 +114,7 @@ impl Command {
             | Self::Client(Access::List { .. } | Access::Show { .. })
             | Self::Operator(Operators::List)
             | Self::Proposal(proposal::Command::List | proposal::Command::Show { .. })
-            | Self::Rules(rules::Command::Show) => KeyUse::Reads,
+            | Self::Rules(rules::Command::Show { .. }) => KeyUse::Reads,
             _ => KeyUse::Signs,
         }
     }

@@ -33,20 +33,13 @@ pub(crate) fn need_rules(active: u32) -> Result {
     if active >= first {
         return Ok(());
     }
-    let times = match first - active {
-        1 => "run this".to_owned(),
-        raises => format!("run this {raises} times"),
-    };
     Err(Failure::new(ErrorCode::ChangeRefused)
         .what("the clients, operators and settings of this ledger cannot change yet")
         .why(format!(
             "the ledger follows version {active} of its rules, and only version {first} and later ones \
              allow such changes"
         ))
-        .fix(format!(
-            "once every node runs this version of the program, {times}: quorate rules raise --key \
-             OPERATOR.pem"
-        )))
+        .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
 }
 
 impl Council {

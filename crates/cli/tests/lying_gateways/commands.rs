@@ -229,21 +229,19 @@ fn every_command_that_signs_does_right_beside_a_liar() {
 }
 
 fn rules(net: &Net) {
-    for version in [2, 3] {
-        let approved = net.json(&format!("rules approve --valid-for 1h {FIRST}"));
-        assert_eq!(approved["version"], version);
-        assert!(
-            approved["until_ms"].as_u64().unwrap().abs_diff(now_ms() + 3_600_000) < 120_000,
-            "{approved}"
-        );
-        // A raise needs every member. The liar answers after them, with a false declaration.
-        let line = format!("rules raise {} {SECOND}", text(&approved["approval"]));
-        assert_eq!(
-            net.json_through(&format!("{},{}", net.honest.join(","), net.liar), &line)["version"],
-            version
-        );
+    let approved = net.json(&format!("rules approve --to 2 --valid-for 1h {FIRST}"));
+    assert_eq!(approved["version"], 2);
+    assert!(approved["until_ms"].as_u64().unwrap().abs_diff(now_ms() + 3_600_000) < 120_000, "{approved}");
+    // A raise needs every member. The liar answers after them, with a false declaration.
+    let raise = |line: String| {
+        let raised = net.json_through(&format!("{},{}", net.honest.join(","), net.liar), &line);
         net.tested.borrow_mut().push(line);
-    }
+        raised["version"].clone()
+    };
+    assert_eq!(raise(format!("rules raise {} {SECOND}", text(&approved["approval"]))), 2);
+    let proposed = net.json(&format!("rules propose {FIRST}"));
+    assert_eq!((&proposed["version"], &proposed["approvals"]), (&json!(3), &json!(1)), "{proposed}");
+    assert_eq!(raise(format!("rules raise {SECOND}")), 3);
 }
 
 fn writes(net: &Net) {

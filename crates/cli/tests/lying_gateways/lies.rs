@@ -36,6 +36,12 @@ pub(crate) fn lies(plot: Arc<Mutex<Plot>>) -> Box<Lie> {
             "GetMembers" => changed(encoded, members),
             "GetReady" => Some(v1::Ready { height: FAR_AHEAD, ..plot.ready.clone() }.encode_to_vec()),
             "DeclareRules" => changed(encoded, |found: &mut v1::RulesDeclaration| found.signature[0] ^= 1),
+            "GetRaiseProposals" => changed(encoded, |found: &mut v1::RaiseProposals| {
+                found.proposals.iter_mut().for_each(|proposal| proposal.until_ms -= 1);
+            }),
+            "PutRaiseProposal" => changed(encoded, |held: &mut v1::RaiseProposal| {
+                held.withdrawal.clone_from(&held.signature);
+            }),
             "ProveState" => {
                 let asked = v1::ProveStateRequest::decode(request).unwrap();
                 let mut first_proofs = first_proofs.lock().unwrap();

@@ -6,6 +6,7 @@
 use crate::api::certificate::RenewedTls;
 use crate::api::delivery::Encoded;
 use crate::api::members::Readiness;
+use crate::api::raise_proposals::HeldRaises;
 use crate::api::slow_reads::Reading;
 use crate::pipeline::channel::{Sender, post};
 use crate::pipeline::history::BLOCK_DAMAGED;
@@ -34,6 +35,7 @@ pub(crate) struct Service {
     /// Limits the number of block subscriptions. Each subscription holds one permit.
     pub(crate) subscriptions: Arc<Semaphore>,
     pub(crate) reading: Arc<Reading>,
+    pub(crate) raises: Arc<HeldRaises>,
     /// `None` if this API has no TLS.
     pub(crate) tls: Option<Arc<RenewedTls>>,
 }
@@ -203,6 +205,20 @@ impl Ledger for Service {
         request: Request<v1::DeclareRulesRequest>,
     ) -> Result<Response<v1::RulesDeclaration>, Status> {
         Self::declare_rules(self, request.into_inner()).map(Response::new)
+    }
+
+    async fn put_raise_proposal(
+        &self,
+        request: Request<v1::RaiseProposal>,
+    ) -> Result<Response<v1::RaiseProposal>, Status> {
+        self.slowly(|service| service.hold_raise(&request.into_inner())).await.map(Response::new)
+    }
+
+    async fn get_raise_proposals(
+        &self,
+        _request: Request<v1::GetRaiseProposalsRequest>,
+    ) -> Result<Response<v1::RaiseProposals>, Status> {
+        self.slowly(Self::held_raises).await.map(Response::new)
     }
 
     async fn get_state(

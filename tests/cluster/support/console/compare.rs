@@ -26,7 +26,9 @@ const OTHER_PROBLEMS: [&str; 2] = ["  why: no gateway has answered", "  why: htt
 
 /// Describes the first line in which `printed` differs from the page's text `shown`.
 pub(super) fn difference(shown: &str, printed: &str) -> Option<String> {
-    let (mut shown, mut printed) = (shown.lines(), printed.lines());
+    // `status` warns of rules that read "1 of 3": see `masked_row`.
+    let is_compared = |line: &&str| !line.starts_with("warning: the ledger follows version");
+    let (mut shown, mut printed) = (shown.lines().filter(is_compared), printed.lines().filter(is_compared));
     loop {
         match (shown.next(), printed.next()) {
             (None, None) => return None,

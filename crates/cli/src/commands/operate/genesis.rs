@@ -7,6 +7,7 @@ use crate::clock::wall_ms;
 use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
+use crate::governance::raising::standing::BY_MEMBERS;
 use crate::lookalikes;
 use crate::names::{check_new, word};
 use crate::options::NewLedger;
@@ -125,11 +126,12 @@ fn new(context: &Context, options: NewGenesis) -> Result {
     if !options.allow_same_name {
         refuse_same_names(&genesis)?;
     }
+    let raise =
+        if genesis.operators.is_empty() { BY_MEMBERS } else { "quorate rules raise --key OPERATOR.pem" };
     create(context, genesis, &options.out)?;
-    context.output.note(
-        "the ledger begins with version 1 of its rules; once all members run, raise the version: quorate \
-         rules raise",
-    );
+    context.output.note(format!(
+        "the ledger begins with version 1 of its rules; once all members run, reach the newest: {raise}"
+    ));
     Ok(())
 }
 

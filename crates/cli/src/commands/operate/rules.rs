@@ -1,37 +1,72 @@
 //! `quorate rules`: shows and raises the version of the rules that a ledger follows.
 
-use crate::context::{Context, load_config};
-use crate::failure::{Failure, Result};
-use crate::governance::raising::{
-    RulesReport, approval, known_by_all, raise_with, reports, statuses, target,
-};
-use crate::governance::{as_operator, recent};
-use crate::options::{NodeFile, duration};
-use crate::outcome::with_progress;
-use crate::output::time;
+mod files;
+mod raise;
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::governance::raising::reports::{RulesReport, known_by_all, option_for, reports, statuses};
+use crate::governance::raising::standing::summary;
+use crate::names::words;
 use crate::schema::Document;
-use clap::{Args, Subcommand};
-use quorate_client::Client;
-use quorate_crypto::Signer;
-use quorate_types::{Approval, Raise, RaiseTarget, raise, rules, text_file};
+use clap::Subcommand;
+use files::Raising;
+use quorate_client::raises::MAX_STEPS;
+use quorate_types::raise::subject;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::time::Duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show the ledger's active rules version, and the newest version that each member supports
-    Show,
-    /// As an operator, approve raising the rules by one version, and print the approval
+    Show {
+        /// Show what these approvals, or files that contain them, would do. This signs nothing
+        approvals: Vec<String>,
+    },
+    /// As an operator, propose to raise the rules to the newest version that all members know
+    ///
+    /// The members hold the proposal for almost a day. The approval that completes the required
+    /// number carries the raise out.
     #[command(
-        after_help = "If several operators must approve, each one approves what the previous one printed:\n  \
-                      quorate rules approve --key first.pem > first.txt\n  quorate rules approve first.txt --key \
-                      second.pem > second.txt"
+        after_help = "Example, with two operators:\n  quorate rules propose --key first.pem\n  quorate \
+                            proposal approve ID --key second.pem"
     )]
+    Propose {
+        #[command(flatten)]
+        raising: Raising,
+        /// Wait until the other operators have approved, and the rules are raised
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Raise the rules to the newest version that all members know
+    ///
+    /// Sends one transaction for each version, and succeeds if none is left. If other operators must
+    /// approve too, this command leaves a proposal for them, and fails unless you give --wait.
+    #[command(after_help = "Example:\n  quorate rules raise --key operator.pem\n\nThe command asks each \
+                            member to declare itself ready. A member that has done so cannot go back to an \
+                            older program. If the raise fails, this restriction ends when --valid-for expires.")]
+    Raise {
+        /// Approvals printed by `rules approve`, or files that contain them. The command adds your
+        /// own approval, signed with --key
+        approvals: Vec<String>,
+        #[command(flatten)]
+        raising: Raising,
+        /// If approvals are missing, wait for them
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Approve a raise of the rules, and print the approval, to be sent as a file
+    ///
+    /// Files are needed only if the ledger has no operators, or if its nodes are too old to hold a
+    /// proposal. Otherwise, use `rules propose`.
+    #[command(after_help = "Each approval includes those that it was given:\n  quorate rules approve --key \
+                            first.pem > first.txt\n  quorate rules show first.txt\n  quorate rules approve \
+                            first.txt --key second.pem > second.txt\n  quorate rules raise second.txt --key \
+                            third.pem")]
     Approve {
-        /// Another operator's approval, or a file that contains it. You then approve the same
-        /// version change as that operator
-        approval: Option<String>,
+        /// Approvals of others, or files that contain them. You then approve the same versions,
+        /// with the same deadline
+        approvals: Vec<String>,
         #[command(flatten)]
         raising: Raising,
         /// Sign the approval with the vote key of the node in DIR. Use this option only if the
@@ -39,40 +74,17 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
-    /// Raise the rules by one version
-    ///
-    /// Every member must run a release that supports the new version.
-    #[command(after_help = "Example, with one operator:\n  quorate rules raise --key operator.pem\n\nWith \
-                            two:\n  quorate rules approve --key first.pem > first.txt\n  quorate rules \
-                            raise first.txt --key second.pem\n\nThe command asks each member to declare \
-                            itself ready. A member that has done so cannot go back to an older program. If \
-                            the raise fails, this restriction ends when --valid-for expires.")]
-    Raise {
-        /// Approvals printed by `rules approve`, or files that contain them. The command adds your
-        /// own approval, signed with --key
-        approvals: Vec<String>,
-        #[command(flatten)]
-        raising: Raising,
-    },
-}
-
-#[derive(Clone, Debug, Args)]
-pub(crate) struct Raising {
-    /// Raise the rules of this application instead of the ledger's own rules
-    #[arg(long, visible_alias = "app", value_name = "NAME")]
-    pub(crate) application: Option<String>,
-    /// Time limit for completing the version change; at most a day
-    #[arg(long, value_parser = duration, default_value = "1h", value_name = "TIME")]
-    pub(crate) valid_for: Duration,
 }
 
 pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
-        Command::Show => show(context).await,
-        Command::Approve { approval, raising, dir } => {
-            approve(context, approval.as_deref(), &raising, dir).await
+        Command::Show { approvals } if approvals.is_empty() => show(context).await,
+        Command::Show { approvals } => files::show(context, &approvals).await,
+        Command::Propose { raising, wait } => raise::propose(context, &raising, wait).await,
+        Command::Raise { approvals, raising, wait } => raise::run(context, &approvals, &raising, wait).await,
+        Command::Approve { approvals, raising, dir } => {
+            files::approve(context, &approvals, &raising, dir).await
         }
-        Command::Raise { approvals, raising } => raise(context, &approvals, &raising).await,
     }
 }
 
@@ -81,12 +93,10 @@ async fn show(context: &Context) -> Result {
     let members = usize::from(client.trust().members().count());
     let found = reports(&client.trust(), &statuses(&client).await);
     let document = |(application, report): (&String, &RulesReport)| {
-        let next =
-            (application == raise::LEDGER).then(|| rules::rules(report.active.saturating_add(1))).flatten();
         json!({
             "application": application, "active": report.active, "known": report.known,
             "can_be_raised": known_by_all(report, members) > report.active,
-            "next": next.map(|rules| rules.summary),
+            "next": summary(application, report.active.saturating_add(1)),
         })
     };
     let document = json!({
@@ -102,152 +112,43 @@ async fn show(context: &Context) -> Result {
 
 fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     let active = report.active;
-    let mut lines = vec![format!("{} follows version {active} of its rules", raise::subject(application))];
+    let mut lines = vec![format!("{} follows version {active} of its rules", subject(application))];
     let next = active.saturating_add(1);
-    if let Some(rules) = rules::rules(next).filter(|_| application == raise::LEDGER) {
-        lines.push(format!("  version {next}: {}", rules.summary));
-    }
-    let newest = report.known.values().copied().max().unwrap_or(active);
-    let behind = report.known.iter().filter(|(_, known)| **known < next);
-    let behind: Vec<&str> = behind.map(|(name, _)| name.as_str()).collect();
+    let later = next..=active.saturating_add(MAX_STEPS);
+    lines.extend(
+        later.map_while(|version| Some(format!("  version {version}: {}", summary(application, version)?))),
+    );
+    let (newest, by_all) = (report.known.values().copied().max().unwrap_or(active), known_by_all(report, 1));
+    let behind = report.known.iter().filter(|(_, known)| **known < next).map(|(name, _)| name.as_str());
     lines.push(match () {
         () if newest <= active => "  no member knows a newer version".to_owned(),
-        () if !behind.is_empty() => {
-            format!("  before the rules can be raised to version {next}, upgrade {}", behind.join(", "))
+        () if by_all < next => {
+            format!("  before the rules can be raised to version {next}, upgrade {}", words(behind))
         }
         () if report.known.len() < members => {
             let answered = report.known.len();
-            format!("  {answered} of {members} members answered, and all of them know version {next}")
+            format!("  {answered} of {members} members answered, and all of them know version {by_all}")
         }
         () => {
-            let of = if application == raise::LEDGER { "" } else { " --application " };
-            format!("  every member knows version {next}; to raise the rules: quorate rules raise{of}{application}")
+            let option = option_for(application);
+            format!("  every member knows version {by_all}; to raise the rules: quorate rules raise{option}")
         }
     });
     lines.join("\n")
 }
 
-fn approval_text(target: RaiseTarget, approval: Approval) -> String {
-    hex::encode(Raise { target, approvals: vec![approval], declarations: Vec::new() }.to_payload())
-}
-
-/// Reads an approval that `rules approve` printed. `text` is either the approval or the path of a
-/// file that holds it.
-fn read_approval(text: &str) -> Result<Raise> {
-    let from_file = text_file::read(text.as_ref(), text_file::MAX_BYTES).ok();
-    // Ignore line breaks: mail programs wrap long lines.
-    let digits: String = from_file.as_deref().unwrap_or(text).split_whitespace().collect();
-    let bytes = hex::decode(digits).ok();
-    bytes.and_then(|bytes| Raise::from_payload(&bytes).ok()).ok_or_else(|| {
-        let what = format!("{} is not an approval", crate::output::short(text));
-        Failure::input(what, "an approval is the output of quorate rules approve, or a file that holds it")
-            .fix("create one: quorate rules approve --key FILE")
-    })
-}
-
-async fn approve(context: &Context, other: Option<&str>, raising: &Raising, dir: Option<PathBuf>) -> Result {
-    let (client, key) = match dir {
-        None => {
-            let context = as_operator(context);
-            (context.client(None).await?, context.own_key()?)
-        }
-        Some(dir) => {
-            let config = load_config(&NodeFile { dir, config: None })?;
-            let client = context.near(&config, true)?.client(None).await?;
-            (client, quorate_node::Keys::load(&config)?.in_use().0.clone())
-        }
-    };
-    let target = match other {
-        Some(other) => read_approval(other)?.target,
-        None => target(&client, raising.application.as_deref(), raising.valid_for).await?,
-    };
-    let approval = approval(&client, &target, &key);
-    let (version, until, subject) = (target.version, target.until, target.subject());
-    let text = approval_text(target, approval);
-    let document = json!({
-        "schema": "quorate.rules.approve.v1", "approval": text, "version": version, "until_ms": until.0,
-    });
-    context.output.data(&document, || text.clone());
-    context.output.note(format!(
-        "this approves version {version} of the rules of {subject}, valid until {}; next: quorate rules \
-         raise APPROVAL...",
-        time(until.0)
-    ));
-    Ok(())
-}
-
-async fn raise(context: &Context, approvals: &[String], raising: &Raising) -> Result {
-    let context = as_operator(context);
-    let client = context.client(None).await?;
-    let mut given = Vec::new();
-    for text in approvals {
-        given.push(read_approval(text)?);
-    }
-    let target = match given.first() {
-        Some(first) => first.target.clone(),
-        None => target(&client, raising.application.as_deref(), raising.valid_for).await?,
-    };
-    if let Some(other) = given.iter().find(|other| other.target != target) {
-        return Err(Failure::input(
-            "the approvals are for different raises",
-            format!(
-                "one is for version {} until {}, another for version {} until {}",
-                target.version,
-                time(target.until.0),
-                other.target.version,
-                time(other.target.until.0)
-            ),
-        )
-        .fix(
-            "ask the other operators to approve the same raise as the first operator: quorate rules \
-             approve FIRST",
-        ));
-    }
-    let mut approvals: Vec<Approval> = given.into_iter().flat_map(|raise| raise.approvals).collect();
-    let own = context.own_key()?;
-    if approvals.iter().all(|approval| approval.key != own.public_key()) {
-        approvals.push(approval(&client, &target, &own));
-    }
-    let client = client_of_all_members(&context, &client).await?;
-    let raised = async { Ok(raise_with(&client, &target, &approvals).await) };
-    let height = with_progress(&context, raised).await??;
-    let document = json!({
-        "schema": "quorate.rules.raise.v1", "application": target.application, "version": target.version,
-        "height": height,
-    });
-    context.output.data(&document, || {
-        let (subject, version, next) = (target.subject(), target.version, height + 1);
-        format!("{subject} follows version {version} of its rules from block {next} on")
-    });
-    Ok(())
-}
-
-/// Returns a new client that tries to reach all members. If some member does not answer the
-/// existing `client`, the new client also uses the addresses in the ledger's state and in the
-/// genesis.
-async fn client_of_all_members(context: &Context, client: &Client) -> Result<Client> {
-    if statuses(client).await.len() >= usize::from(client.trust().members().count()) {
-        return context.client(None).await;
-    }
-    let seats = recent::newest(client).await?.membership().await?.set.seats;
-    let trust = client.trust();
-    let hints = trust.genesis().members.iter().map(|member| member.api.clone());
-    let mut context = context.clone();
-    context.global.endpoint = context.endpoints()?;
-    for api in seats.into_iter().map(|seat| seat.api).chain(hints) {
-        if !api.is_empty() && !context.global.endpoint.contains(&api) {
-            context.global.endpoint.push(api);
-        }
-    }
-    context.global.genesis = context.global.genesis.take().or_else(|| {
-        let genesis = Context::local_network()?.join("genesis.toml");
-        Some(genesis.display().to_string())
-    });
-    context.client(None).await
-}
-
 pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "rules.approval",
+        &[("application", "string"), ("version", "integer"), ("until_ms", "integer"), ("steps", "objects")],
+        &[],
+    ),
     ("rules.approve", &[("approval", "string"), ("version", "integer"), ("until_ms", "integer")], &[]),
+    (
+        "rules.propose",
+        &[("application", "string"), ("version", "integer"), ("approvals_needed", "integer")],
+        &[("proposal?", "any"), ("approvals?", "any"), ("until_ms?", "any"), ("effective_from?", "any")],
+    ),
     ("rules.raise", &[("application", "string"), ("version", "integer"), ("height", "integer")], &[]),
     ("rules.show", &[("ledger", "hash"), ("rules", "objects")], &[]),
 ];

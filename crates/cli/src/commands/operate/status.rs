@@ -6,6 +6,7 @@ use crate::diagnosis::clocks::{Clocks, WrongClock};
 use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, cause_of, tone_of};
 use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Result, unreachable_fix};
+use crate::governance::raising::reports::not_raised;
 use crate::names::words;
 use crate::schema::Document;
 use quorate_client::v1;
@@ -85,6 +86,9 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     let is_local = context.whole_network().is_some();
     if spare == Some(0) && !(is_local && trust.genesis().operators.len() == 1) {
         context.output.note(NO_SPARE_KEY);
+    }
+    for warning in not_raised(trust, &survey.statuses().cloned().collect::<Vec<_>>()) {
+        context.output.note(warning);
     }
     for report in &survey.reports {
         for text in remarks(report, exit == NO_QUORUM_EXIT && survey.not_asked().is_empty()) {

@@ -1,0 +1,197 @@
+//! `quorate rules raise` and `quorate rules propose`. Both add the user's approval, and carry the
+//! raise out if it then has enough. They differ in what they call a success.
+
+use super::files::{self, Raising};
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::governance::as_operator;
+use crate::governance::raising::climb::{Raised, Step, approve, keys, unapproved};
+use crate::governance::raising::proposals::{Raises, by_files, files_advice, in_words};
+use crate::governance::raising::reports::{known_by_all, option_for};
+use crate::governance::raising::standing::BY_MEMBERS;
+use crate::governance::raising::waiting;
+use crate::output::time;
+use quorate_client::raises::{RaisePlan, RaiseProposal};
+use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_types::{ErrorCode, TransactionId};
+use serde_json::{Value, json};
+
+pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raising, wait: bool) -> Result {
+    let (context, given) = (&as_operator(context), files::read(arguments)?);
+    let own = context.own_key()?;
+    let mut raises = Raises::of_all_members(context, context.client(None).await?).await?;
+    let (plan, steps, proposal) = if given.is_empty() {
+        let Some(plan) = raising.plan(&raises.standing)? else {
+            return report(
+                context,
+                &raises,
+                &Raised::already(&raises.standing, raising.application())?,
+                raising,
+            );
+        };
+        // Without `--to`, a proposal that goes less far is what the operators are working on.
+        let proposal =
+            joined(&raises, raising, |last| last == plan.last || (raising.to.is_none() && last < plan.last));
+        (plan.clone(), unapproved(&plan), proposal.filter(|_| raises.standing.needed > 1))
+    } else {
+        let (plan, steps) = files::given(context, (&raises.client, &raises.standing), given, raising)?;
+        (plan, steps, None)
+    };
+    let raised = match proposal {
+        _ if steps.is_empty() => Raised::already(&raises.standing, &plan.application)?,
+        Some(proposal) => by_proposal(context, &mut raises, proposal, &own, wait).await?,
+        None => by_steps(context, &mut raises, (&plan, steps), &own, wait).await?,
+    };
+    report(context, &raises, &raised, raising)
+}
+
+/// The open proposal that a command joins, among those whose last version `fits`. A user who
+/// chooses a deadline gets a proposal of their own.
+fn joined(raises: &Raises, raising: &Raising, fits: impl Fn(u32) -> bool) -> Option<RaiseProposal> {
+    let fits = |plan: &RaisePlan| plan.application == raising.application() && fits(plan.last);
+    raises.best(fits).filter(|_| raising.valid_for.is_none())
+}
+
+/// Approves `steps`, and takes those that then have enough approvals. Proposes the others.
+async fn by_steps(
+    context: &Context,
+    raises: &mut Raises,
+    (plan, mut steps): (&RaisePlan, Vec<Step>),
+    own: &Ed25519Signer,
+    wait: bool,
+) -> Result<Raised> {
+    let standing = &raises.standing;
+    approve(&mut steps, &raises.client.trust().ledger(), own);
+    let is_approved = |(_, approvals): &&Step| standing.counting(approvals).len() == standing.needed;
+    let (approved, rest) = steps.split_at(steps.iter().take_while(is_approved).count());
+    let Some((next, approvals)) = rest.first() else { return raises.climb(approved).await };
+    let mut taken = Vec::new();
+    if !approved.is_empty() {
+        let raised = raises.climb(approved).await?;
+        context.output.note(raised.text());
+        taken = raised.steps;
+    }
+    if !standing.has_operators {
+        return Err(standing.too_few(next.version, &keys(approvals)).fix(BY_MEMBERS));
+    }
+    let rest_plan = RaisePlan::new(&plan.application, next.version, plan.last, plan.until);
+    let proposal = raises.draft(&rest_plan.expect("a part of a plan is a plan"), rest, own);
+    let mut raised = by_proposal(context, raises, proposal, own, wait).await?;
+    raised.steps.splice(..0, taken);
+    Ok(raised)
+}
+
+/// Approves `proposal`, and carries it out. Fails if approvals are missing, unless told to `wait`.
+async fn by_proposal(
+    context: &Context,
+    raises: &mut Raises,
+    mut proposal: RaiseProposal,
+    own: &Ed25519Signer,
+    wait: bool,
+) -> Result<Raised> {
+    let plan = proposal.plan().clone();
+    let too_few =
+        |raises: &Raises, held: &RaiseProposal| raises.standing.too_few(plan.last, &held.approvers());
+    // Any key may send a raise that has its approvals.
+    if raises.standing.approver(&own.public_key()).is_some() {
+        let held = raises.approve(proposal.clone(), own).await?;
+        proposal = held.ok_or_else(|| {
+            let advice = files_advice(&plan.application);
+            too_few(raises, &proposal)
+                .fix(format!("the members' programs are too old to hold a proposal, so {advice}"))
+        })?;
+    } else if !raises.is_complete(&proposal) {
+        return Err(too_few(raises, &proposal)
+            .fix("this key is not an operator's; sign with one that is: --key FILE"));
+    }
+    if raises.is_complete(&proposal) {
+        return raises.carry_out(&proposal).await;
+    }
+    if wait {
+        context.output.note(pending(raises, &proposal));
+        return waiting::until_raised(context, raises, &proposal).await;
+    }
+    Err(too_few(raises, &proposal).fix(format!(
+        "the raise is proposed until {}; the next operator runs: quorate proposal approve {} --key FILE",
+        time(plan.until.0),
+        proposal.id()
+    )))
+}
+
+pub(super) async fn propose(context: &Context, raising: &Raising, wait: bool) -> Result {
+    let context = &as_operator(context);
+    let own = context.own_key()?;
+    let mut raises = Raises::of_all_members(context, context.client(None).await?).await?;
+    let needed = raises.standing.needed;
+    let done = |raised: Raised, id: Option<TransactionId>| {
+        let mut document = document("quorate.rules.propose.v1", &raised);
+        document["proposal"] = json!(id.map(|id| id.to_string()));
+        (document["approvals_needed"], document["effective_from"]) =
+            (needed.into(), (raised.height + 1).into());
+        context.output.data(&document, || raised.text());
+        Ok(())
+    };
+    let Some(plan) = raising.plan(&raises.standing)? else {
+        return done(Raised::already(&raises.standing, raising.application())?, None);
+    };
+    if !raises.standing.has_operators {
+        return Err(Failure::new(ErrorCode::RulesNotRaised)
+            .what("this ledger has no operators who could propose a raise")
+            .why("its members approve a raise, each with its vote key")
+            .fix(BY_MEMBERS));
+    }
+    let proposal =
+        joined(&raises, raising, |last| last == plan.last).unwrap_or_else(|| raises.draft(&plan, &[], &own));
+    let proposal = match raises.approve(proposal.clone(), &own).await? {
+        Some(held) => held,
+        None if raises.is_complete(&proposal) => proposal,
+        None => return Err(by_files(&plan.application)),
+    };
+    if raises.is_complete(&proposal) {
+        return done(raises.carry_out(&proposal).await?, Some(proposal.id()));
+    }
+    if wait {
+        context.output.note(pending(&raises, &proposal));
+        return done(waiting::until_raised(context, &raises, &proposal).await?, Some(proposal.id()));
+    }
+    let document = json!({
+        "schema": "quorate.rules.propose.v1", "proposal": proposal.id().to_string(),
+        "application": plan.application, "version": plan.last, "until_ms": proposal.plan().until.0,
+        "approvals": raises.count(&proposal), "approvals_needed": needed, "effective_from": null,
+    });
+    context.output.data(&document, || pending(&raises, &proposal));
+    Ok(())
+}
+
+/// Describes a proposal that needs more approvals.
+fn pending(raises: &Raises, proposal: &RaiseProposal) -> String {
+    let (plan, id, standing) = (proposal.plan(), proposal.id(), &raises.standing);
+    let mut lines = vec![format!("proposed {id}: {}", in_words(plan))];
+    lines.extend(standing.steps_in_words(plan));
+    let (have, needed, until) = (raises.count(proposal), standing.needed, time(plan.until.0));
+    lines.push(format!("{have} of {needed} approvals; the proposal expires on {until}"));
+    lines.push(format!("the next operator runs: quorate proposal approve {id} --key FILE"));
+    lines.join("\n  ")
+}
+
+fn document(schema: &str, raised: &Raised) -> Value {
+    let step = |(version, height): &(u32, u64)| json!({ "version": version, "height": height });
+    json!({
+        "schema": schema, "application": raised.application, "version": raised.version, "height": raised.height,
+        "steps": raised.steps.iter().map(step).collect::<Vec<_>>(),
+    })
+}
+
+fn report(context: &Context, raises: &Raises, raised: &Raised, raising: &Raising) -> Result {
+    context.output.data(&document("quorate.rules.raise.v1", raised), || raised.text());
+    let newest = known_by_all(raises.standing.report(&raised.application)?, 1);
+    if newest > raised.version && raising.to.is_none() {
+        let option = option_for(&raised.application);
+        context
+            .output
+            .note(format!("the members know version {newest}; to reach it: quorate rules raise{option}"));
+    } else if raised.steps.is_empty() {
+        context.output.note("nothing is left to raise");
+    }
+    Ok(())
+}

@@ -1,0 +1,142 @@
+//! Tests how several operators reach the newest rules with one approval each: by a proposal that
+//! the nodes hold, and by files.
+
+use crate::support::harness::{Net, Place, until};
+use quorate_types::rules::NEWEST;
+use serde_json::Value;
+
+const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
+const ALICE: &str = "--key keys/operator.pem";
+const BOB: &str = "--key keys/operator2.pem";
+const CAROL: &str = "--key keys/operator3.pem";
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+}
+
+/// Runs a command that must succeed. Returns its stdout and its stderr.
+fn said(net: &Net<'_>, line: &str) -> (String, String) {
+    let output = net.run(&words(&format!("--timeout 60s {line}")));
+    let (stdout, stderr) =
+        (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+    assert!(output.status.success(), "{line}: {stderr}");
+    (stdout, stderr)
+}
+
+/// The lines of the block in the manual that begins with `beginning`, each with the key of the
+/// operator whom its comment names.
+fn on_the_page(beginning: &str) -> Vec<String> {
+    let block = UPGRADING.split("```").find(|block| block.starts_with(&format!("text\nquorate {beginning}")));
+    let line = |line: &str| {
+        let (command, comment) = line.strip_prefix("quorate ").unwrap().split_once("# at ").unwrap();
+        let keys = [("alice", ALICE), ("bob", BOB), ("carol", CAROL)];
+        let (_, key) = keys.into_iter().find(|(name, _)| comment.starts_with(name)).unwrap();
+        command.replace("--key operator.pem", key)
+    };
+    block.unwrap().lines().skip(1).map(line).collect()
+}
+
+/// Starts the testnet without raising its rules.
+fn start(net: &Net<'_>) {
+    net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2,3"]);
+    until("all vote", || net.status().0);
+}
+
+#[test]
+fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
+    let place = Place::beside_others(126);
+    // Three of the four operators must approve.
+    let net = place.testnet_with_first_rules(&["--operators", "4", "--private"]);
+    let command = format!("to reach version {NEWEST}: quorate rules raise");
+    assert!(said(&net, "status").1.contains(&command));
+    let early = net.fail(&words("client remove keys/client.pem"), 4);
+    assert_eq!(early["fix"][0], "reach the newest rules first: quorate rules raise --key OPERATOR.pem");
+    let stranger = net.fail(&words("rules propose --key keys/client.pem"), 4);
+    assert!(text(&stranger["why"]).contains("not an operator's key"), "{stranger}");
+    let too_far = net.fail(&words("rules raise --to 99"), 4);
+    assert!(text(&too_far["what"]).contains("lacks version 99"), "{too_far}");
+
+    // Too few approvals are a failure, but leave a proposal.
+    let refused = net.fail(&words("rules raise"), 4);
+    assert_eq!(text(&refused["what"]), format!("the raise to version {NEWEST} has 1 of 3 approvals"));
+    let proposed = net.json(&words("rules propose"));
+    let id = text(&proposed["proposal"]);
+    assert!(text(&refused["fix"][0]).contains(&format!("quorate proposal approve {id}")), "{refused}");
+
+    // Only node3 keeps a sound copy, and the command is told of node0 alone.
+    let file = |node: usize| net.dir().join(format!("node{node}/data/raise-proposals"));
+    (0..3).for_each(|node| std::fs::write(file(node), "damaged").unwrap());
+    net.succeed(&["testnet", "down"]);
+    start(&net);
+    let through = format!("-e {} --genesis genesis.toml", net.api(0));
+    let second = net.json(&words(&format!("{through} rules propose {BOB}")));
+    assert_eq!((text(&second["proposal"]), &second["approvals"]), (id, &2.into()));
+
+    // The last approval comes while a member is down. It is kept, so any key can try again.
+    net.succeed(&["testnet", "kill", "3"]);
+    let refused = net.fail(&words(&format!("rules raise {CAROL}")), 4);
+    assert_eq!(refused["what"], "no answer from node3");
+    net.succeed(&["testnet", "start", "3"]);
+    until("all vote", || net.status().0);
+    let raised = net.json(&words("rules raise --key keys/client.pem"));
+    assert_eq!(raised["version"], NEWEST);
+    assert_eq!(raised["steps"].as_array().unwrap().len(), (1..NEWEST).count());
+
+    assert!(!said(&net, "status").1.contains(&command));
+    let again = net.json(&words("rules raise"));
+    assert_eq!((&again["version"], &again["steps"]), (&NEWEST.into(), &Value::Array(Vec::new())));
+    until("the nodes drop the proposal", || {
+        net.succeed(&["rules", "raise"]);
+        (0..4).all(|node| !file(node).exists())
+    });
+}
+
+#[test]
+fn approvals_in_files_accumulate_and_say_what_they_sign() {
+    let place = Place::beside_others(127);
+    let net = place.testnet_with_first_rules(&["--operators", "4"]);
+    let missing = net.fail(&words("rules raise nowhere.txt"), 1);
+    assert!(text(&missing["why"]).contains("does not exist"), "{missing}");
+    let mut told = Vec::new();
+    for line in on_the_page("rules approve") {
+        let (command, file) = line.split_once('>').unwrap_or((&line, "last.txt"));
+        let (stdout, stderr) = said(&net, command);
+        std::fs::write(net.dir().join(file.trim()), &stdout).unwrap();
+        told.push(stdout + &stderr);
+    }
+    let summary = quorate_types::rules::newest().summary;
+    for (told, approvals) in told.iter().zip(["1 of 3", "1 of 3", "2 of 3"]) {
+        assert!(told.contains(summary) && told.contains("valid until") && told.contains(approvals), "{told}");
+    }
+    assert!(told[3].contains(&format!("follows version {NEWEST} of its rules from block")), "{}", told[3]);
+    assert_eq!(net.json(&words("rules raise bob.txt"))["version"], NEWEST);
+}
+
+#[test]
+fn without_operators_every_member_approves_once() {
+    let place = Place::beside_others(128);
+    let net = place.new_testnet(&[]);
+    let path = net.dir().join("genesis.toml");
+    let mut genesis: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+    genesis.remove("operator").unwrap();
+    std::fs::write(&path, genesis.to_string()).unwrap();
+    std::fs::remove_file(net.dir().join("keys/operator.pem")).unwrap();
+    for node in ["node0", "node1", "node2", "node3"] {
+        std::fs::remove_dir_all(net.dir().join(node).join("data")).unwrap();
+        net.succeed(&["node", "init", "--dir", node]);
+    }
+    start(&net);
+    let refused = net.fail(&words("rules propose"), 4);
+    assert!(text(&refused["fix"][0]).contains("--dir DIR"), "{refused}");
+    let mut approval = String::new();
+    for node in 0..4 {
+        let refused = net.fail(&words(&format!("rules raise {approval}")), 4);
+        assert!(text(&refused["what"]).ends_with(&format!("has {node} of 4 approvals")), "{refused}");
+        approval = said(&net, &format!("rules approve {approval} --dir node{node}")).0;
+    }
+    assert_eq!(net.json(&words(&format!("rules raise {approval}")))["version"], NEWEST);
+}
