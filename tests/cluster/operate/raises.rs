@@ -4,6 +4,7 @@
 use crate::support::harness::{Net, Place, until};
 use quorate_types::rules::NEWEST;
 use serde_json::Value;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
 const ALICE: &str = "--key keys/operator.pem";
@@ -67,14 +68,25 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
     let id = text(&proposed["proposal"]);
     assert!(text(&refused["fix"][0]).contains(&format!("quorate proposal approve {id}")), "{refused}");
 
+    let withdrawn = net.json(&words(&format!("rules propose --to 2 {BOB}")));
+    let withdrawn = text(&withdrawn["proposal"]);
+    let not_hers = net.fail(&words(&format!("proposal withdraw {withdrawn}")), 4);
+    assert_eq!(not_hers["what"], "only the proposer can withdraw a proposal");
+    said(&net, &format!("proposal withdraw {withdrawn} {BOB}"));
+
     // Only node3 keeps a sound copy, and the command is told of node0 alone.
     let file = |node: usize| net.dir().join(format!("node{node}/data/raise-proposals"));
     (0..3).for_each(|node| std::fs::write(file(node), "damaged").unwrap());
     net.succeed(&["testnet", "down"]);
     start(&net);
     let through = format!("-e {} --genesis genesis.toml", net.api(0));
-    let second = net.json(&words(&format!("{through} rules propose {BOB}")));
+    let second = net.json(&words(&format!("{through} proposal approve {id} {BOB}")));
     assert_eq!((text(&second["proposal"]), &second["approvals"]), (id, &2.into()));
+
+    let listed = net.json(&words("proposal list"))["proposals"].take();
+    assert_eq!((listed.as_array().unwrap().len(), text(&listed[0]["id"])), (1, id));
+    let late = net.fail(&words(&format!("proposal approve {withdrawn} {CAROL}")), 4);
+    assert!(text(&late["why"]).contains("withdrawn"), "{late}");
 
     // The last approval comes while a member is down. It is kept, so any key can try again.
     net.succeed(&["testnet", "kill", "3"]);
@@ -93,6 +105,34 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
         net.succeed(&["rules", "raise"]);
         (0..4).all(|node| !file(node).exists())
     });
+}
+
+#[test]
+fn the_last_approval_of_a_proposal_raises_the_rules_and_ends_the_wait() {
+    let place = Place::beside_others(129);
+    let net = place.testnet_with_first_rules(&["--operators", "4"]);
+    let lines = on_the_page("rules propose");
+    let proposed = said(&net, &lines[0]).0;
+    let id = &proposed.split_once("quorate proposal approve ").unwrap().1[..64];
+    let (shown, summary) =
+        (said(&net, &format!("proposal show {}", &id[..8])).0, quorate_types::rules::newest().summary);
+    for part in [summary, "from version 1 to 2", "proposed by", "approved by", "expires on"] {
+        assert!(shown.contains(part), "{shown}");
+    }
+    let lasts = net.json(&["proposal", "show", id])["until_ms"].as_u64().unwrap();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    assert!(Duration::from_millis(lasts) > now + Duration::from_secs(23 * 3_600));
+    let waited = std::thread::scope(|scope| {
+        let mut waiting = net.command(&words("rules raise --wait --timeout 2m"));
+        let waiting = scope.spawn(move || waiting.output().unwrap());
+        let second = said(&net, &lines[1].replace("ID", id)).0;
+        assert!(second.contains(summary) && second.contains("2 of the 3 approvals"), "{second}");
+        let last = said(&net, &lines[2].replace("ID", id)).0;
+        assert!(last.contains(&format!("follows version {NEWEST}")), "{last}");
+        waiting.join().unwrap()
+    });
+    assert!(waited.status.success(), "{}", String::from_utf8_lossy(&waited.stderr));
+    assert!(String::from_utf8_lossy(&waited.stdout).contains(&format!("follows version {NEWEST}")));
 }
 
 #[test]

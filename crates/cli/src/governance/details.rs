@@ -2,14 +2,17 @@
 //! what stands in its way.
 
 use super::proposal::{Matter, Proposal, prove};
+use super::raising::standing::summary;
 use super::voters::Voters;
 use super::{seats, words};
 use crate::failure::Result;
 use crate::names::{word, words as list};
+use quorate_client::raises::RaisePlan;
 use quorate_client::{AccessSettings, Client, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{
-    AccessChange, Change, Lease, MemberSet, NamedKey, PublicKey, Quorums, Refusal, Seat, StateKey,
+    AccessChange, Change, Lease, MemberSet, NamedKey, PublicKey, Quorums, RaiseTarget, Refusal, Seat,
+    StateKey, raise,
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +59,7 @@ pub(crate) async fn of(
     let access = client.access().since(height);
     let (mut keys, mut names) = (BTreeSet::new(), BTreeSet::new());
     match &proposal.matter {
+        Matter::Raise(plan) => return Ok(of_raise(plan, access.rules_version(&plan.application).await?)),
         Matter::Members(change) => keys.extend(change.add.iter().flat_map(|one| [one.vote, one.transport])),
         Matter::Access(changes) => {
             keys.extend(words::keys_in(changes));
@@ -87,7 +91,24 @@ pub(crate) async fn of(
     Ok(match &proposal.matter {
         Matter::Members(change) => vec![facts.members(change)],
         Matter::Access(changes) => facts.access(changes),
+        Matter::Raise(_) => Vec::new(),
     })
+}
+
+/// Describes each step of `plan`, for rules whose version is `active`.
+fn of_raise(plan: &RaisePlan, active: u32) -> Vec<Detail> {
+    let step = |RaiseTarget { application, version, .. }| {
+        let (summary, holds) = (summary(&application, version), version <= active);
+        let (subject, before) = (raise::subject(&application), version - 1);
+        let text = format!("raise the rules of {subject} from version {before} to {version}");
+        let document = json!({
+            "action": "raise-rules", "application": application, "before": before, "after": version,
+            "summary": summary, "text": text,
+        });
+        let more = summary.into_iter().chain(holds.then_some("this step is taken"));
+        Detail { text: more.fold(text, |text, line| text + "\n  " + line), document, holds, obstacle: None }
+    };
+    plan.steps().map(step).collect()
 }
 
 impl Facts<'_> {

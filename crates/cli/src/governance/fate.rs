@@ -6,6 +6,7 @@
 
 use super::details;
 use super::proposal::{Proposal, RETRY_PAUSE, Sight};
+use super::raising::proposals::Raises;
 use super::voters::Voters;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -22,6 +23,8 @@ pub(crate) enum Fate {
     /// The last approval is in this block.
     CarriedOut(u64),
     Withdrawn(u64),
+    /// A raise of the rules, which is withdrawn in no block.
+    RaiseWithdrawn,
     /// This block removed the proposer's key (A5).
     Cancelled(u64),
     Expired,
@@ -56,7 +59,7 @@ impl Ended {
     pub(crate) fn state(&self) -> &'static str {
         match self.fate {
             Fate::CarriedOut(_) => "carried-out",
-            Fate::Withdrawn(_) => "withdrawn",
+            Fate::Withdrawn(_) | Fate::RaiseWithdrawn => "withdrawn",
             Fate::Cancelled(_) => "cancelled",
             Fate::Expired => "expired",
             Fate::Unclear { .. } => "ended",
@@ -69,6 +72,7 @@ impl Ended {
         match self.fate {
             Fate::CarriedOut(height) => format!("was carried out in block {height}"),
             Fate::Withdrawn(height) => format!("was withdrawn by its proposer in block {height}"),
+            Fate::RaiseWithdrawn => "was withdrawn by its proposer".to_owned(),
             Fate::Cancelled(height) => format!("was cancelled, because block {height} removed its proposer"),
             Fate::Expired => format!("expired on {until}"),
             Fate::Unclear { is_in_force: true, .. } => "has ended, and its changes are in force".to_owned(),
@@ -92,6 +96,15 @@ impl Ended {
             None => failure.fix("if the change is still wanted, propose it again"),
         }
     }
+}
+
+/// Looks for the raise `id` among `raises`. Returns it, and how it has ended if it is not pending.
+pub(crate) fn of_raise(raises: &Raises, id: TransactionId) -> Option<(Proposal, Option<Ended>)> {
+    let (held, height) = (raises.get(id)?, raises.standing.height);
+    let proposal = Proposal::of_raise(held);
+    let ended =
+        held.is_withdrawn().then(|| Ended { proposal: proposal.clone(), fate: Fate::RaiseWithdrawn, height });
+    Some((proposal, ended))
 }
 
 /// Finds out what became of `id`, which is not pending in `now`. Fails with
@@ -118,7 +131,7 @@ pub(crate) async fn of_id(
         }
         _ => {
             return Err(
-                missing.why("it was never made, or it has ended and the gateways have pruned its block")
+                missing.why("it was never made, or it has ended and the gateways have pruned its block").fix("a raise of the rules leaves no record when it ends; to see the version: quorate rules show")
             );
         }
     };

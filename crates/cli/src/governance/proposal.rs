@@ -1,9 +1,12 @@
 //! A proposal of any kind, and how commands find it in a proven state.
 
+use super::raising::proposals::{Raises, in_words};
 use super::{seats, words};
 use crate::clock::wall_ms;
+use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
+use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_client::{Access, AccessProposal, Client, Freshness, OperatorKey, ProvenOutcome, ProvenRead};
 use quorate_types::{
     AccessChange, AccessRequest, Change, ErrorCode, Governance, LedgerTime, Pending, PendingAccess,
@@ -28,6 +31,8 @@ pub(crate) enum Matter {
     Access(Vec<AccessChange>),
     /// The members, their keys, and f.
     Members(Change),
+    /// The version of the rules. The nodes hold such a proposal beside the state.
+    Raise(RaisePlan),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +55,11 @@ impl Proposal {
     pub(crate) fn of_access(id: TransactionId, pending: PendingAccess) -> Self {
         let PendingAccess { changes, proposer, until, approvals } = pending;
         Self { id, matter: Matter::Access(changes), proposer, approvals, until }
+    }
+
+    pub(crate) fn of_raise(held: &RaiseProposal) -> Self {
+        let (matter, until) = (Matter::Raise(held.plan().clone()), held.plan().until);
+        Self { id: held.id(), matter, proposer: held.proposer(), approvals: held.approvers(), until }
     }
 
     /// The proposal as the transaction `done` made it. `None` if that transaction proposes nothing.
@@ -76,6 +86,7 @@ impl Proposal {
         match self.matter {
             Matter::Access(_) => "access",
             Matter::Members(_) => "members",
+            Matter::Raise(_) => "rules",
         }
     }
 
@@ -93,6 +104,7 @@ impl Proposal {
         match &self.matter {
             Matter::Access(changes) => words::changes(changes, names, operators),
             Matter::Members(change) => seats::in_words(change),
+            Matter::Raise(plan) => in_words(plan),
         }
     }
 
@@ -110,10 +122,12 @@ impl From<AccessProposal> for Proposal {
 }
 
 /// Returns the proposals of every kind that wait for approvals, the oldest first.
-pub(crate) async fn pending(client: &Client, access: Access<'_>) -> Result<Vec<Proposal>> {
+pub(crate) async fn pending(context: &Context, client: &Client, access: Access<'_>) -> Result<Vec<Proposal>> {
     let (of_access, known) = tokio::try_join!(access.proposals(), access.membership())?;
     let of_members = known.proposals.into_iter().map(|(id, pending)| Proposal::of_members(id, pending));
     let mut all: Vec<Proposal> = of_access.into_iter().map(Proposal::from).chain(of_members).collect();
+    let raises = Raises::if_any(context, client).await?;
+    all.extend(raises.iter().flat_map(Raises::open).map(Proposal::of_raise));
     all.retain(|proposal| !proposal.has_expired(client));
     all.sort_by_key(|proposal| proposal.until);
     Ok(all)
@@ -197,10 +211,15 @@ impl Prefix {
     }
 
     /// Returns the whole id. A prefix must match exactly one pending proposal.
-    pub(crate) async fn resolve(&self, client: &Client, access: Access<'_>) -> Result<TransactionId> {
+    pub(crate) async fn resolve(
+        &self,
+        context: &Context,
+        client: &Client,
+        access: Access<'_>,
+    ) -> Result<TransactionId> {
         match self.0.parse() {
             Ok(id) => Ok(id),
-            Err(_) => self.among(pending(client, access).await?.iter().map(|proposal| proposal.id)),
+            Err(_) => self.among(pending(context, client, access).await?.iter().map(|proposal| proposal.id)),
         }
     }
 

@@ -5,14 +5,13 @@
 //! - `standing` finds out what can be raised, and who must approve it.
 //! - `texts` writes and reads the approvals that travel as files.
 //! - `climb` carries approved steps out.
-//! - `proposals` collects approvals on the nodes, and `waiting` waits for them.
+//! - `proposals` collects approvals on the nodes.
 
 pub(crate) mod climb;
 pub(crate) mod proposals;
 pub(crate) mod reports;
 pub(crate) mod standing;
 pub(crate) mod texts;
-pub(crate) mod waiting;
 
 use crate::failure::Result;
 use climb::{approve, climb, unapproved};

@@ -143,6 +143,11 @@ impl Voters {
         if !self.is_stuck(proposal) {
             return vec![format!("to approve it, {who}: {approve}")];
         }
+        if let Matter::Raise(_) = proposal.matter {
+            return vec![format!(
+                "it is not carried out yet; once all members run, any operator runs: {approve}"
+            )];
+        }
         let cause = "the number needed has fallen, and the ledger counts only when an approval arrives";
         let again = format!(
             "to propose it again, {} first runs: {}",

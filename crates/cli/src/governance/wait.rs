@@ -5,6 +5,9 @@
 //! [`Wait::onto`] returns. The code that proposes and approves then waits by itself.
 
 mod meter;
+mod raise;
+
+pub(crate) use raise::{conclude_raise, for_raise};
 
 use super::details;
 use super::fate::{self, Ended};
@@ -114,11 +117,11 @@ pub(crate) fn in_blocks(left: u64) -> String {
 }
 
 /// Awaits `wait`. Fails with `stopped` on Ctrl-C, or after a `--timeout` that the user gave.
-async fn until_stopped(
+async fn until_stopped<T>(
     context: &Context,
-    wait: impl Future<Output = Result<u64>>,
+    wait: impl Future<Output = Result<T>>,
     stopped: Failure,
-) -> Result<u64> {
+) -> Result<T> {
     let mut interrupt = signal(SignalKind::interrupt())
         .map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))?;
     let timeout = context.global.timeout;
@@ -182,7 +185,7 @@ impl<'a> Waiter<'a> {
         };
         match ended.proposal.matter {
             Matter::Members(_) => self.epoch(height).await,
-            Matter::Access(_) => {
+            Matter::Access(_) | Matter::Raise(_) => {
                 super::settle(self.context, self.client, height).await;
                 Ok(height + 1)
             }
@@ -258,7 +261,7 @@ impl<'a> Waiter<'a> {
         let quorum = Quorums::declared(n, members.faults).map_or(1, |quorums| quorums.strong());
         let restarted = async {
             loop {
-                let mut statuses = super::raising::statuses(client).await;
+                let mut statuses = super::raising::reports::statuses(client).await;
                 let left = statuses.extract_if(.., |status| {
                     !members.seats.iter().any(|seat| seat.member.name == status.node)
                 });

@@ -241,6 +241,9 @@ fn rules(net: &Net) {
     assert_eq!(raise(format!("rules raise {} {SECOND}", text(&approved["approval"]))), 2);
     let proposed = net.json(&format!("rules propose {FIRST}"));
     assert_eq!((&proposed["version"], &proposed["approvals"]), (&json!(3), &json!(1)), "{proposed}");
+    let id = text(&proposed["proposal"]);
+    let shown = net.json(&format!("proposal show {id}"));
+    assert_eq!((&shown["state"], &shown["until_ms"]), (&json!("pending"), &proposed["until_ms"]), "{shown}");
     assert_eq!(raise(format!("rules raise {SECOND}")), 3);
 }
 

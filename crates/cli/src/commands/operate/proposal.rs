@@ -1,5 +1,6 @@
 //! `quorate proposal`: lists, shows, approves and withdraws proposals of every kind.
 
+mod raise;
 mod show;
 
 use super::member;
@@ -7,6 +8,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
 use crate::governance::proposal::{Matter, Prefix, Proposal, look};
+use crate::governance::raising::proposals::Raises;
 use crate::governance::voters::Voters;
 use crate::governance::wait::Wait;
 use crate::governance::{as_operator, details, fate};
@@ -79,15 +81,25 @@ struct Found {
     height: u64,
     proposal: Proposal,
     voters: Voters,
+    /// `Some` if the proposal is a raise of the rules.
+    raises: Option<Raises>,
 }
+
+const FOUND: &str = "a raise is found among the raises";
 
 /// Connects as an operator, and finds the pending proposal with the id `prefix`.
 async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
-    let client = as_operator(context).client(None).await?;
+    let context = &as_operator(context);
+    let client = context.client(None).await?;
     let height = client.access().newest().await?.height;
-    let id = prefix.resolve(&client, client.access().since(height)).await?;
+    let id = prefix.resolve(context, &client, client.access().since(height)).await?;
     let now = look(&client, id, height).await?;
-    let Some(proposal) = now.pending(&client).cloned() else {
+    let raises = if now.stored.is_none() { Raises::if_any(context, &client).await? } else { None };
+    let raise = match raises.as_ref().and_then(|raises| fate::of_raise(raises, id)) {
+        Some((_, Some(ended))) => return Err(ended.failure(format!("the proposal {id} is not pending"))),
+        raise => raise.map(|(proposal, _)| proposal),
+    };
+    let Some(proposal) = now.pending(&client).cloned().or(raise) else {
         return Err(match fate::of_id(context, &client, id, &now).await {
             Ok(ended) => ended.failure(format!("the proposal {id} is not pending")),
             Err(failure) if failure.code == ErrorCode::NotFound => failure.recoded(ErrorCode::ChangeRefused),
@@ -96,12 +108,13 @@ async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
     };
     let access = client.access().since(now.height);
     let voters = Voters::proven(&client, access, std::slice::from_ref(&proposal)).await?;
-    Ok(Found { client, height: now.height, proposal, voters })
+    Ok(Found { client, height: now.height, proposal, voters, raises })
 }
 
 /// Prints what the proposal `id` changes, and approves it.
 pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, group: Group) -> Result {
-    let Found { client, height, proposal, voters } = find(context, &Prefix::read_to_approve(id)?).await?;
+    let Found { client, height, proposal, voters, raises } =
+        find(context, &Prefix::read_to_approve(id)?).await?;
     let details = details::of((&client, height), &voters, &proposal, true).await?;
     let mut more = json!({ "kind": proposal.kind(), "changes": show::documents(&details) });
     if group == Group::Proposal {
@@ -117,6 +130,7 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
         details::warning(&details).into_iter().for_each(|warning| context.output.note(warning));
     }
     let approved = match &proposal.matter {
+        Matter::Raise(_) => raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, more).await,
         Matter::Members(change) => {
             member::approve(context, (&client, height), (proposal.id, change), ready, more).await
         }
@@ -130,8 +144,13 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
 
 /// Withdraws the operator's own proposal `id`.
 pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Result {
-    let Found { client, proposal, voters, .. } = find(context, &Prefix::read(id)?).await?;
+    let Found { client, height, proposal, voters, raises } = find(context, &Prefix::read(id)?).await?;
     let withdrawn = match proposal.matter {
+        Matter::Raise(_) => raises
+            .expect(FOUND)
+            .withdraw(proposal.id, &as_operator(context).own_key()?)
+            .await
+            .map(|()| height),
         Matter::Members(_) | Matter::Access(_) => member::withdraw(context, &client, proposal.id).await,
     };
     let height = withdrawn.map_err(|failure| with_way_out(failure, &proposal, &voters))?;

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::raising::reports::{RulesReport, known_by_all, option_for, reports, statuses};
 use crate::governance::raising::standing::summary;
+use crate::governance::wait::Wait;
 use crate::names::words;
 use crate::schema::Document;
 use clap::Subcommand;
@@ -34,9 +35,8 @@ pub(crate) enum Command {
     Propose {
         #[command(flatten)]
         raising: Raising,
-        /// Wait until the other operators have approved, and the rules are raised
-        #[arg(long)]
-        wait: bool,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Raise the rules to the newest version that all members know
     ///
@@ -51,9 +51,8 @@ pub(crate) enum Command {
         approvals: Vec<String>,
         #[command(flatten)]
         raising: Raising,
-        /// If approvals are missing, wait for them
-        #[arg(long)]
-        wait: bool,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Approve a raise of the rules, and print the approval, to be sent as a file
     ///
@@ -80,8 +79,10 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::Show { approvals } if approvals.is_empty() => show(context).await,
         Command::Show { approvals } => files::show(context, &approvals).await,
-        Command::Propose { raising, wait } => raise::propose(context, &raising, wait).await,
-        Command::Raise { approvals, raising, wait } => raise::run(context, &approvals, &raising, wait).await,
+        Command::Propose { raising, wait } => raise::propose(&wait.onto(context), &raising).await,
+        Command::Raise { approvals, raising, wait } => {
+            raise::run(&wait.onto(context), &approvals, &raising).await
+        }
         Command::Approve { approvals, raising, dir } => {
             files::approve(context, &approvals, &raising, dir).await
         }

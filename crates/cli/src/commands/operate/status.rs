@@ -87,7 +87,7 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     if spare == Some(0) && !(is_local && trust.genesis().operators.len() == 1) {
         context.output.note(NO_SPARE_KEY);
     }
-    for warning in not_raised(trust, &survey.statuses().cloned().collect::<Vec<_>>()) {
+    for warning in not_raised(&trust, &survey.statuses().cloned().collect::<Vec<_>>()) {
         context.output.note(warning);
     }
     for report in &survey.reports {

@@ -7,10 +7,11 @@ use super::standing::{Standing, of_all_members};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::outcome::with_progress;
+use crate::output::time;
 use quorate_client::Client;
 use quorate_client::raises::{RaiseBoard, RaisePlan, RaiseProposal, RaiseRefusal};
 use quorate_crypto::{Ed25519Signer, Signer};
-use quorate_types::{ErrorCode, TransactionId, raise};
+use quorate_types::{ErrorCode, TransactionId, operation, raise, rules};
 
 /// The proposals that the members hold, and what they depend on.
 pub(crate) struct Raises {
@@ -24,6 +25,20 @@ impl Raises {
     /// Reads through `client`, and through those members that it lacks.
     pub(crate) async fn of_all_members(context: &Context, client: Client) -> Result<Self> {
         Self::read(context, of_all_members(context, client).await).await
+    }
+
+    /// Like [`Raises::of_all_members`], but finds out cheaply that there are no proposals, as is
+    /// usual. Returns `None` then.
+    pub(crate) async fn if_any(context: &Context, client: &Client) -> Result<Option<Self>> {
+        let answers: Vec<_> =
+            client.raise_proposals().await.into_iter().filter_map(|(_, found)| found.ok()).collect();
+        let trust = client.trust();
+        // A few gateways could hide a proposal, but there is none to hide at the newest rules.
+        let is_none = answers.iter().flatten().all(|answer| answer.proposals.is_empty())
+            && (answers.len() >= trust.members().quorums().strong()
+                || trust.genesis().app == operation::APP
+                    && client.access().rules_version(raise::LEDGER).await? >= rules::NEWEST);
+        if is_none { Ok(None) } else { Self::of_all_members(context, client.clone()).await.map(Some) }
     }
 
     pub(crate) async fn read(context: &Context, client: Client) -> Result<Self> {
@@ -97,9 +112,12 @@ impl Raises {
         }
     }
 
-    /// Withdraws `proposal`, which `key` must have made.
-    #[expect(dead_code)]
-    pub(crate) async fn withdraw(&mut self, mut proposal: RaiseProposal, key: &Ed25519Signer) -> Result {
+    /// Withdraws the proposal `id`, which `key` must have made.
+    ///
+    /// # Panics
+    /// If there is no such proposal.
+    pub(crate) async fn withdraw(&mut self, id: TransactionId, key: &Ed25519Signer) -> Result {
+        let mut proposal = self.get(id).expect("the proposal is among these").clone();
         if proposal.proposer() != key.public_key() {
             return Err(Failure::new(ErrorCode::ChangeRefused)
                 .what("only the proposer can withdraw a proposal")
@@ -107,7 +125,12 @@ impl Raises {
                 .fix("sign with the proposer's key, or let the proposal expire"));
         }
         proposal.withdraw(key);
-        self.hand_in(&proposal).await?.map(drop).ok_or_else(|| by_files(&proposal.plan().application))
+        self.hand_in(&proposal).await?.ok_or_else(|| by_files(&proposal.plan().application))?;
+        let until = time(proposal.plan().until.0);
+        self.context
+            .output
+            .note(format!("the approvals that were given stay valid signatures until {until}"));
+        Ok(())
     }
 
     async fn hand_in(&mut self, proposal: &RaiseProposal) -> Result<Option<RaiseProposal>> {

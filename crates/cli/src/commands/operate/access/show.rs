@@ -79,7 +79,7 @@ pub(super) async fn operators(context: &Context) -> Result {
     let mut operators = access.operators().await?;
     operators.sort_by_cached_key(|operator| look(&operator.name));
     let mut proposals = match proven {
-        Some(access) => pending(&client, access).await?,
+        Some(access) => pending(context, &client, access).await?,
         None => access.proposals().await?.into_iter().map(Proposal::from).collect(),
     };
     let is_other = |proposal: &Proposal| !matches!(proposal.matter, Matter::Access(_));

@@ -31,7 +31,8 @@ pub(super) async fn run(context: &Context) -> Result {
     let as_proposal = |(id, pending): &(TransactionId, Pending)| Proposal::of_members(*id, pending.clone());
     known.proposals.retain(|one| !as_proposal(one).has_expired(&client));
     let proposals: Vec<Proposal> = known.proposals.iter().map(as_proposal).collect();
-    let (voters, others) = tokio::join!(voters(&client, &known, &proposals), others(&client, &known));
+    let (voters, others) =
+        tokio::join!(voters(&client, &known, &proposals), others(context, &client, &known));
     let entry = |((_, Pending { change, .. }), proposal): (&(_, Pending), &Proposal)| {
         let own = json!({
             "remove": change.remove, "add": change.add.as_ref().map(|joiner| &joiner.name),
@@ -75,11 +76,11 @@ async fn voters(client: &Client, known: &Membership, proposals: &[Proposal]) -> 
 }
 
 /// The pending proposals that change no member, as far as the user may read them.
-async fn others(client: &Client, known: &Membership) -> Vec<TransactionId> {
+async fn others(context: &Context, client: &Client, known: &Membership) -> Vec<TransactionId> {
     if known.evidence != Evidence::Proof {
         return Vec::new();
     }
-    let all = pending(client, client.access().since(known.height.get())).await.unwrap_or_default();
+    let all = pending(context, client, client.access().since(known.height.get())).await.unwrap_or_default();
     all.iter().filter(|one| !matches!(one.matter, Matter::Members(_))).map(|one| one.id).collect()
 }
 

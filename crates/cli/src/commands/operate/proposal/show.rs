@@ -5,6 +5,7 @@ use crate::failure::Result;
 use crate::governance::details::{self, Detail};
 use crate::governance::fate::{self, Ended, Fate};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look, pending};
+use crate::governance::raising::proposals::Raises;
 use crate::governance::voters::Voters;
 use crate::governance::{as_operator, seats, wait};
 use crate::output::time;
@@ -21,10 +22,11 @@ fn needs(own: Option<PublicKey>, proposal: &Proposal, voters: &Voters) -> Option
 }
 
 pub(super) async fn list(context: &Context) -> Result {
-    let client = as_operator(context).client(None).await?;
+    let context = &as_operator(context);
+    let client = context.client(None).await?;
     let (own, height) = (client.public_key(), client.access().newest().await?.height);
     let access = client.access().since(height);
-    let proposals = pending(&client, access).await?;
+    let proposals = pending(context, &client, access).await?;
     let (voters, known) = (Voters::proven(&client, access, &proposals).await?, access.membership().await?);
     let entry = |one| voters.describe(one, json!({ "needs_your_approval": needs(own, one, &voters) }));
     let document = json!({
@@ -67,9 +69,10 @@ fn line(proposal: &Proposal, voters: &Voters, known: &Membership) -> String {
 
 pub(super) async fn one(context: &Context, id: &str) -> Result {
     let prefix = Prefix::read(id)?;
-    let client = as_operator(context).client(None).await?;
+    let context = &as_operator(context);
+    let client = context.client(None).await?;
     let height = client.access().newest().await?.height;
-    let id = prefix.resolve(&client, client.access().since(height)).await?;
+    let id = prefix.resolve(context, &client, client.access().since(height)).await?;
     let mut shown = Shown::read(context, &client, id, height).await?;
     if !context.global.waits {
         context.output.data(&shown.document(), || shown.text());
@@ -78,8 +81,16 @@ pub(super) async fn one(context: &Context, id: &str) -> Result {
     if !context.output.is_json() {
         context.output.data(&Value::Null, || shown.text());
     }
-    let from = wait::for_proposals(context, &client, &[id], shown.height).await?;
     let words = shown.voters.words(&shown.proposal);
+    if let Some((raises, held)) = shown.raises.as_ref().and_then(|raises| Some((raises, raises.get(id)?))) {
+        let raised = wait::for_raise(context, &raises.client, held).await?;
+        (shown.height, shown.effective_from) = (raised.height, Some(raised.height + 1));
+        let (proposal, fate) = (shown.proposal.clone(), Fate::CarriedOut(raised.height));
+        shown.ended = Some(Ended { proposal, fate, height: raised.height });
+        context.output.data(&shown.document(), || raised.text());
+        return Ok(());
+    }
+    let from = wait::for_proposals(context, &client, &[id], shown.height).await?;
     if context.output.is_json() {
         shown = Shown::read(context, &client, id, from - 1).await?;
     }
@@ -98,13 +109,17 @@ struct Shown {
     ended: Option<Ended>,
     /// The first block in which the change is in force, if the blocks show it.
     effective_from: Option<u64>,
+    /// The raises of the rules, if the state has no such proposal.
+    raises: Option<Raises>,
 }
 
 impl Shown {
     async fn read(context: &Context, client: &Client, id: TransactionId, height: u64) -> Result<Self> {
         let now = look(client, id, height).await?;
-        let (proposal, ended) = match now.pending(client) {
-            Some(proposal) => (proposal.clone(), None),
+        let raises = if now.stored.is_none() { Raises::if_any(context, client).await? } else { None };
+        let raise = raises.as_ref().and_then(|raises| fate::of_raise(raises, id));
+        let (proposal, ended) = match now.pending(client).map(|proposal| (proposal.clone(), None)).or(raise) {
+            Some(found) => found,
             None => {
                 let ended = fate::of_id(context, client, id, &now).await?;
                 (ended.proposal.clone(), Some(ended))
@@ -120,7 +135,16 @@ impl Shown {
             (Some(Fate::CarriedOut(made)), _) => Some(made + 1),
             _ => None,
         };
-        Ok(Self { own: client.public_key(), height, proposal, voters, details, ended, effective_from })
+        Ok(Self {
+            own: client.public_key(),
+            height,
+            proposal,
+            voters,
+            details,
+            ended,
+            effective_from,
+            raises,
+        })
     }
 
     fn obstacles(&self) -> Vec<&str> {
@@ -169,7 +193,9 @@ impl Shown {
             field("not yet by", voters.missing(proposal).iter().map(|key| voters.named(key)).collect());
             field("expires on", vec![time(proposal.until.0)]);
         }
-        field("proven by", vec![format!("the state after block {}", self.height)]);
+        let signed =
+            if let Matter::Raise(_) = proposal.matter { "the operators' signatures, and " } else { "" };
+        field("proven by", vec![format!("{signed}the state after block {}", self.height)]);
         if self.ended.is_none() {
             match details::warning(&self.details) {
                 Some(warning) => lines.extend([warning, voters.way_out(proposal)]),

@@ -9,14 +9,14 @@ use crate::governance::raising::climb::{Raised, Step, approve, keys, unapproved}
 use crate::governance::raising::proposals::{Raises, by_files, files_advice, in_words};
 use crate::governance::raising::reports::{known_by_all, option_for};
 use crate::governance::raising::standing::BY_MEMBERS;
-use crate::governance::raising::waiting;
+use crate::governance::wait::conclude_raise;
 use crate::output::time;
 use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::{ErrorCode, TransactionId};
 use serde_json::{Value, json};
 
-pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raising, wait: bool) -> Result {
+pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raising) -> Result {
     let (context, given) = (&as_operator(context), files::read(arguments)?);
     let own = context.own_key()?;
     let mut raises = Raises::of_all_members(context, context.client(None).await?).await?;
@@ -39,8 +39,8 @@ pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raisi
     };
     let raised = match proposal {
         _ if steps.is_empty() => Raised::already(&raises.standing, &plan.application)?,
-        Some(proposal) => by_proposal(context, &mut raises, proposal, &own, wait).await?,
-        None => by_steps(context, &mut raises, (&plan, steps), &own, wait).await?,
+        Some(proposal) => by_proposal(context, &mut raises, proposal, &own).await?,
+        None => by_steps(context, &mut raises, (&plan, steps), &own).await?,
     };
     report(context, &raises, &raised, raising)
 }
@@ -58,7 +58,6 @@ async fn by_steps(
     raises: &mut Raises,
     (plan, mut steps): (&RaisePlan, Vec<Step>),
     own: &Ed25519Signer,
-    wait: bool,
 ) -> Result<Raised> {
     let standing = &raises.standing;
     approve(&mut steps, &raises.client.trust().ledger(), own);
@@ -76,18 +75,17 @@ async fn by_steps(
     }
     let rest_plan = RaisePlan::new(&plan.application, next.version, plan.last, plan.until);
     let proposal = raises.draft(&rest_plan.expect("a part of a plan is a plan"), rest, own);
-    let mut raised = by_proposal(context, raises, proposal, own, wait).await?;
+    let mut raised = by_proposal(context, raises, proposal, own).await?;
     raised.steps.splice(..0, taken);
     Ok(raised)
 }
 
-/// Approves `proposal`, and carries it out. Fails if approvals are missing, unless told to `wait`.
+/// Approves `proposal`, and carries it out. Fails if approvals are missing, unless the user waits.
 async fn by_proposal(
     context: &Context,
     raises: &mut Raises,
     mut proposal: RaiseProposal,
     own: &Ed25519Signer,
-    wait: bool,
 ) -> Result<Raised> {
     let plan = proposal.plan().clone();
     let too_few =
@@ -104,12 +102,8 @@ async fn by_proposal(
         return Err(too_few(raises, &proposal)
             .fix("this key is not an operator's; sign with one that is: --key FILE"));
     }
-    if raises.is_complete(&proposal) {
-        return raises.carry_out(&proposal).await;
-    }
-    if wait {
-        context.output.note(pending(raises, &proposal));
-        return waiting::until_raised(context, raises, &proposal).await;
+    if let Some(raised) = conclude(context, raises, &proposal).await? {
+        return Ok(raised);
     }
     Err(too_few(raises, &proposal).fix(format!(
         "the raise is proposed until {}; the next operator runs: quorate proposal approve {} --key FILE",
@@ -118,7 +112,7 @@ async fn by_proposal(
     )))
 }
 
-pub(super) async fn propose(context: &Context, raising: &Raising, wait: bool) -> Result {
+pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     let context = &as_operator(context);
     let own = context.own_key()?;
     let mut raises = Raises::of_all_members(context, context.client(None).await?).await?;
@@ -147,12 +141,8 @@ pub(super) async fn propose(context: &Context, raising: &Raising, wait: bool) ->
         None if raises.is_complete(&proposal) => proposal,
         None => return Err(by_files(&plan.application)),
     };
-    if raises.is_complete(&proposal) {
-        return done(raises.carry_out(&proposal).await?, Some(proposal.id()));
-    }
-    if wait {
-        context.output.note(pending(&raises, &proposal));
-        return done(waiting::until_raised(context, &raises, &proposal).await?, Some(proposal.id()));
+    if let Some(raised) = conclude(context, &raises, &proposal).await? {
+        return done(raised, Some(proposal.id()));
     }
     let document = json!({
         "schema": "quorate.rules.propose.v1", "proposal": proposal.id().to_string(),
@@ -161,6 +151,14 @@ pub(super) async fn propose(context: &Context, raising: &Raising, wait: bool) ->
     });
     context.output.data(&document, || pending(&raises, &proposal));
     Ok(())
+}
+
+/// Like [`conclude_raise`], but tells a user who is about to wait what the others must run.
+async fn conclude(context: &Context, raises: &Raises, proposal: &RaiseProposal) -> Result<Option<Raised>> {
+    if context.global.waits && !raises.is_complete(proposal) {
+        context.output.note(pending(raises, proposal));
+    }
+    conclude_raise(context, raises, proposal).await
 }
 
 /// Describes a proposal that needs more approvals.

@@ -1,0 +1,41 @@
+//! `quorate proposal approve`, for a raise of the rules.
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::governance::proposal::Proposal;
+use crate::governance::raising::proposals::{Raises, by_files, in_words};
+use crate::governance::voters::Voters;
+use crate::governance::{as_operator, wait};
+use quorate_types::TransactionId;
+use serde_json::{Value, json};
+
+/// Approves the raise `id`, and carries it out if it then has enough approvals. An operator who has
+/// approved before may do so again, to try once more. `more` holds extra fields for the JSON output.
+pub(super) async fn approve(
+    context: &Context,
+    (mut raises, id): (Raises, TransactionId),
+    voters: &Voters,
+    more: Value,
+) -> Result {
+    let proposal = raises.get(id).expect("the proposal was found among these").clone();
+    let (words, application) = (in_words(proposal.plan()), proposal.plan().application.clone());
+    let held = raises.approve(proposal, &as_operator(context).own_key()?).await?;
+    let held = held.ok_or_else(|| by_files(&application))?;
+    let raised = wait::conclude_raise(context, &raises, &held).await?;
+    let mut document = json!({
+        "schema": "quorate.access.change.v1", "proposal": id.to_string(), "change": words,
+        "height": raised.as_ref().map_or(raises.standing.height, |raised| raised.height),
+        "approvals": raised.is_none().then(|| raises.count(&held)), "approvals_needed": raises.standing.needed,
+        "effective_from": raised.as_ref().map(|raised| raised.height + 1),
+    });
+    more.as_object().into_iter().flatten().for_each(|(name, value)| document[name] = value.clone());
+    context.output.data(&document, || match raised {
+        Some(raised) => raised.text(),
+        None => {
+            let proposal = Proposal::of_raise(&held);
+            let steps = voters.next_steps(&proposal).join("\n  ");
+            format!("proposed {id}: {words}\n  it has {}\n  {steps}", voters.progress(&proposal))
+        }
+    });
+    Ok(())
+}
