@@ -16,6 +16,7 @@ import grpc
 
 from .breaks import Breaks
 from .errors import ClientError, QuorateError, RemovedError
+from .expiring import Report, expiry_times, reports
 from .failures import first_kept, is_agreed, says_removed, summary
 from .feeds import Feeds
 from .gateway import NoAnswer
@@ -248,7 +249,9 @@ class Blocks:
         # that expiry, the stream needs the key's expiry time. So `begin` plans how to learn these
         # times, unless `_knows_expiries` is true.
         self._expiries, self._knows_expiries = _Expiries(), self._start == 1 or not follows_expiries
-        self._asking: asyncio.Future[ExpiryTimes | None] | None = None
+        self._asking: asyncio.Future[ExpiryTimes] | None = None
+        # The gateways' reports of expiry times, if they were asked before `start` was chosen.
+        self._early: asyncio.Future[list[Report]] | None = None
         self._earlier_blocks = look_back
         self._look_back: LookBack | None = None
         self._has_warned = False
@@ -294,6 +297,8 @@ class Blocks:
                 await self._next()
             except BlocksError as error:
                 if not error.removed_by or (error.first_kept or 0) > self._start:
+                    # The same fault may have kept the expiry times away, so the next call asks again.
+                    self._knows_expiries = not look_back.may_miss
                     raise
                 look_back.skip(height, error.first_kept if error.is_removed else None)
                 self._restart(look_back)
@@ -336,12 +341,13 @@ class Blocks:
     async def begin(self) -> None:
         """Fetches the expiry times of the keys that were set before the stream's first block.
 
-        If no gateway sends them within the client's timeout, the stream relies on earlier blocks.
+        If too few gateways send them within the client's timeout, the stream relies on earlier blocks.
         """
         if self._knows_expiries:
             return
         if self._asking is None or self._asking.cancelled():
-            self._asking = asyncio.ensure_future(self._client._expiry_times(self._expiries.prefix))
+            early, self._early = self._early, None
+            self._asking = asyncio.ensure_future(expiry_times(self._client, self._expiries.prefix, self._start, early))
         asking = self._asking
         # If the caller is cancelled here, the request continues in the background. The next call of
         # `begin` picks up the answer.
@@ -394,17 +400,26 @@ class Changes:
             start, asking = self._start, None
             if start is None:
                 # Expiry times from before the first block are complete, and need no look back.
-                asking = asyncio.ensure_future(self._client._expiry_times(self._prefix))
+                asking = asyncio.ensure_future(reports(self._client, self._prefix))
                 try:
                     await asyncio.wait([asking], timeout=wait)
-                    start = (await self._client.block()).header.height + 1
+                    start = await self._newest(asking) + 1
                 except BaseException:
                     asking.cancel()
                     raise
             self._blocks = self._client.blocks(start, look_back=self._look_back)
-            self._blocks._expiries, self._blocks._asking = _Expiries(self._prefix), asking
+            self._blocks._expiries, self._blocks._early = _Expiries(self._prefix), asking
             await self._blocks.begin()
         return self._blocks
+
+    async def _newest(self, asking: asyncio.Future[list[Report]]) -> int:
+        try:
+            return (await self._client.block()).header.height
+        except ClientError:
+            # A new ledger has no block yet.
+            if {one.highest for one in await asking} != {0}:
+                raise
+            return 0
 
     async def __anext__(self) -> tuple[int, Change]:
         """Waits for the next change. Raises the same exceptions as `Blocks`."""

@@ -95,7 +95,7 @@ class TlsFiles:
 def _trusted(data: bytes) -> bytes:
     """Checks a file that holds either PEM certificates or one DER certificate. Returns PEM."""
     text = ssl.DER_cert_to_PEM_cert(data) if data[:2] in _DER_BEGINNINGS else text_from(data)
-    pem = "\n".join(_CERTIFICATE.findall(text))
+    pem = "\n".join(_CERTIFICATE.findall(text.replace("\r", "\n")))
     if not pem:
         raise ValueError("it has no certificate in PEM")
     trusted = f"{pem}\n".encode()

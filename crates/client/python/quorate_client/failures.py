@@ -11,7 +11,7 @@ from .gateway import Gateway, NoAnswer
 
 # How a node says which blocks it still has.
 _FIRST_KEPT = re.compile(r"it has the blocks from (\d{1,20}) on")
-_REMOVED = re.compile(r"has removed block \d")
+_REMOVED = re.compile(r"has removed block [1-9]")
 
 
 def is_agreed(count: int, gateways: int, faults: int) -> bool:

@@ -22,7 +22,7 @@ _MAX_LAST_RESORT_S = 1.0
 # The methods whose answers can be as large as other clients make them. Their timeout covers only the
 # wait until the answer begins. A faulty gateway can draw the rest out, so a caller must ask other
 # gateways meanwhile.
-_DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "ReadLocal")
+_DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "ReadList", "ReadLocal")
 # How long a block or another large answer may take to arrive. gRPC does not tell how much of a
 # message has arrived, so this limit must suit a slow link.
 DOWNLOAD_LIMIT_S = 300.0

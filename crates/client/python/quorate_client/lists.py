@@ -22,7 +22,6 @@ from .errors import ClientError, RemovedError, TooOldError
 from .failures import is_agreed, summary
 from .gateway import Gateway, NoAnswer
 from .layout import LayoutError, Reader, digest, tag, u64
-from .resuming import ExpiryTimes
 from .trust import ProofError
 from .wire import message
 
@@ -207,34 +206,32 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
     return await _from_one(reading, ask)
 
 
-async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> ExpiryTimes | None:
+async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> tuple[list[Any], int]:
     """Lists the keys with `prefix` that have an expiry time, from a gateway that has executed block `height`.
 
-    Returns `None` if the node is too old to know the query. The list may include expired keys that
-    the ledger has not removed yet.
+    Returns the keys, and the gateway's ledger time at its last answer.
+
+    The list may include expired keys that the ledger has not removed yet.
     """
 
-    async def ask(gateway: Gateway) -> list[Any]:
-        pages: list[Any] = []
+    async def ask(gateway: Gateway) -> tuple[list[Any], int]:
+        found: list[Any] = []
         after = b""
         while True:
             try:
                 answer = await _page(reading, gateway, height, kv_expiring={"prefix": prefix, "after": after, "limit": _PAGE})
             except NoAnswer as error:
                 if error.code is grpc.StatusCode.INVALID_ARGUMENT:
-                    return []
+                    return [], 0  # This version of the node does not know the request.
                 raise
-            pages.append(answer)
+            found += answer.entries
             if not answer.next:
-                return pages
+                return found, answer.block_time_ms
             if answer.next <= after:
                 raise ProofError("it sends the same keys again")
             after = answer.next
 
-    if not (pages := await _from_one(reading, ask)):
-        return None
-    entries, heights = [one for page in pages for one in page.entries], [page.height for page in pages]
-    return ExpiryTimes(entries, min(heights), max(heights), pages[0].block_time_ms)
+    return await _from_one(reading, ask)
 
 
 async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> list[bytes]:

@@ -33,7 +33,6 @@ from .layout import LayoutError
 from .lists import read_expiring, read_topic, topic_key
 from .merkle import root
 from .names import KEYS_AT_ONCE, name_leaves, names_in
-from .resuming import ExpiryTimes
 from .snapshots import Items, Listing
 from .state import ProvenState, kv_key, session_key
 from .transaction import Result, SignedTransaction
@@ -577,7 +576,7 @@ class Reading(metaclass=HidesInternals):
 
         The stream begins with the block at the height `start`; by default, with the next new block.
 
-        To learn which keys expired after a `start` in the past, the stream first reads `look_back`
+        If keys may have expired and left the state since `start`, the stream first reads `look_back`
         earlier blocks: by default up to 1,024, for a few seconds. If those do not reach back to block
         1, its `may_miss_expiries` becomes true, and it issues an `IncompleteWarning` unless
         `look_back` is 0.
@@ -586,29 +585,14 @@ class Reading(metaclass=HidesInternals):
             check_number(look_back, "look_back")
         return Changes(self, as_bytes(prefix, "the prefix"), start, look_back)
 
-    async def _expiry_times(self, prefix: bytes) -> ExpiryTimes | None:
-        """The keys with `prefix` that have an expiry time. `None` if no gateway lists them in time."""
-        with contextlib.suppress(ClientError, TimeoutError):
-            async with asyncio.timeout(self.timeout):
-                return await read_expiring(self, 0, prefix)
-        return None
-
     async def expiring(self, before: int, prefix: bytes = b"") -> list[tuple[bytes, int]]:
         """Returns the keys with `prefix` that were set before block `before`, and will expire in that
         block or later. Each key comes with its expiry time.
         """
-        listed = await read_expiring(self, before - 1, prefix)
-        found, time_ms = ([], 0) if listed is None else (listed.entries, listed.time_ms)
-
-        async def block_time(gateway: Gateway) -> int:
-            # Leave out the outputs, which can be far larger than the rest of the block.
-            request = message("GetBlockRequest")(height=before - 1, without_outputs=True)
-            answer = await gateway.call("GetBlock", request, REQUEST_TIMEOUT_S)
-            return (await self._checked_header(gateway, answer, before - 1))[0].time_ms
-
+        found, time_ms = await read_expiring(self, before - 1, prefix)
         if found:
             with contextlib.suppress(ClientError, ProofError):
-                time_ms = await self._first_valid(block_time)
+                time_ms = (await self._header(before - 1))[0].time_ms
         # Remove duplicates: nodes of earlier versions list a key twice if its time to live was
         # shortened.
         times = {one.key: one.expires_ms for one in found if one.height < before and one.expires_ms > time_ms}
@@ -621,6 +605,16 @@ class Reading(metaclass=HidesInternals):
         If the client knows fewer than f + 1 other gateways, all of them must make that claim.
         """
         return bool(others_with(self, await self.status(), gateway, height))
+
+    async def _header(self, height: int) -> tuple[Header, tuple[int, ...]]:
+        """The header of a block, and the signers of its certificate if it has one."""
+
+        async def ask(gateway: Gateway) -> tuple[Header, tuple[int, ...]]:
+            # Leave out the outputs, which can be far larger than the rest of the block.
+            request = message("GetBlockRequest")(height=height, without_outputs=True)
+            return await self._checked_header(gateway, await gateway.call("GetBlock", request, REQUEST_TIMEOUT_S), height)
+
+        return await self._first_valid(ask)
 
     async def _checked_header(self, gateway: Gateway, answer: Any, height: int) -> tuple[Header, tuple[int, ...]]:
         """Verifies the header of a block, and its certificate if it has one. Returns the header and the signers."""

@@ -1,15 +1,15 @@
 """Decides which earlier blocks a stream must read to report every expiry.
 
 No block records an expiry. The stream works it out from the key's expiry time, which the state shows
-only until the key is gone. So if the state is already past the stream's first block, only the earlier
-blocks can tell which keys were alive then, and any of them may have set a key.
+only until the key is gone. If the gateways cannot rule out that a key has gone since the stream's first
+block, only the earlier blocks can tell which keys were alive then, and any of them may have set a key.
 """
 
 from __future__ import annotations
 
 import warnings
 from dataclasses import dataclass
-from typing import Any
+from typing import NamedTuple
 
 from .errors import IncompleteWarning
 
@@ -19,16 +19,24 @@ LOOK_BACK = 1_024
 _SHRINKAGE = 16
 
 
+class Claim(NamedTuple):
+    """A key, the height of the block that set it, and the ledger time at which it expires."""
+
+    key: bytes
+    written: int
+    expires_ms: int
+
+
 @dataclass(frozen=True)
 class ExpiryTimes:
-    """A gateway's list of the keys that have an expiry time.
+    """The keys that have an expiry time, according to the gateways.
 
-    Its pages are from the states at `lowest` to `highest`. `time_ms` is the ledger time at `lowest`.
+    A stream that adds the blocks after `base` misses no key. `base` is `None` if keys may be missing.
+    Keys that expired by `time_ms` are no news for the stream's first block.
     """
 
-    entries: list[Any]
-    lowest: int
-    highest: int
+    claims: list[Claim]
+    base: int | None
     time_ms: int
 
 
@@ -38,13 +46,13 @@ class LookBack:
     Blocks that the caller did not ask for with `blocks` may take about `limit_s` seconds.
     """
 
-    def __init__(self, start: int, blocks: int | None, times: ExpiryTimes | None, limit_s: float) -> None:
+    def __init__(self, start: int, blocks: int | None, times: ExpiryTimes, limit_s: float) -> None:
         self._start, self._times, self._is_quiet = start, times, blocks == 0
         self._limit_s, self._spent_s = limit_s if blocks is None else float("inf"), 0.0
         # The stream knows every expiry time if it begins at this height or lower.
         self._needed = 1
-        if times is not None and times.highest < start <= times.lowest + 1 + LOOK_BACK:
-            self.first = self._needed = times.lowest + 1
+        if times.base is not None:
+            self.first = self._needed = times.base + 1
             self._limit_s = float("inf")
         else:
             # The time of the block before `start` tells which keys had already expired.
@@ -56,10 +64,8 @@ class LookBack:
 
     def known(self) -> list[tuple[bytes, int]]:
         """The keys that were set before block `first` and are known to expire, with their expiry times."""
-        if self._times is None:
-            return []
         after_ms = self._times.time_ms if self.first == self._start else 0
-        return [(one.key, one.expires_ms) for one in self._times.entries if one.height < self.first and one.expires_ms > after_ms]
+        return [(key, due_ms) for key, written, due_ms in self._times.claims if written < self.first and due_ms > after_ms]
 
     def is_late(self, took_s: float) -> bool:
         """Counts the time that an earlier block took. Returns whether the stream should skip some."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Awaitable, Callable
-from itertools import islice
+from itertools import islice, takewhile
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,7 +16,7 @@ from test_lies import connect, gateways, lying
 
 import quorate_client.lists
 import quorate_client.resuming
-from quorate_client import Append, AsyncClient, Client, Delete, Expire, IncompleteWarning, Put
+from quorate_client import Append, AsyncClient, Client, ClientError, Delete, Expire, IncompleteWarning, Put
 
 pytestmark = pytest.mark.filterwarnings("error::quorate_client.IncompleteWarning")
 
@@ -156,16 +158,63 @@ def test_a_resumed_watch_reports_an_expiry_or_says_that_it_may_not(net: Net, mon
         assert (next(live)[1].key, live.may_miss_expiries) == (b"w/live", False)
 
 
-def test_a_watch_says_that_it_got_no_expiry_times(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    def replayed(answer: Any) -> None:
-        answer.Clear()
+def test_a_resumed_watch_needs_no_earlier_blocks_while_the_state_has_every_key(net: Net) -> None:
+    with connect(net) as client:
+        client.put_for("kept/a", "", 600).committed()
+        start = client.put("kept/start", "").committed().height
+        client.put("other", "").committed()
+        changes = client.watch("kept/", start, look_back=1)
+        assert (next(changes)[1].key, changes.may_miss_expiries) == (b"kept/start", False)
 
-    monkeypatch.setattr(quorate_client.resuming, "LOOK_BACK", 1)
+
+def test_a_watch_says_that_it_got_no_expiry_times(net: Net) -> None:
     with connect(net) as writer:
         height = [writer.put("unlisted", "").committed().height for _ in range(3)][-1]
     with (
-        lying(gateways(net)[0], "ReadLocal", replayed) as liar,
+        lying(gateways(net)[0], "ReadList", lambda answer: answer.Clear()) as liar,
         connect(net, endpoints=[liar.address]) as client,
         pytest.warns(IncompleteWarning, match="may miss"),
     ):
-        assert next(client.watch("unlisted", height))[0] == height
+        assert next(client.watch("unlisted", height, look_back=1))[0] == height
+
+
+def test_one_liar_can_neither_hide_nor_invent_an_expiry(net: Net) -> None:
+    def swapped(page: Any) -> None:
+        del page.entries[:]
+        page.entries.add(key=b"lied/stays", height=stays, expires_ms=int(time.time() * 1_000) + 200)
+
+    first, second, *_ = gateways(net)
+    with (
+        connect(net) as writer,
+        lying(first, "ReadLocal", swapped) as liar,
+        connect(net, endpoints=[liar.address, second]) as client,
+    ):
+        stays = writer.put("lied/stays", "").committed().height
+        writer.put_for("lied/goes", "", 2).committed()
+        changes = client.watch("lied/")
+        is_in_time = writer.value("lied/goes") is not None
+        outlive(writer, "lied/goes")
+        writer.put("lied/end", "").committed()
+        expired = [change.key for _, change in takewhile(lambda one: one[1].key != b"lied/end", changes) if change.expired]
+        assert expired == [b"lied/goes"] or (expired == [] and not is_in_time)
+
+
+def test_a_watch_can_begin_before_the_first_block(net: Net, tmp_path: Path) -> None:
+    Net(tmp_path, net.program).run("testnet", "new", "new", "--base-port", "0", "-n", "1", "--allow-crash-only")
+    net = Net(tmp_path / "new", net.program)
+    # Without `--only`, the command would commit a transaction.
+    net.run("testnet", "up", "--detach", "--only", "0")
+    try:
+        end = time.monotonic() + 60
+        while True:
+            with contextlib.suppress(ClientError), connect(net) as client:
+                if client.get_local("a").height == 0:
+                    break
+            assert time.monotonic() < end, "the node does not answer"
+            time.sleep(0.1)
+        with connect(net, timeout=60) as client:
+            changes = client.watch()
+            client.put("a", "1").committed()
+            assert next(changes)[1].key == b"a"
+    finally:
+        net.run("testnet", "down")

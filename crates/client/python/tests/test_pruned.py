@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from conftest import Net, running_net
 from relay import Outage, Relay
-from test_lies import connect, gateways
+from test_lies import connect, gateways, lying
 
-from quorate_client import Append, BlocksError, Client, ClientError, IncompleteWarning, Put, RemovedError
+from quorate_client import Append, BlocksError, Client, ClientError, IncompleteWarning, Put, Refused, RemovedError
 
 pytestmark = pytest.mark.filterwarnings("error::quorate_client.IncompleteWarning")
 
@@ -71,6 +71,17 @@ def test_removed_blocks_have_their_own_error(net: Net) -> None:
         with pytest.raises(ClientError, match="has no block") as missing:
             client.block(1_000_000)
         assert not isinstance(missing.value, RemovedError)
+
+
+def test_a_transaction_in_a_removed_block_is_refused_as_such(net: Net) -> None:
+    # A node keeps recent receipts in memory, so these gateways only pretend.
+    def removed(answer: Any) -> None:
+        answer.refused.code = "Q0509"
+
+    with contextlib.ExitStack() as stack:
+        pruning = [stack.enter_context(lying(node, "SubmitAndWait", removed)).address for node in gateways(net)[1:]]
+        outcome = stack.enter_context(connect(net, endpoints=["127.0.0.1:1", *pruning], timeout=30)).put("a", "1")
+    assert isinstance(outcome, Refused) and outcome.code == "Q0509"
 
 
 def test_a_watch_starts_although_earlier_blocks_are_gone(net: Net) -> None:
