@@ -18,7 +18,7 @@ use prost::Message;
 use quorate::DevLedger;
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::Query;
-use quorate_client::{Client, ClientError, Freshness, Operations, Outcome};
+use quorate_client::{Client, ClientError, Freshness, Guarantee, Operations, Outcome};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::ReadMark;
 use quorate_types::{Epoch, Seq, StateKey, TransactionId};
@@ -205,6 +205,39 @@ async fn forged_answers_are_refused_with_every_consistency() {
         assert_eq!(value(among.read_proven(&KEY, freshness).await.unwrap()), b"1");
     }
     assert_eq!(lies(), before);
+}
+
+/// One liar alters the entries of a topic, and another claims that there are none.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_liar_neither_alters_a_proven_topic_nor_cuts_its_history_short() {
+    let ledger = DevLedger::start("kv", Vec::new()).unwrap();
+    let honest = ledger.client().await.unwrap();
+    for entry in ["a", "b"] {
+        honest.topic("log").append(entry).await.unwrap().committed().unwrap();
+    }
+    let lies: [fn(&mut v1::ReadLocalResponse); 2] = [
+        |read| read.topic_entries.iter_mut().for_each(|entry| entry.entry.push(0)),
+        |read| read.topic_entries.clear(),
+    ];
+    for (number, lie) in lies.into_iter().enumerate() {
+        let forge = move |path: &str, encoded: &[u8], _: &[u8]| {
+            path.ends_with("/ReadLocal").then(|| changed(encoded, lie)).flatten()
+        };
+        let (_, address) = Liar::start(&ledger.endpoints()[0], Box::new(forge), "nothing").await;
+        let (among, alone) = among_others_and_alone(&ledger, address).await;
+        let mut history = among.topic("log").history();
+        for entry in [b"b", b"a"] {
+            assert_eq!(history.next().await.unwrap().unwrap().value.unwrap(), entry);
+        }
+        let mut pages = among.topic("log").proven_pages(1, Guarantee::Current).await.unwrap();
+        let page = pages.next().await.unwrap().unwrap();
+        assert_eq!(Vec::from_iter(page.into_iter().map(|found| found.entry)), [b"b"]);
+        if number == 0 {
+            alone.read_proven(&KEY, Freshness { height: pages.height(), max_age: None }).await.unwrap();
+            let refused = alone.topic("log").proven_pages(1, Guarantee::Proven).await.unwrap_err();
+            assert!(refused.to_string().contains("do not match the certified state"), "{refused}");
+        }
+    }
 }
 
 /// The liar replaces every third block of a stream with a copy of the previous block.

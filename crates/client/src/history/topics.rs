@@ -143,13 +143,19 @@ impl TopicHistory {
     /// Asks a gateway which transactions appended the entries `begin..end`. Returns the address of
     /// the gateway, and its answer.
     async fn places(&self, begin: u64, end: u64) -> Result<(String, Vec<v1::TopicEntry>), ClientError> {
-        let mut places: Vec<v1::TopicEntry> = Vec::new();
+        let (mut places, mut others) = (Vec::<v1::TopicEntry>::new(), self.client.endpoints().count() - 1);
         loop {
             let from = begin + places.len() as u64;
             let limit = u32::try_from(end - from).unwrap_or(u32::MAX);
             let query = Query::TopicRead(TopicRead { topic: self.topic.clone(), from, limit });
             let read = self.client.read_local(query).await?;
             if read.answer.topic_entries.is_empty() {
+                // The entry exists, so this gateway is behind, has left the ledger, or lies.
+                if others > 0 {
+                    self.client.distrust(&read.endpoint);
+                    others -= 1;
+                    continue;
+                }
                 let why = format!("{}: it lacks entry {from}", read.endpoint);
                 return Err(ClientError::Unreachable(why));
             }
