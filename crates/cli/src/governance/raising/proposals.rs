@@ -74,6 +74,12 @@ impl Raises {
         self.count(proposal) >= self.standing.needed
     }
 
+    /// The result of `proposal`, if the ledger has reached its last version.
+    pub(crate) fn reached(&self, proposal: &RaiseProposal) -> Result<Option<Raised>> {
+        let raised = Raised::already(&self.standing, &proposal.plan().application)?;
+        Ok((raised.version >= proposal.plan().last).then_some(raised))
+    }
+
     /// Of the open proposals whose plan `fits`, the one with the most approvals.
     pub(crate) fn best(&self, fits: impl Fn(&RaisePlan) -> bool) -> Option<RaiseProposal> {
         let fitting = self.open().filter(|proposal| fits(proposal.plan()));
@@ -154,6 +160,11 @@ impl Raises {
             return Ok(None);
         }
         if holders == 0 {
+            // The members drop a proposal that another operator has just carried out.
+            self.standing = Standing::read(&self.client).await?;
+            if self.reached(proposal)?.is_some() && !proposal.is_withdrawn() {
+                return Ok(Some(proposal.clone()));
+            }
             return Err(not_held(errors.join("; ")).fix("try again; to look for the cause: quorate status"));
         }
         let members = self.client.trust().members().quorums();

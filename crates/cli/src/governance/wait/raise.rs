@@ -23,6 +23,9 @@ pub(crate) async fn conclude_raise(
     raises: &Raises,
     proposal: &RaiseProposal,
 ) -> Result<Option<Raised>> {
+    if let Some(raised) = raises.reached(proposal)? {
+        return Ok(Some(raised));
+    }
     if raises.is_complete(proposal) {
         match raises.carry_out(proposal).await {
             Err(failure) if context.global.waits && failure.code == ErrorCode::RulesNotRaised => {
@@ -53,8 +56,7 @@ impl Waiter<'_> {
         loop {
             let raises = self.patiently(async || Raises::read(context, client.clone()).await).await?;
             self.meter.resume();
-            let raised = Raised::already(&raises.standing, &plan.application)?;
-            if raised.version >= plan.last {
+            if let Some(raised) = raises.reached(&held)? {
                 client.access().settle(raised.height).await;
                 return Ok(raised);
             }
