@@ -288,3 +288,14 @@ fn a_wait_for_new_keys_outlasts_a_gateway_and_the_epoch() {
     let ended = show(&net, id);
     assert_eq!((&ended["effective_from"], &ended["in_force"]), (&json!(17), &json!(true)), "{ended}");
 }
+
+#[test]
+fn a_member_that_leaves_can_wait_at_its_own_gateway() {
+    let place = Place::beside_others(125);
+    let net = place.testnet(&["-n", "5", "--checkpoint-every", "32"]);
+    let line = format!("--genesis genesis.toml -e {} member remove node4 --wait", net.api(4));
+    has(
+        &text(&net, 1, &line),
+        &["node4 leaves: the next epoch has begun with block 33", "members that stay"],
+    );
+}

@@ -9,16 +9,16 @@ mod raise;
 
 pub(crate) use raise::{conclude_raise, for_raise};
 
-use super::details;
 use super::fate::{self, Ended};
 use super::proposal::{Matter, Proposal, look};
 use super::voters::Voters;
+use super::{details, seats};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use clap::Args;
 use meter::Meter;
 use quorate_client::{Client, Membership};
-use quorate_types::{ErrorCode, Quorums, TransactionId};
+use quorate_types::{ErrorCode, MemberSet, Quorums, TransactionId};
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -173,8 +173,7 @@ impl<'a> Waiter<'a> {
     }
 
     /// The newest block that a gateway proves, or `known` if that is newer.
-    async fn newest(&mut self, known: u64) -> Result<u64> {
-        let client = self.client;
+    async fn newest(&mut self, client: &Client, known: u64) -> Result<u64> {
         Ok(self.patiently(async || Ok(client.access().newest().await?)).await?.height.max(known))
     }
 
@@ -206,7 +205,7 @@ impl<'a> Waiter<'a> {
             }
             last = Some((proposal, now.height));
             pause(begun).await;
-            let height = self.newest(now.height).await?;
+            let height = self.newest(client, now.height).await?;
             self.meter.resume();
             if height > now.height {
                 now = self.patiently(async || look(client, id, height).await).await?;
@@ -240,17 +239,33 @@ impl<'a> Waiter<'a> {
         Ok(took)
     }
 
+    /// If the command asks only a member that leaves, connects to the members that stay. The node of
+    /// that member stops before it can prove the end of the epoch.
+    async fn staying_gateways(&self, known: &Membership) -> Option<Client> {
+        let (next, trust) = (known.next.as_ref()?, self.client.trust());
+        let statuses = super::raising::reports::statuses(self.client).await;
+        if statuses.is_empty() || statuses.iter().any(|status| has_seat(next, &status.node)) {
+            return None;
+        }
+        self.meter.note("the gateway's member leaves, so the wait goes on with the members that stay");
+        let mut context = super::as_operator(self.context);
+        context.global.endpoint =
+            next.seats.iter().map(|seat| seats::with_addresses(&trust, seat).api).collect();
+        context.client(None).await.ok()
+    }
+
     async fn epoch(&mut self, height: u64) -> Result<u64> {
         let client = self.client;
         let known = self.patiently(async || Ok(client.access().since(height).membership().await?)).await?;
         let from = effective_from(client, &known, height);
         let (first, last) = (known.height.get(), from - 1);
-        let mut now = first;
+        let others = self.staying_gateways(&known).await;
+        let (client, mut now) = (others.as_ref().unwrap_or(client), first);
         while now < last {
             let text = format!("waiting: the next epoch begins {}", in_blocks(last - now));
             self.meter.blocks((now - first, last - first), text);
             tokio::time::sleep(PAUSES.0).await;
-            now = self.newest(now).await?;
+            now = self.newest(client, now).await?;
         }
         // The user's next command needs the nodes, which stop between two epochs.
         let (epoch, members) = match &known.next {
@@ -262,9 +277,7 @@ impl<'a> Waiter<'a> {
         let restarted = async {
             loop {
                 let mut statuses = super::raising::reports::statuses(client).await;
-                let left = statuses.extract_if(.., |status| {
-                    !members.seats.iter().any(|seat| seat.member.name == status.node)
-                });
+                let left = statuses.extract_if(.., |status| !has_seat(members, &status.node));
                 let staying = client.endpoints().count() - left.count();
                 if statuses.len() >= quorum.min(staying)
                     && statuses.iter().all(|status| status.epoch >= epoch)
@@ -278,6 +291,10 @@ impl<'a> Waiter<'a> {
         let _ = tokio::time::timeout(RESTART_LIMIT, restarted).await;
         Ok(from)
     }
+}
+
+fn has_seat(members: &MemberSet, name: &str) -> bool {
+    members.seats.iter().any(|seat| seat.member.name == name)
 }
 
 async fn pause(begun: Instant) {

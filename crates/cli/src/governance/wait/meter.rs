@@ -81,7 +81,7 @@ impl Meter {
         self.text = text;
     }
 
-    fn note(&self, text: &str) {
+    pub(super) fn note(&self, text: &str) {
         match &self.bar {
             Some(bar) => bar.suspend(|| self.output.note(text)),
             None => self.output.note(text),
