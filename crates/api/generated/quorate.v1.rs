@@ -1046,7 +1046,7 @@ pub struct Status {
     /// transactions.
     #[prost(string, tag = "61")]
     pub not_ready: ::prost::alloc::string::String,
-    /// When the TLS certificate of this node's client API expires. Absent without TLS.
+    /// When the first certificate in this node's TLS files expires. Absent without TLS.
     #[prost(uint64, optional, tag = "62")]
     pub certificate_expires_ms: ::core::option::Option<u64>,
     /// The name of the ledger's access mode. `Access.registry` lists the possible values. Earlier
@@ -1704,7 +1704,7 @@ pub mod ledger_client {
         }
         /// Returns a READY: this node's signed statement that it has executed the blocks up to a certain
         /// height. A node can become a member only if the membership change includes the node's READY
-        /// (G3).
+        /// (G3). A node that waits to join serves only this method, and states the members' height.
         pub async fn get_ready(
             &mut self,
             request: impl tonic::IntoRequest<super::GetReadyRequest>,
@@ -1777,8 +1777,9 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "PutRaiseProposal"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the proposals to raise the rules that this node holds, withdrawn ones included. A node
-        /// can leave something out, so ask every member, verify the signatures, and unite the answers.
+        /// Returns the proposals to raise the rules that this node holds. Withdrawn and completed ones
+        /// stay until their deadline. A node can leave something out, so ask every member, verify the
+        /// signatures, and unite the answers.
         pub async fn get_raise_proposals(
             &mut self,
             request: impl tonic::IntoRequest<super::GetRaiseProposalsRequest>,
@@ -2001,7 +2002,7 @@ pub mod ledger_server {
         ) -> std::result::Result<tonic::Response<super::Access>, tonic::Status>;
         /// Returns a READY: this node's signed statement that it has executed the blocks up to a certain
         /// height. A node can become a member only if the membership change includes the node's READY
-        /// (G3).
+        /// (G3). A node that waits to join serves only this method, and states the members' height.
         async fn get_ready(
             &self,
             request: tonic::Request<super::GetReadyRequest>,
@@ -2023,8 +2024,9 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::RaiseProposal>,
         ) -> std::result::Result<tonic::Response<super::RaiseProposal>, tonic::Status>;
-        /// Returns the proposals to raise the rules that this node holds, withdrawn ones included. A node
-        /// can leave something out, so ask every member, verify the signatures, and unite the answers.
+        /// Returns the proposals to raise the rules that this node holds. Withdrawn and completed ones
+        /// stay until their deadline. A node can leave something out, so ask every member, verify the
+        /// signatures, and unite the answers.
         async fn get_raise_proposals(
             &self,
             request: tonic::Request<super::GetRaiseProposalsRequest>,
