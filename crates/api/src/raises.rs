@@ -202,10 +202,14 @@ impl RaiseFacts {
     fn check(&self, plan: &RaisePlan) -> Result<(), RaiseRefusal> {
         match self.active.get(&plan.application) {
             None => Err(RaiseRefusal::NoSuchRules),
-            Some(active) if *active >= plan.last => Err(RaiseRefusal::Done),
             Some(_) if plan.until <= self.now => Err(RaiseRefusal::Expired),
             Some(_) => Ok(()),
         }
+    }
+
+    /// Whether the last version of `plan` is in force.
+    fn is_done(&self, plan: &RaisePlan) -> bool {
+        self.active.get(&plan.application).is_some_and(|active| *active >= plan.last)
     }
 }
 
@@ -283,7 +287,12 @@ impl RaiseBoard {
         wire: &v1::RaiseProposal,
         facts: &RaiseFacts,
     ) -> Result<TransactionId, RaiseRefusal> {
-        let mut given = RaiseProposal::from_wire(self.ledger, wire).ok_or(RaiseRefusal::Malformed)?;
+        let given = RaiseProposal::from_wire(self.ledger, wire).ok_or(RaiseRefusal::Malformed)?;
+        if facts.is_done(&given.plan) { Err(RaiseRefusal::Done) } else { self.merge(given, facts) }
+    }
+
+    /// Like [`RaiseBoard::add`], but also takes a proposal that is done.
+    fn merge(&mut self, mut given: RaiseProposal, facts: &RaiseFacts) -> Result<TransactionId, RaiseRefusal> {
         facts.check(&given.plan)?;
         if given.plan.until > facts.now.plus_millis(raise::LONGEST_MS + CLOCK_TOLERANCE_MS) {
             return Err(RaiseRefusal::TooLong);
@@ -326,10 +335,13 @@ impl RaiseBoard {
     /// Adds a gateway's answer. An honest node sends no false signature, so the first one ends the
     /// answer.
     pub fn unite(&mut self, answer: &[v1::RaiseProposal], facts: &RaiseFacts) {
-        let _ = answer.iter().any(|wire| self.add(wire, facts) == Err(RaiseRefusal::FalseSignature));
+        let ledger = self.ledger;
+        let mut given = answer.iter().filter_map(|wire| RaiseProposal::from_wire(ledger, wire));
+        let _ = given.any(|given| self.merge(given, facts) == Err(RaiseRefusal::FalseSignature));
     }
 
-    /// Drops the proposals that are done or have expired.
+    /// Drops the proposals that have expired. One that is done stays until then, so that an operator who
+    /// asks for it learns what became of it.
     pub fn prune(&mut self, facts: &RaiseFacts) {
         let before = self.proposals.len();
         self.proposals.retain(|_, held| facts.check(&held.plan).is_ok());

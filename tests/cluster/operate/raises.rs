@@ -101,10 +101,8 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
     assert!(!said(&net, "status").1.contains(&command));
     let again = net.json(&words("rules raise"));
     assert_eq!((&again["version"], &again["steps"]), (&NEWEST.into(), &Value::Array(Vec::new())));
-    until("the nodes drop the proposal", || {
-        net.succeed(&["rules", "raise"]);
-        (0..4).all(|node| !file(node).exists())
-    });
+    let late = net.fail(&words(&format!("proposal approve {id} {CAROL}")), 4);
+    assert!(text(&late["why"]).contains("its changes are in force"), "{late}");
 }
 
 #[test]
@@ -133,6 +131,8 @@ fn the_last_approval_of_a_proposal_raises_the_rules_and_ends_the_wait() {
     });
     assert!(waited.status.success(), "{}", String::from_utf8_lossy(&waited.stderr));
     assert!(String::from_utf8_lossy(&waited.stdout).contains(&format!("follows version {NEWEST}")));
+    assert_eq!(net.json(&["proposal", "show", id])["in_force"], true);
+    assert_eq!(net.json(&["proposal", "list"])["proposals"].as_array().unwrap().len(), 0);
 }
 
 #[test]

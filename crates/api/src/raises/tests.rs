@@ -99,6 +99,8 @@ fn an_operator_fills_only_their_own_share_until_the_deadlines_pass() {
     board.prune(&facts(NOW + 50, 2));
     assert_eq!(board.proposals().count(), 2);
     board.prune(&facts(NOW + 50, 3));
+    assert_eq!(board.proposals().count(), 2, "a proposal that is done stays until its deadline");
+    board.prune(&facts(NOW + 100, 3));
     assert_eq!(board.proposals().count(), 0);
 }
 

@@ -102,8 +102,12 @@ impl Ended {
 pub(crate) fn of_raise(raises: &Raises, id: TransactionId) -> Option<(Proposal, Option<Ended>)> {
     let (held, height) = (raises.get(id)?, raises.standing.height);
     let proposal = Proposal::of_raise(held);
-    let ended =
-        held.is_withdrawn().then(|| Ended { proposal: proposal.clone(), fate: Fate::RaiseWithdrawn, height });
+    let is_done = raises.reached(held).is_ok_and(|raised| raised.is_some());
+    let fate = match held.is_withdrawn() {
+        true => Some(Fate::RaiseWithdrawn),
+        false => is_done.then_some(Fate::Unclear { is_in_force: true, proposer_left: None }),
+    };
+    let ended = fate.map(|fate| Ended { proposal: proposal.clone(), fate, height });
     Some((proposal, ended))
 }
 
@@ -130,9 +134,9 @@ pub(crate) async fn of_id(
             );
         }
         _ => {
-            return Err(
-                missing.why("it was never made, or it has ended and the gateways have pruned its block").fix("a raise of the rules leaves no record when it ends; to see the version: quorate rules show")
-            );
+            return Err(missing
+                .why("it was never made, or it has ended and the gateways have pruned its block")
+                .fix("the nodes forget a raise of the rules at its deadline: quorate rules show"));
         }
     };
     let Some(proposal) = Proposal::made_by(&done) else {

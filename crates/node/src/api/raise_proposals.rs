@@ -51,7 +51,7 @@ impl Service {
         })
     }
 
-    /// Runs `work` on the proposals that are still open, and stores them if they have changed.
+    /// Runs `work` on the proposals that have not expired, and stores them if they have changed.
     fn with_raises<T>(&self, work: impl FnOnce(&mut RaiseBoard, &RaiseFacts) -> T) -> Result<T, Status> {
         let stopping = |_| Status::unavailable("this node is stopping");
         let active = self.rules().into_iter().map(|rules| (rules.application, rules.active)).collect();

@@ -56,11 +56,12 @@ impl Raises {
         self.board.proposals().filter(|proposal| {
             let plan = proposal.plan();
             let report = self.standing.reports.get(&plan.application);
-            !proposal.is_withdrawn() && report.is_some_and(|report| plan.first - 1 <= report.active)
+            !proposal.is_withdrawn()
+                && report.is_some_and(|report| (plan.first - 1..plan.last).contains(&report.active))
         })
     }
 
-    /// The proposal `id`, even if it is withdrawn.
+    /// The proposal `id`, even if it is withdrawn or done.
     pub(crate) fn get(&self, id: TransactionId) -> Option<&RaiseProposal> {
         self.board.get(id)
     }
@@ -160,7 +161,7 @@ impl Raises {
             return Ok(None);
         }
         if holders == 0 {
-            // The members drop a proposal that another operator has just carried out.
+            // The members take no approval of a proposal that another operator has just carried out.
             self.standing = Standing::read(&self.client).await?;
             if self.reached(proposal)?.is_some() && !proposal.is_withdrawn() {
                 return Ok(Some(proposal.clone()));
