@@ -133,7 +133,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Node(Node::Downgrade { store_format, file }) => {
             node::downgrade(context, &file, &store_format)
         }
-        Command::Node(Node::Recover { file }) => online(node::recover(context, &file)),
+        Command::Node(Node::Recover { file, wait }) => online(node::recover(&wait.onto(context), &file)),
         Command::Node(Node::SetAside { file }) => backup::set_aside(context, &file),
         Command::Node(Node::Status { file }) => online(node::status(context, &file)),
         Command::Member(command) => online(member::run(context, command)),

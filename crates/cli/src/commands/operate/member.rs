@@ -68,6 +68,8 @@ pub(crate) enum Command {
         request: Option<PathBuf>,
         #[command(flatten)]
         file: NodeFile,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Print a node's signed statement that it runs and follows the ledger
     ///
@@ -129,10 +131,12 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
         }
         Command::Add(add) => joining::add(context, add).await,
         Command::Ready { file } => ready::print(context, &load_config(&file)?).await,
-        Command::Rotate { request: Some(path), .. } => rotation::propose_request(context, &path).await,
-        Command::Rotate { request: None, file } => {
+        Command::Rotate { request: Some(path), wait, .. } => {
+            rotation::propose_request(&wait.onto(context), &path).await
+        }
+        Command::Rotate { request: None, file, wait } => {
             let config = load_config(&file)?;
-            rotation::rotate(&context.near(&config, true)?, &config).await
+            rotation::rotate(&wait.onto(context).near(&config, true)?, &config).await
         }
         Command::Remove { name, faults, wait } => remove(&wait.onto(context), name, faults).await,
         Command::Address { name, peer, api, wait } => address(&wait.onto(context), name, (peer, api)).await,

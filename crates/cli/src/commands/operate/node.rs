@@ -6,6 +6,7 @@ use super::member;
 use crate::context::{Context, load_config};
 use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
+use crate::governance::wait::Wait;
 use crate::guarded::reap_orphans;
 use crate::options::NodeFile;
 use crate::parent::die_with;
@@ -67,6 +68,8 @@ pub(crate) enum Node {
     Recover {
         #[command(flatten)]
         file: NodeFile,
+        #[command(flatten)]
+        wait: Wait,
     },
     /// Empty the data directory of a stopped node, so that it can be restored or recovered
     ///

@@ -6,6 +6,7 @@ use super::{addresses, bad_address, client, propose, ready, store};
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::governance::recent;
+use crate::governance::wait::Wait;
 use crate::names::{check_new, word};
 use crate::options::NodeFile;
 use clap::Args;
@@ -51,6 +52,8 @@ pub(crate) struct Add {
     /// fetches the statement from the new member's client API
     #[arg(long, value_name = "TEXT")]
     ready: Option<String>,
+    #[command(flatten)]
+    wait: Wait,
 }
 
 /// Builds the description of a joining member, signed with `vote` and `transport`. The signatures
@@ -138,6 +141,7 @@ pub(super) fn print_request(context: &Context, ledger: &LedgerId, joiner: &Joine
 
 /// `member add`.
 pub(super) async fn add(context: &Context, add: Add) -> Result {
+    let context = &add.wait.onto(context);
     let given = add.ready.as_deref().map(ready::from_text).transpose()?;
     let config = add.request.is_none().then(|| load_config(&add.node.file)).transpose()?;
     let context =

@@ -3,11 +3,12 @@
 use super::{client, own_seat, ready, store, submit};
 use crate::context::Context;
 use crate::failure::Result;
-use crate::governance::recent;
+use crate::governance::{recent, wait};
 use crate::names::word;
+use quorate_client::Membership;
 use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
-use quorate_types::{ErrorCode, Governance, MemberSet, Seq};
+use quorate_types::{ErrorCode, Governance, MemberSet};
 use serde_json::json;
 
 /// Asks the members to admit the new data directory of a member that lost its disk (L2). The node
@@ -26,19 +27,26 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         });
         return Ok(());
     }
-    let report = |height: u64, from: Seq| {
+    let report = async |height: u64, after: &Membership| {
+        let from = match context.global.waits {
+            true => wait::for_epoch(context, &client, height).await?,
+            false => wait::effective_from(&client, after, height),
+        };
         let document = json!({
             "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(),
-            "height": height, "effective_from": from.get(),
+            "height": height, "effective_from": from,
         });
         context.output.data(&document, || {
             format!("{} votes with this data directory from block {from} on", word(&own.member.name))
         });
+        if !context.global.waits {
+            wait::estimate(context, after, "repeat this command with --wait");
+        }
+        Ok(())
     };
-    let admits = |next: &&MemberSet| next.seats.iter().any(|seat| seat.member.store == Some(store));
-    if let Some(next) = known.next.as_ref().filter(admits) {
-        report(known.height.get(), next.after.next());
-        return Ok(());
+    let admits = |next: &MemberSet| next.seats.iter().any(|seat| seat.member.store == Some(store));
+    if known.next.as_ref().is_some_and(admits) {
+        return report(known.height.get(), &known).await;
     }
     let vote = own.member.vote;
     let keys = quorate_node::Keys::load(config)?.vote_keys();
@@ -61,6 +69,5 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         _ => failure,
     })?;
     let after = client.access().since(done.verified.height.get()).membership().await?;
-    report(done.verified.height.get(), after.next.as_ref().map_or(after.set.after, |next| next.after).next());
-    Ok(())
+    report(done.verified.height.get(), &after).await
 }

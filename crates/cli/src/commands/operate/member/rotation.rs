@@ -42,15 +42,14 @@ pub(super) async fn rotate(context: &Context, config: &FileConfig) -> Result {
     let known = recent::current(context, &client).await?.membership().await?;
     let own = own_seat(config, &known)?;
     let (joiner, vote) = prepare(&client, config, own)?;
+    advise_backup(context, config);
     let node = ready::Node { store: joiner.store, keys: vec![own.member.vote, joiner.vote] };
     let change = change_to(joiner, &known);
     let attempt = async || {
         let ready = ready::at_height_of_node(&client, &vote, &node, context.global.timeout).await?;
         propose(context, &client, &known, change.clone(), Some(ready)).await
     };
-    ready::retry_if_too_old(context.global.timeout, attempt).await?;
-    advise_backup(context, config);
-    Ok(())
+    ready::retry_if_too_old(context.global.timeout, attempt).await
 }
 
 /// `member request --rotate`. The members are public, so this needs no registered key.
