@@ -9,6 +9,7 @@ mod consortium;
 pub(crate) mod members;
 mod new_disk;
 pub(crate) mod operating;
+mod organisations;
 mod proposals;
 mod raises;
 pub(crate) mod recording;

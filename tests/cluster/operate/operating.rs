@@ -1,5 +1,6 @@
 //! Runs the commands in the operator documentation exactly as written, on simulated machines.
 
+use crate::operate::organisations::{self, Page, proposal, send};
 use crate::support::harness::{Place, copy};
 use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::pages;
@@ -10,16 +11,15 @@ use std::sync::Mutex;
 pub(crate) const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 const ACCESS: &str = include_str!("../../../docs/operate/access.md");
 const BACKUP: &str = include_str!("../../../docs/operate/backup.md");
-const CONSORTIUM: &str = include_str!("../../../docs/operate/consortium.md");
 const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
 const MONITORING: &str = include_str!("../../../docs/operate/monitoring.md");
 const SET_UP: &str = include_str!("../../../docs/operate/one-organisation.md");
 const TLS: &str = include_str!("../../../docs/operate/tls-and-keys.md");
 const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
-const PAGES: [&str; 11] = [
+/// All pages for operators, except the one on consortia, which `organisations` runs.
+const PAGES: [&str; 10] = [
     ACCESS,
     BACKUP,
-    CONSORTIUM,
     MEMBERS,
     MONITORING,
     SET_UP,
@@ -54,7 +54,7 @@ fn configuration() -> &'static str {
     pages::blocks_in(SET_UP, "toml")[0]
 }
 
-fn address(number: usize) -> String {
+pub(crate) fn address(number: usize) -> String {
     format!("10.0.0.{}", number + 1)
 }
 
@@ -67,14 +67,8 @@ fn for_member(number: usize, commands: &str) -> String {
     commands.replace("alice", NAMES[number]).replace("10.0.0.1", &address(number))
 }
 
-/// The id of the first proposal in a command's output.
-fn proposal(output: &str) -> &str {
-    let (_, rest) = output.split_once("proposed ").unwrap_or_else(|| panic!("no proposal in {output}"));
-    rest.split(':').next().unwrap()
-}
-
 /// Edits `genesis` so that membership changes take effect within seconds on an idle ledger.
-fn with_short_epochs(genesis: &Path) {
+pub(crate) fn with_short_epochs(genesis: &Path) {
     let text = std::fs::read_to_string(genesis).unwrap();
     let edited = text.replace("checkpoint-every = 128", "checkpoint-every = 4");
     assert_ne!(text, edited);
@@ -189,15 +183,15 @@ fn one_organisation(blocks: &Blocks) {
     bob.run("quorate node run --dir bob &");
     alice.run(blocks.take(BACKUP, "quorate verify alice"));
 
-    // Eve joins by the shortcut for one organisation, and leaves.
+    // Eve joins, and leaves.
     alice.until(ALL_VOTE);
     alice.run("quorate tls add --host 10.0.0.5 --out eve");
     let eve = network.machine("eve", "10.0.0.5");
-    eve.run(blocks.take(MEMBERS, "quorate key new").lines().next().unwrap());
+    std::fs::create_dir(eve.home.join("eve")).unwrap();
     let files =
         ["genesis.toml", "quorate.toml", "trust.pem", "operator.pem", "eve/tls.pem", "eve/tls-key.pem"];
     copied(&alice.home, &eve.home, &files);
-    eve.run(blocks.take(MEMBERS, "cp genesis.toml"));
+    eve.run(blocks.take(MEMBERS, "quorate key new"));
     eve.until("quorate node status --dir eve | grep 'eve.*normal'");
     alice.run(blocks.take(MEMBERS, "quorate member remove"));
     eve.until("[ -z \"$(pidof quorate)\" ]");
@@ -227,47 +221,23 @@ fn one_organisation(blocks: &Blocks) {
 }
 
 /// Four organisations found a private ledger, and one of them encrypts its node's keys. Their
-/// operators raise the rules, approve new keys for a member, and admit a fifth organisation. No
-/// private key leaves its machine.
+/// operators approve changes, and admit a node that they cannot reach.
 fn consortium(blocks: &Blocks) {
     let place = Place::beside_others(132);
     let network = Network::new(&place);
     let machines = four_machines(&network);
     let [alice, bob, carol, dave] = &machines;
-    let send = |from: &Machine, to: &Machine, names: &[&str]| {
-        for name in names.iter().filter(|_| from.home != to.home) {
-            assert!(
-                !std::fs::read_to_string(from.home.join(name)).unwrap().contains("PRIVATE KEY"),
-                "{name}"
-            );
-            copied(&from.home, &to.home, &[name]);
+    let step1 = organisations::found(&Page::new(), &machines, |machine| {
+        if machine.home == dave.home {
+            let keys = for_member(3, blocks.take(TLS, "mkdir alice"));
+            dave.run(&format!(
+                "mv dave plain\n{keys}mv plain/tls* dave; cp dave/member.toml dave-member.toml"
+            ));
+            let section = "[node]\nkey-passphrase-file = \"words\"";
+            std::fs::write(dave.home.join("quorate.toml"), configuration().replace("[node]", section))
+                .unwrap();
         }
-    };
-    let keys = blocks.take(CONSORTIUM, "quorate key new");
-    let encrypted = format!("{}{}", blocks.take(TLS, "mkdir alice"), keys.split_once('\n').unwrap().1);
-    for (number, (machine, name)) in machines.iter().zip(NAMES).enumerate() {
-        let (keys, section) = match name {
-            "dave" => (&encrypted[..], "[node]\nkey-passphrase-file = \"words\""),
-            _ => (keys, "[node]"),
-        };
-        machine.run(&for_member(number, keys));
-        std::fs::write(machine.home.join("quorate.toml"), configuration().replace("[node]", section))
-            .unwrap();
-        for file in ["member.toml", "operator.pub", "client.pub", "ca.pem"] {
-            send(machine, alice, &[&format!("{name}-{file}")]);
-        }
-    }
-    alice.run(blocks.take(CONSORTIUM, "quorate genesis new"));
-    with_short_epochs(&alice.home.join("genesis.toml"));
-    let check = blocks.take(CONSORTIUM, "quorate genesis check");
-    let checked = alice.run(check);
-    assert!(checked.contains("3 of 4 operators must approve"), "{checked}");
-    for (number, machine) in machines.iter().enumerate() {
-        send(alice, machine, &["genesis.toml", "trust.pem"]);
-        assert_eq!(machine.run(check), checked);
-        machine.run(&for_member(number, blocks.take(CONSORTIUM, "cp genesis.toml")));
-    }
-    bob.until(blocks.take(CONSORTIUM, "quorate status"));
+    });
     dave.run("quorate node status --dir dave");
 
     // Three operators, each on their own machine, raise the rules.
@@ -276,44 +246,43 @@ fn consortium(blocks: &Blocks) {
     carol.until("quorate rules raise --key operator.pem");
     alice.run("quorate kv put hello world");
     alice.until(&format!("{} | grep world", blocks.take(ACCESS, "curl --cacert").trim()));
-    let without_key = "env -u QUORATE_KEY quorate kv get hello --consistency proven";
-    assert!(!dave.tries(without_key).0, "the ledger is private");
 
     // Dave gets new keys, once two more operators have approved.
     let rotate = for_member(3, blocks.take(MEMBERS, "quorate member rotate"));
-    dave.until(&rotate);
+    let proposed = dave.until(&rotate);
     let (_, again) = dave.tries(&rotate);
     assert!(again.contains("this change is proposed already"), "{again}");
-    let list = bob.run(blocks.take(MEMBERS, "quorate member list"));
-    let approve = blocks.take(MEMBERS, "quorate member approve ID --key");
+    let approve =
+        |proposed: &str| blocks.take(ACCESS, "quorate operator approve").replace("ID", proposal(proposed));
+    bob.run(blocks.take(ACCESS, "quorate operator list"));
     for operator in [bob, carol] {
-        operator.run(&approve.replace("ID", proposal(&list)));
+        operator.run(&approve(&proposed));
     }
     dave.until("[ ! -e dave/vote.next.pem ]");
     bob.until(ALL_VOTE);
 
-    // Eve becomes an operator, and then proposes her own node.
+    // Nobody trusts eve's CA, so her statement that she is ready travels as a file.
     let eve = &network.machine("eve", "10.0.0.5");
-    eve.run(blocks.take(MEMBERS, "quorate key new"));
-    send(alice, eve, &["genesis.toml", "trust.pem", "quorate.toml"]);
-    for (machine, name) in machines.iter().zip(NAMES).chain([(eve, "eve")]) {
-        send(eve, machine, &["eve-operator.pub", "eve-ca.pem"]);
-        machine.run(&blocks.take(MEMBERS, "cat eve-ca.pem").replace("alice", name));
-    }
-    alice.run(blocks.take(MEMBERS, "quorate operator add"));
-    let list = bob.run(blocks.take(ACCESS, "quorate operator list"));
-    for operator in [bob, carol] {
-        operator.run(&blocks.take(ACCESS, "quorate operator approve").replace("ID", proposal(&list)));
-    }
-    let proposed = eve.run(blocks.take(MEMBERS, "cp genesis.toml"));
-    alice.run(&approve.replace("ID", proposal(&proposed)));
+    step1.run(eve, 4);
+    send(alice, eve, &["genesis.toml", "trust.pem"]);
+    eve.run(
+        "cp genesis.toml quorate.toml trust.pem eve
+        quorate node init --dir eve --join
+        quorate node run --dir eve &
+        quorate member request --dir eve --peer 10.0.0.5:7238 > request.toml",
+    );
+    eve.until(blocks.take(MEMBERS, "quorate member ready"));
+    send(eve, alice, &["request.toml", "ready.txt"]);
+    let add = "quorate member add request.toml --key operator.pem";
+    let (_, refused) = alice.tries(&format!("{add} --timeout 3s"));
+    assert!(refused.contains("--ready TEXT"), "{refused}");
+    let proposed = alice.run(&format!("{add} --ready $(cat ready.txt)"));
+    bob.run(&approve(&proposed));
     eve.run(blocks.take(MEMBERS, "quorate member ready"));
-    send(eve, bob, &["ready.txt"]);
-    bob.run(&blocks.take(MEMBERS, "quorate member approve ID --ready").replace("ID", proposal(&proposed)));
-    let status = blocks.take(MEMBERS, "export QUORATE_ENDPOINTS").trim();
-    bob.until(&format!(
-        "{status} > status 2>&1; grep 'eve.*normal' status; grep '5 of 5 replicas vote' status"
-    ));
+    send(eve, carol, &["ready.txt"]);
+    carol
+        .run(&blocks.take(MEMBERS, "quorate proposal approve ID --ready").replace("ID", proposal(&proposed)));
+    eve.until("quorate node status --dir eve | grep 'eve.*normal'");
 }
 
 /// A ledger that began without TLS gets it, one node at a time.

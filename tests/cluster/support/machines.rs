@@ -57,7 +57,7 @@ exec chroot "$root" cat > /dev/null"#;
 /// variables. The second runs afterwards and saves them.
 const SESSION: (&str, &str) = (
     "cd\n[ ! -e /session ] || . /session\n",
-    "\nexport -p | grep -E 'QUORATE|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
+    "\nexport -p | grep -E 'QUORATE| ORG=| ADDRESS=|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
 );
 
 /// A script that tries everything that a system may refuse to `NETWORK` and `MACHINE`. Some systems
@@ -219,10 +219,15 @@ impl Machine {
 
     /// Repeats `command` until it succeeds. Returns its output.
     pub(crate) fn until(&self, command: &str) -> String {
+        self.until_it_prints(command, |_| true)
+    }
+
+    /// Repeats `command` until it succeeds with an output that `is_wanted`. Returns that output.
+    pub(crate) fn until_it_prints(&self, command: &str, is_wanted: impl Fn(&str) -> bool) -> String {
         let started = Instant::now();
         loop {
             let (succeeded, output) = self.tries(command);
-            if succeeded {
+            if succeeded && is_wanted(&output) {
                 println!(
                     "{:>5.1} s  {}$ {command}  # until it succeeds",
                     started.elapsed().as_secs_f32(),
@@ -240,7 +245,7 @@ impl Machine {
         self.run("kill $(pidof quorate); while pidof quorate > /dev/null; do sleep 0.05; done");
     }
 
-    fn name(&self) -> std::path::Display<'_> {
+    pub(crate) fn name(&self) -> std::path::Display<'_> {
         Path::new(self.home.file_name().unwrap()).display()
     }
 }
