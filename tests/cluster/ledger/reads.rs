@@ -115,13 +115,13 @@ fn a_private_ledger_is_read_by_registered_keys_only() {
         assert_eq!((refused.status.code(), refused.stdout.len()), (Some(8), 0), "{consistency}: {error}");
         assert!(error.contains("Q0304"), "{consistency}: {error}");
     }
-    // Anybody may learn who the members are.
+    // Anybody may learn who the members are, and whether they run.
     net.succeed(&["-k", "stranger.pem", "member", "list"]);
-    for question in [&["block", "show", &height][..], &["why"]] {
-        net.succeed(question);
-        let refused = net.run(&[&["-k", "stranger.pem", "--timeout", "3s"], question].concat());
-        assert!(!refused.status.success(), "{question:?}");
-    }
+    let why = net.run(&["-k", "stranger.pem", "why"]);
+    let said = String::from_utf8_lossy(&[why.stdout, why.stderr].concat()).into_owned();
+    assert!(said.contains("not seen") && !said.contains("down"), "{said}");
+    net.succeed(&["block", "show", &height]);
+    assert!(!net.run(&["-k", "stranger.pem", "--timeout", "3s", "block", "show", &height]).status.success());
     let wrote = net.run(&["-k", "stranger.pem", "kv", "put", "a", "2"]);
     assert!(
         String::from_utf8_lossy(&wrote.stderr).contains("Q0402"),
