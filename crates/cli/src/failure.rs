@@ -287,6 +287,10 @@ impl From<NodeError> for Failure {
                     .why("a node needs this configuration file")
                     .fix("create it as in docs/operate/one-organisation.md, or name another file: --config FILE")
             }
+            NodeError::NotAMember { .. } => failure
+                .fix("if the operators have removed this member, its node has no further use")
+                .fix("for a node that is to join, create its data directory with: quorate node init --dir DIR --join")
+                .fix("otherwise, use the key files of a member, and the right genesis"),
             _ => match error.socket() {
                 Some((protocol, address, cause)) => Self::listen(protocol, address, cause),
                 None => failure,

@@ -52,7 +52,7 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
     let place = Place::beside_others(126);
     // Three of the four operators must approve.
     let net = place.testnet_with_first_rules(&["--operators", "4", "--private"]);
-    let command = format!("to reach version {NEWEST}: quorate rules raise");
+    let command = format!("to reach version {NEWEST}: quorate rules propose");
     assert!(said(&net, "status").1.contains(&command));
     let early = net.fail(&words("client remove keys/client.pem"), 4);
     assert_eq!(early["fix"][0], "reach the newest rules first: quorate rules raise --key OPERATOR.pem");

@@ -41,7 +41,7 @@ const INTERRUPTED: u8 = 130;
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct Wait {
-    /// Wait until enough operators have approved, and the change is in force. Only a --timeout that
+    /// Wait until the change has the approvals that it needs, and is in force. Only a --timeout that
     /// you give limits the wait
     #[arg(long)]
     wait: bool,

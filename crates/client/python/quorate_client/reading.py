@@ -411,6 +411,8 @@ class Reading(metaclass=HidesInternals):
         except TimeoutError:
             silent = ", ".join(gateway.address for gateway in self.gateways if gateway.silent)
             why = mistakes(self.gateways) or (silent and f"no answer from {silent}")
+            if why and len(self.gateways) < len(self._trust.members.members):
+                why += "; the ledger has more members than this client has endpoints, so add the others"
             raise ClientError(f"{too_few}: {why}" if why else too_few) from None
 
     def _lockout(self) -> str:

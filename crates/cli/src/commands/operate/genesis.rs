@@ -7,6 +7,7 @@ use crate::clock::wall_ms;
 use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
+use crate::governance::raising::reports::first_command;
 use crate::governance::raising::standing::BY_MEMBERS;
 use crate::lookalikes;
 use crate::names::{check_new, word};
@@ -126,8 +127,10 @@ fn new(context: &Context, options: NewGenesis) -> Result {
     if !options.allow_same_name {
         refuse_same_names(&genesis)?;
     }
-    let raise =
-        if genesis.operators.is_empty() { BY_MEMBERS } else { "quorate rules raise --key OPERATOR.pem" };
+    let raise = match genesis.operators.is_empty() {
+        true => BY_MEMBERS.to_owned(),
+        false => format!("quorate rules {} --key OPERATOR.pem", first_command(&genesis)),
+    };
     create(context, genesis, &options.out)?;
     context.output.note(format!(
         "the ledger begins with version 1 of its rules; once all members run, reach the newest: {raise}"

@@ -244,6 +244,11 @@ async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result 
         if !failure.is_why(Refusal::BadQuorum) {
             return failure;
         }
+        if known.next.is_some() {
+            return failure
+                .why(Refusal::ChangePending.to_string())
+                .fix("try again once the next epoch has begun; to see when: quorate member list");
+        }
         let (name, needed, possible) = (word(&name), 3 * usize::from(faults) + 1, left.saturating_sub(1) / 3);
         let failure = failure
             .what(format!("{name} cannot leave"))

@@ -56,6 +56,11 @@ pub(crate) fn option_for(application: &str) -> String {
     if application == raise::LEDGER { String::new() } else { format!(" --application {application}") }
 }
 
+/// The subcommand of `rules` with which the first operator begins a raise.
+pub(crate) fn first_command(genesis: &quorate_types::Genesis) -> &'static str {
+    if genesis.approvals > 1 { "propose" } else { "raise" }
+}
+
 /// Warns of each set of rules of which all replicas in `statuses` know a newer version.
 pub(crate) fn not_raised(trust: &TrustRoot, statuses: &[v1::Status]) -> Vec<String> {
     let warning = |(application, report): (String, RulesReport)| {
@@ -66,9 +71,10 @@ pub(crate) fn not_raised(trust: &TrustRoot, statuses: &[v1::Status]) -> Vec<Stri
         (known > active).then(|| {
             format!(
                 "warning: {} follows version {active} of its rules{}; to reach version {known}: quorate rules \
-                 raise{}",
+                 {}{}",
                 raise::subject(&application),
                 if is_fixed { ", so nobody can add or remove a key" } else { "" },
+                first_command(trust.genesis()),
                 option_for(&application)
             )
         })

@@ -6,7 +6,7 @@ use crate::lookalikes;
 use crate::names::word;
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::genesis::check_new_name;
-use quorate_types::{Genesis, LedgerTime, RegistryMode};
+use quorate_types::{Genesis, LedgerTime, NamedKey, RegistryMode};
 
 /// A genesis causes a warning if its creation time is more than this many milliseconds in the
 /// future. The tolerance allows for normal clock skew.
@@ -24,6 +24,13 @@ pub(super) fn warnings(genesis: &Genesis, now_ms: u64, applications: &[String]) 
         let pairs = lookalikes::pairs(keys);
         found.extend(pairs.map(|(first, second)| lookalikes::both_called(kind, &first.name, &second.name)));
     }
+    let is_client = |operator: &&NamedKey| genesis.clients.iter().any(|client| client.key == operator.key);
+    found.extend(genesis.operators.iter().filter(is_client).map(|operator| {
+        format!(
+            "a client has the key of the operator {}, and so can approve changes; give it a key of its own",
+            word(&operator.name)
+        )
+    }));
     if !applications.contains(&genesis.app) {
         found.push(format!(
             "this program has no application {}, only {} (names are case-sensitive); a node cannot run \
@@ -114,7 +121,7 @@ fn from_the_future(created: LedgerTime, now_ms: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::{GenesisMember, NamedKey, PublicKey};
+    use quorate_types::{GenesisMember, PublicKey};
 
     const NOW_MS: u64 = 1_800_000_000_000;
 
@@ -145,7 +152,8 @@ mod tests {
     fn each_mistake_that_lasts_for_ever_is_named_once() {
         assert_eq!(found(|_| ()), Vec::<String>::new());
         type Mistake<'m> = &'m dyn Fn(&mut Genesis);
-        let cases: [(Mistake<'_>, &str); 12] = [
+        let cases: [(Mistake<'_>, &str); 13] = [
+            (&|genesis| genesis.clients[0].key = genesis.operators[0].key, "key of the operator"),
             (&|genesis| genesis.approvals = 2, "needs 2 approvals"),
             (&|genesis| genesis.operators.clear(), "without an operator"),
             (&|genesis| genesis.clients.clear(), "no client may send"),

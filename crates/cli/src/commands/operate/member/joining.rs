@@ -16,6 +16,7 @@ use quorate_node::{FileConfig, Keys};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Signature, StoreId, rules};
 use serde_json::json;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// The options that describe the node of a new member.
@@ -83,7 +84,7 @@ pub(super) fn joiner(
 
 impl NewNode {
     /// Describes the node, and signs the description with the node's keys.
-    fn describe(&self, config: &FileConfig, keys: &Keys) -> Result<Joiner> {
+    fn describe(&self, context: &Context, config: &FileConfig, keys: &Keys) -> Result<Joiner> {
         let peer = self.peer.clone().unwrap_or_default();
         let scheme = if config.api.tls_cert.is_some() { "https" } else { "http" };
         let api = self.api.clone().unwrap_or_else(|| format!("{scheme}://{peer}"));
@@ -102,8 +103,26 @@ impl NewNode {
                 )
                 .fix("create a new data directory: quorate node init --dir DIR --join"));
         }
+        if let Some(doubt) = unreachable_at(&peer, config.peer.listen) {
+            context.output.note(doubt);
+        }
         Ok(joiner(&keys.trust().ledger(), (name, store.id), keys.in_use(), (peer, api)))
     }
+}
+
+/// Warns if a node that listens on `listen` would get no packets that are sent to `peer`. Nothing else
+/// finds this slip before the node is a member. A router or a container may forward the packets, so it
+/// is no error.
+fn unreachable_at(peer: &str, listen: SocketAddr) -> Option<String> {
+    let (_, port) = peer.rsplit_once(':')?;
+    let is_other_port = listen.port() != 0 && port.parse() != Ok(listen.port());
+    let is_remote = peer.parse::<SocketAddr>().is_ok_and(|peer| !peer.ip().is_loopback());
+    (is_other_port || (is_remote && listen.ip().is_loopback())).then(|| {
+        format!(
+            "warning: members will send to {peer}, but peer.listen is {listen}. Unless something forwards \
+             the packets, correct one of the two: the node could not vote"
+        )
+    })
 }
 
 /// Fails if others could not type the name of a member, or could not connect to its addresses.
@@ -123,7 +142,7 @@ pub(super) fn check_fields(name: &str, peer: &str, api: &str) -> Result {
 pub(super) fn request(context: &Context, node: &NewNode) -> Result {
     let config = load_config(&node.file)?;
     let keys = Keys::load(&config)?;
-    print_request(context, &keys.trust().ledger(), &node.describe(&config, &keys)?, keys.in_use().0);
+    print_request(context, &keys.trust().ledger(), &node.describe(context, &config, &keys)?, keys.in_use().0);
     Ok(())
 }
 
@@ -150,7 +169,7 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
         (Some(path), _) => newcomer_in(request::read(path, &context.ledger()?)?)?,
         (None, config) => {
             let config = config.as_ref().expect("without a request, the configuration was loaded");
-            add.node.describe(config, &Keys::load(config)?)?
+            add.node.describe(context, config, &Keys::load(config)?)?
         }
     };
     let client = client(context).await?;
@@ -209,4 +228,16 @@ fn check_place(client: &Client, known: &Membership, joiner: &Joiner, replace: Op
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::unreachable_at;
+
+    #[test]
+    fn a_peer_address_at_which_the_node_does_not_listen_gets_a_warning() {
+        let warns = |peer, listen: &str| unreachable_at(peer, listen.parse().unwrap()).is_some();
+        assert!(warns("10.0.0.5:7239", "0.0.0.0:7238") && warns("10.0.0.5:7238", "127.0.0.1:7238"));
+        assert!(!warns("eve.example:7238", "0.0.0.0:7238") && !warns("127.0.0.5:9", "127.0.0.5:0"));
+    }
 }

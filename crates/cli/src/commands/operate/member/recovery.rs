@@ -8,16 +8,22 @@ use crate::names::word;
 use quorate_client::Membership;
 use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
-use quorate_types::{ErrorCode, Governance, MemberSet};
+use quorate_types::{ErrorCode, Governance, MemberSet, Refusal};
 use serde_json::json;
 
 /// Asks the members to admit the new data directory of a member that lost its disk (L2). The node
 /// must be running on the new directory and following the ledger.
 pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
     let client = client(context).await?;
-    let known = recent::newest(&client).await?.membership().await?;
-    let own = own_seat(config, &known)?;
+    let mut known = recent::newest(&client).await?.membership().await?;
     let StoreAt { id: store, must_be_named, .. } = store(&config.node.dir)?;
+    let admits = |next: &MemberSet| next.seats.iter().any(|seat| seat.member.store == Some(store));
+    // The ledger makes one change of members at a time (G1).
+    while context.global.waits && known.next.as_ref().is_some_and(|next| !admits(next)) {
+        wait::for_epoch(context, &client, known.height.get()).await?;
+        known = recent::newest(&client).await?.membership().await?;
+    }
+    let own = own_seat(config, &known)?;
     if own.member.store == Some(store) {
         let document = json!({
             "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(), "epoch": known.epoch,
@@ -44,7 +50,6 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         }
         Ok(())
     };
-    let admits = |next: &MemberSet| next.seats.iter().any(|seat| seat.member.store == Some(store));
     if known.next.as_ref().is_some_and(admits) {
         return report(known.height.get(), &known).await;
     }
@@ -66,6 +71,9 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
             "run this command again. Do not put the former data directory back: the members may still \
              admit the new directory, and the node could then no longer vote with the former directory",
         ),
+        _ if failure.is_why(Refusal::ChangePending) => {
+            failure.fix("run this command again with --wait, which first waits for the other change")
+        }
         _ => failure,
     })?;
     let after = client.access().since(done.verified.height.get()).membership().await?;
