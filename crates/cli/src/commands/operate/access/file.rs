@@ -6,6 +6,7 @@
 mod headings;
 mod records;
 
+use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::text_files;
@@ -102,6 +103,17 @@ pub(super) fn read(path: &Path) -> Result<List> {
         let failure = text_files::refused(path, &error);
         match error {
             TextFileError::Io(_) | TextFileError::TooLarge { .. } => failure,
+            // The file does not say which code page it has, and a wrong guess would misspell a name
+            // for ever.
+            TextFileError::Encoding { line, .. } => Failure::input(
+                format!("{} is not saved as UTF-8", path.display()),
+                format!("line {line} has a letter in another encoding, as Excel's plain \"CSV\" writes it"),
+            )
+            .fix("in the spreadsheet, choose Save As, and the type \"CSV UTF-8\"")
+            .fix(format!(
+                "or convert it, here from Western Europe's encoding: iconv -f WINDOWS-1252 -t UTF-8 {} > utf8.csv",
+                shell_word(path.as_os_str().as_encoded_bytes())
+            )),
             _ => Failure::input(format!("{} cannot be read", path.display()), error.to_string()).fix(
                 "in the spreadsheet, save the list as \"CSV UTF-8\"; a workbook such as .xlsx cannot be read",
             ),
@@ -261,7 +273,8 @@ impl Reader {
             return Ok(());
         }
         let mut remarks = row.filled().filter(|column| ![name, key].contains(column));
-        if remarks.any(|column| is_barred(row.cell(column))) {
+        let after_key = row.cell(key).split_once(' ').map_or("", |(_, remark)| remark);
+        if is_barred(after_key) || remarks.any(|column| is_barred(row.cell(column))) {
             self.skip(Skipped::Barred);
             return Ok(());
         }
@@ -303,9 +316,16 @@ fn announced(line: &str) -> Option<char> {
         .then_some(separator)
 }
 
+/// Whether `cell` is a mark such as "Revoked", "# removed in May" or "blocked 2026-03-01". A remark
+/// such as "frozen foods" is none.
 fn is_barred(cell: &str) -> bool {
-    BARRED.iter().any(|start| cell.starts_with(start))
-        || BARRING.iter().any(|word| cell.eq_ignore_ascii_case(word))
+    let mut words = cell.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
+    let is_when = |word: &str| {
+        word.starts_with(|letter: char| letter.is_ascii_digit())
+            || ["in", "on", "since", "by"].contains(&word)
+    };
+    words.next().is_some_and(|first| BARRING.iter().any(|word| first.eq_ignore_ascii_case(word)))
+        && words.next().is_none_or(is_when)
 }
 
 /// Reads a line that `client list` has printed, to a pipe or to a terminal. Its names are quoted as

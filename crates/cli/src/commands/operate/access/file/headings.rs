@@ -1,5 +1,6 @@
 //! Understands the headings of a list, and finds the columns of the name and the key with them.
 
+use super::BARRING;
 use super::records::Record;
 use crate::lookalikes::look;
 use crate::names::word;
@@ -47,13 +48,52 @@ const WORDS: [(Meaning, &str); 6] = [
     (Meaning::State, "state status active enabled aktiv zustand état statut estado stato статус 状态"),
     (
         Meaning::Filler,
-        "public qpk1 of the s öffentlicher des publique du de del do pública pubblica publieke publiczny \
+        "public qpk1 ed25519 of the s öffentlicher des publique du de del do pública pubblica publieke publiczny \
          открытый публичный",
     ),
 ];
 
 /// The values of a column of states that leave no doubt that a client may write.
 const ACTIVE: &str = "active enabled ok yes true aktiv ja actif oui activo ativo attivo actief";
+/// Headings that ask whether a client may write, so that an empty cell may mean that it may not.
+const ASKS: &str = "active enabled aktiv allowed approved access";
+/// Further ways to answer such a heading with yes.
+const TICKS: &str = "1 x y wahr vrai ✓ ✔ write";
+/// The values that answer a heading such as "revoked" with no.
+const DENIALS: &str = "no n false 0 - nein falsch non faux";
+/// What else people call a client. These words count only if no heading is clearer.
+const WRITERS: &str = "supplier vendor partner service application app system device user account lieferant";
+
+fn is_among(list: &str, word: &str) -> bool {
+    list.split(' ').any(|known| word.eq_ignore_ascii_case(known))
+}
+
+/// Whether `heading` is like "Supplier" or "Service name".
+fn names_writer(heading: &str) -> bool {
+    match &words(heading)[..] {
+        [writer] => is_among(WRITERS, writer),
+        [writer, name] => is_among(WRITERS, writer) && name == "name",
+        _ => false,
+    }
+}
+
+/// Whether `value`, in a column with this `heading`, leaves no doubt that the client may write. If it
+/// does leave one, returns what to do about it.
+fn doubt(heading: &str, meaning: Meaning, value: &str) -> Option<&'static str> {
+    let (is_clear, advice) = match &words(heading)[..] {
+        [word] if is_among(ASKS, word) => {
+            (is_among(ACTIVE, value) || is_among(TICKS, value), "write \"yes\" there")
+        }
+        [word, ..] if BARRING.contains(&word.as_str()) => {
+            (value.is_empty() || is_among(DENIALS, value), "empty that cell")
+        }
+        _ => (
+            meaning != Meaning::State || value.is_empty() || is_among(ACTIVE, value),
+            "write \"active\" there",
+        ),
+    };
+    (!is_clear).then_some(advice)
+}
 
 /// The words of `text`, without case and accents.
 fn words(text: &str) -> Vec<String> {
@@ -147,6 +187,9 @@ impl Headings {
         if names.is_empty() {
             let is_free = |column: &usize| *column != key && self.is(*column, Meaning::Unknown);
             names = self.record.filled().filter(is_free).filter(|column| *column < row.cells.len()).collect();
+            if names.iter().any(|column| names_writer(self.record.cell(*column))) {
+                names.retain(|column| names_writer(self.record.cell(*column)));
+            }
         }
         match names[..] {
             [name] => Ok((name, key)),
@@ -161,21 +204,16 @@ impl Headings {
     /// Refuses `row` if a column of states does not say that its client is active. `used` are the
     /// columns of its name and key.
     pub(super) fn check_state(&self, row: &Record, used: [usize; 2]) -> Result<(), String> {
-        let is_active = |state: &str| {
-            state.is_empty() || ACTIVE.split(' ').any(|active| state.eq_ignore_ascii_case(active))
-        };
-        match self
-            .columns(Meaning::State)
-            .into_iter()
-            .find(|column| !used.contains(column) && !is_active(row.cell(*column)))
-        {
-            None => Ok(()),
-            Some(column) => Err(format!(
-                "its column {} says {}; write \"active\" there if the client shall write",
-                self.listed(&[column]),
-                word(row.cell(column))
-            )),
+        for column in (0..self.meanings.len()).filter(|column| !used.contains(column)) {
+            let value = row.cell(column);
+            if let Some(advice) = doubt(self.record.cell(column), self.meanings[column], value) {
+                let says =
+                    if value.is_empty() { "is empty".to_owned() } else { format!("says {}", word(value)) };
+                let column = self.listed(&[column]);
+                return Err(format!("its column {column} {says}; {advice} if the client shall write"));
+            }
         }
+        Ok(())
     }
 }
 

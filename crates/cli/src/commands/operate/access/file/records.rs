@@ -104,8 +104,9 @@ pub(super) fn may_be_comment(text: &str) -> bool {
     let signs = look(text.split(char::is_alphanumeric).next().unwrap_or_default());
     signs.contains(['#', '♯'])
         || signs.contains("//")
-        || text
-            .starts_with([';', '-', '–', '—', '%', '/', '\\', '*', '<', '!', '\'', '‘', '’', '~', ':', '='])
+        || text.starts_with([
+            ';', '-', '–', '—', '%', '/', '\\', '*', '<', '>', '!', '\'', '‘', '’', '~', ':', '=',
+        ])
         || text.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("rem "))
 }
 

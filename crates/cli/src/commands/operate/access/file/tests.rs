@@ -64,7 +64,8 @@ fn a_file_may_have_any_encoding_that_editors_write() {
         assert_eq!(read(file.path()).unwrap().clients, [NamedKey { name: "Müller".to_owned(), key }]);
     }
     std::fs::write(file.path(), b"M\xfcller;qpk1").unwrap();
-    assert!(read(file.path()).unwrap_err().sentence().contains("UTF-8"));
+    let plain = read(file.path()).unwrap_err().text(false);
+    assert!(plain.contains("CSV UTF-8") && plain.contains("iconv") && !plain.contains(".xlsx"), "{plain}");
     std::fs::write(file.path(), b"PK\x03\x04\x14\0\x06\0[Content_Types].xml").unwrap();
     let workbook = read(file.path()).unwrap_err().text(false);
     assert!(workbook.contains(".xlsx") && workbook.contains("CSV"), "{workbook}");
@@ -134,6 +135,9 @@ fn titles_headings_and_remarks_are_passed_over() {
         "备注\t公钥\t名称\nx\tK1\tshop\n\tK2\ttill",
         "Asiakas,Tunnus\nshop,K1\ntill,K2",
         "Contact name,Customer,Public key,Status\nAnn,shop,K1,Active\nBob,till,K2,",
+        "Owner,Service name,Public key (Ed25519),Key expires\nAnn,shop,K1,2027\nBob,till,K2,2028",
+        "name,key,active,revoked\nshop,K1,x,\ntill,K2,1,no",
+        "shop,K1,frozen foods\ntill,K2,replaced the old one",
         "#,Name,Key\n1,shop,K1\n2,till,K2",
         "# remark,name,key\nx,shop,K1\ny,till,K2",
         ";;\n;name;key\n;shop;K1\n;till;K2",
@@ -176,6 +180,8 @@ fn the_output_of_client_list_adds_only_its_active_clients() {
             ),
             format!("NAME,KEY,STATE\nshop,K1,active\nformer,K3,\"{state}\"\ntill,K2,active\n"),
             "\nshop,K1\nformer,K3,Revoked\ntill,K2".to_owned(),
+            "\nshop,K1\nformer,K3 # revoked\ntill,K2".to_owned(),
+            "\nshop,K1\nformer,K3,# removed in May\ntill,K2".to_owned(),
         ] {
             let notes = adds_shop_and_till(&text);
             assert!(notes.ends_with("frozen, removed or replaced: line 3"), "{text:?}: {notes}");
@@ -216,6 +222,11 @@ fn a_row_in_doubt_is_refused() {
         ("Huomautus,Tunnus,Asiakas\nours,K1,shop", 2, "could each hold the name"),
         ("shop,K1,ours\n,till,K2", 2, "other columns than those of line 1"),
         ("name,key,status\nshop,K1,gesperrt", 2, "says gesperrt"),
+        ("name,key,revoked\nshop,K1,\nformer,K3,yes", 3, "revoked says yes"),
+        ("name,key,Removed on\nformer,K3,2026-01-01", 2, "empty that cell"),
+        ("name,key,access\nshop,K1,yes\nformer,K3,no", 3, "access says no"),
+        ("name,key,active\nshop,K1,yes\nformer,K3,", 3, "active is empty"),
+        ("> former,K3", 1, "comment"),
         ("shop,K1,\"open\n\"till\",K2", 1, "quote is not closed"),
     ] {
         let (found, found_why) = parse(&with_keys(text)).unwrap_err();
