@@ -14,7 +14,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 pub use marks::{RulesMark, newest_known};
-pub use replacing::{check_vacant, has_unfinished_restore, set_aside};
+pub use replacing::{check_vacant, folders_set_aside, has_unfinished_restore, set_aside};
 
 const META: &str = "META.toml";
 const LOCK: &str = "LOCK";

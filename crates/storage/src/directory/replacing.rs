@@ -6,7 +6,10 @@
 //! A node starts only if the directory has META.toml. That file is therefore the first to leave,
 //! and the last to arrive.
 
-use super::{DataDirectory, DirectoryError, Identity, LOCK, META, STATE_FOLDER, create_folder, sync_folder};
+use super::{
+    DataDirectory, DirectoryError, Identity, LOCK, META, STATE_FOLDER, create_folder, has_running_node,
+    sync_folder,
+};
 use crate::state_file;
 use quorate_types::StoreId;
 use std::io;
@@ -14,6 +17,8 @@ use std::path::{Path, PathBuf};
 
 /// The folder inside a data directory in which its new files are prepared.
 const DRAFT: &str = "restore.unfinished";
+/// How the name of a folder with former contents begins. A number follows.
+const ASIDE: &str = "set-aside-";
 /// What a node keeps in its data directory. Other files, such as `lost+found`, are left alone. The
 /// log comes last, because no new directory is made in a place that still has one.
 const CONTENTS: [&str; 8] =
@@ -69,6 +74,19 @@ fn move_files(names: &[&str], from: &Path, to: &Path) -> io::Result<()> {
     sync_folder(to).and_then(|()| sync_folder(from))
 }
 
+fn numbers_set_aside(path: &Path) -> Vec<u32> {
+    let names = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    let mut numbers: Vec<u32> =
+        names.filter_map(|name| name.to_str()?.strip_prefix(ASIDE)?.parse().ok()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+/// The folders that [`set_aside`] has made in `path`, the oldest first.
+pub fn folders_set_aside(path: &Path) -> Vec<PathBuf> {
+    numbers_set_aside(path).iter().map(|number| path.join(format!("{ASIDE}{number}"))).collect()
+}
+
 /// Moves the files of a stopped node into a folder inside its data directory `path`, and returns
 /// that folder. Returns `None` if there are no such files. A call that was interrupted can be
 /// repeated.
@@ -79,10 +97,16 @@ pub fn set_aside(path: &Path) -> Result<Option<PathBuf>, DirectoryError> {
     if check_vacant(path).is_ok() {
         return Ok(None);
     }
+    // A node does not hold the lock while it waits to join, nor between two epochs.
+    if has_running_node(path) {
+        let holder = std::fs::read_to_string(path.join(LOCK)).unwrap_or_default();
+        return Err(DirectoryError::Locked { path: path.to_owned(), holder });
+    }
     let _lock = DataDirectory::lock(path)?;
     let names: Vec<&str> = CONTENTS.into_iter().filter(|name| exists(&path.join(name))).collect();
-    let folder = (1..)
-        .map(|number: u64| path.join(format!("set-aside-{number}")))
+    // Only the newest folder can be that of an interrupted call.
+    let folder = (numbers_set_aside(path).last().copied().map_or(1, u64::from)..)
+        .map(|number| path.join(format!("{ASIDE}{number}")))
         .find(|folder| !names.iter().any(|name| exists(&folder.join(name))))
         .expect("some number is unused");
     create_folder(&folder)

@@ -127,3 +127,26 @@ fn old_files_are_set_aside_inside_the_directory() {
         assert_eq!(open(&path.join(folder)).unwrap().store_id(), store);
     }
 }
+
+#[test]
+fn the_files_of_a_node_that_runs_without_the_lock_stay() {
+    let root = tempfile::tempdir().unwrap();
+    restore(root.path()).unwrap();
+    let running = open(root.path()).unwrap().show_running().unwrap();
+    assert!(matches!(set_aside(root.path()), Err(DirectoryError::Locked { .. })));
+    drop(running);
+    assert!(set_aside(root.path()).unwrap().is_some());
+}
+
+#[test]
+fn files_are_never_added_to_an_older_folder() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path();
+    DataDirectory::init(path, "node", &IDENTITY).unwrap();
+    set_aside(path).unwrap();
+    restore(path).unwrap();
+    set_aside(path).unwrap();
+    std::fs::write(path.join(state_file::NAME), "").unwrap();
+    assert_eq!(set_aside(path).unwrap(), Some(path.join("set-aside-3")));
+    assert_eq!(folders_set_aside(path).len(), 3);
+}
