@@ -71,7 +71,7 @@ impl Waiter<'_> {
                     .fix("propose it again: quorate rules propose"));
             }
             let (have, needed) = (raises.count(&held), raises.standing.needed);
-            let text = format!("waiting: the raise has {have} of {needed} approvals{obstacle}");
+            let text = format!("waiting: the proposal has {have} of the {needed} approvals needed{obstacle}");
             self.meter.approvals((have as u64, needed as u64), text, Vec::new());
             if have < needed {
                 tried = Instant::now();

@@ -5,7 +5,7 @@ use crate::failure::Result;
 use crate::governance::proposal::Proposal;
 use crate::governance::raising::proposals::{Raises, by_files, in_words};
 use crate::governance::voters::Voters;
-use crate::governance::{as_operator, wait};
+use crate::governance::{as_operator, wait, what_next};
 use quorate_types::TransactionId;
 use serde_json::{Value, json};
 
@@ -31,11 +31,7 @@ pub(super) async fn approve(
     more.as_object().into_iter().flatten().for_each(|(name, value)| document[name] = value.clone());
     context.output.data(&document, || match raised {
         Some(raised) => raised.text(),
-        None => {
-            let proposal = Proposal::of_raise(&held);
-            let steps = voters.next_steps(&proposal).join("\n  ");
-            format!("proposed {id}: {words}\n  it has {}\n  {steps}", voters.progress(&proposal))
-        }
+        None => format!("approved {id}: {words}{}", what_next(&[id], &Proposal::of_raise(&held), voters)),
     });
     Ok(())
 }

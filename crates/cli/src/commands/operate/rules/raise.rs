@@ -4,12 +4,14 @@
 use super::files::{self, Raising};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::as_operator;
+use crate::governance::proposal::Proposal;
 use crate::governance::raising::climb::{Raised, Step, approve, keys, unapproved};
 use crate::governance::raising::proposals::{Raises, by_files, files_advice, in_words};
 use crate::governance::raising::reports::{known_by_all, option_for};
 use crate::governance::raising::standing::BY_MEMBERS;
+use crate::governance::voters::Voters;
 use crate::governance::wait::conclude_raise;
+use crate::governance::{as_operator, what_next};
 use crate::output::time;
 use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_crypto::{Ed25519Signer, Signer};
@@ -149,27 +151,27 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
         "application": plan.application, "version": plan.last, "until_ms": proposal.plan().until.0,
         "approvals": raises.count(&proposal), "approvals_needed": needed, "effective_from": null,
     });
-    context.output.data(&document, || pending(&raises, &proposal));
+    let text = pending(&raises, &proposal).await?;
+    context.output.data(&document, || text);
     Ok(())
 }
 
 /// Like [`conclude_raise`], but tells a user who is about to wait what the others must run.
 async fn conclude(context: &Context, raises: &Raises, proposal: &RaiseProposal) -> Result<Option<Raised>> {
     if context.global.waits && !raises.is_complete(proposal) {
-        context.output.note(pending(raises, proposal));
+        context.output.note(pending(raises, proposal).await?);
     }
     conclude_raise(context, raises, proposal).await
 }
 
 /// Describes a proposal that needs more approvals.
-fn pending(raises: &Raises, proposal: &RaiseProposal) -> String {
+async fn pending(raises: &Raises, proposal: &RaiseProposal) -> Result<String> {
     let (plan, id, standing) = (proposal.plan(), proposal.id(), &raises.standing);
     let mut lines = vec![format!("proposed {id}: {}", in_words(plan))];
     lines.extend(standing.steps_in_words(plan));
-    let (have, needed, until) = (raises.count(proposal), standing.needed, time(plan.until.0));
-    lines.push(format!("{have} of {needed} approvals; the proposal expires on {until}"));
-    lines.push(format!("the next operator runs: quorate proposal approve {id} --key FILE"));
-    lines.join("\n  ")
+    let (proposal, access) = (Proposal::of_raise(proposal), raises.client.access().since(standing.height));
+    let voters = Voters::proven(&raises.client, access, std::slice::from_ref(&proposal)).await?;
+    Ok(lines.join("\n  ") + &what_next(&[id], &proposal, &voters))
 }
 
 fn document(schema: &str, raised: &Raised) -> Value {
