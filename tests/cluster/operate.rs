@@ -8,6 +8,7 @@ mod client_lists;
 mod consortium;
 pub(crate) mod members;
 mod new_disk;
+mod node_files;
 pub(crate) mod operating;
 mod organisations;
 mod proposals;

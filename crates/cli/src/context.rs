@@ -12,7 +12,7 @@ use crate::text_files;
 use quorate_client::{Builder, Client, ClientError, Ed25519Signer, SessionError, TrustRoot};
 use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
-use quorate_node::{FileConfig, NodeError};
+use quorate_node::{FileConfig, Keys, NodeError};
 use quorate_proof::genesis_file;
 use quorate_testnet::{Testnet, control};
 use quorate_types::{ErrorCode, LedgerId, RegistryMode};
@@ -356,6 +356,17 @@ impl Context {
     pub(crate) fn read_key(&self, path: &Path) -> Result<Ed25519Signer> {
         let passphrase = self.passphrase()?;
         Ok(Ed25519Signer::read_file(path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?)
+    }
+
+    /// Loads the configuration of a node whose keys the command reads. `--passphrase-file` may be
+    /// meant for `--key` alone, so it applies to the node only if its keys cannot be read otherwise.
+    /// New keys of the node thus never get a passphrase that the node does not know.
+    pub(crate) fn config_with_keys(&self, file: &NodeFile) -> Result<FileConfig> {
+        let mut config = load_config(file)?;
+        if self.global.has_passphrase_option && matches!(Keys::load(&config), Err(NodeError::Key(_))) {
+            config.node.key_passphrase_file.clone_from(&self.global.passphrase_file);
+        }
+        Ok(config)
     }
 
     /// The first line of the passphrase file, if one is given.

@@ -29,7 +29,7 @@ use council::Council;
 use proposal::Proposal;
 use quorate_client::{Client, ClientError, KeyRights, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId};
+use quorate_types::{AccessChange, ErrorCode, PublicKey, Refusal, TransactionId};
 use serde_json::{Value, json};
 use voters::Voters;
 
@@ -51,9 +51,25 @@ pub(crate) async fn submit_call(
     if let Outcome::Failed(done) = &outcome
         && let Some(refusal) = done.refusal()
     {
-        return Err(Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id));
+        let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id);
+        return Err(advice(refusal).iter().copied().fold(failure, Failure::fix));
     }
     committed(outcome)
+}
+
+/// What to do about `refusal`, where the general advice to look at the lists would not help.
+fn advice(refusal: Refusal) -> &'static [&'static str] {
+    match refusal {
+        Refusal::TooManyProposals | Refusal::TooManyOwnProposals => &[
+            "have a pending proposal approved: quorate proposal list",
+            "or take one back: quorate proposal withdraw ID",
+        ],
+        Refusal::TooFewOperators => &[
+            "first add an operator: quorate operator add NAME KEY",
+            "or let fewer of them approve: quorate operator approvals NUMBER",
+        ],
+        _ => &[],
+    }
 }
 
 /// Acts as an operator and proposes `change`, a change to the ledger's access rights.

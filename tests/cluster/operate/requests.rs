@@ -84,6 +84,11 @@ fn g3_only_a_node_that_runs_and_follows_is_admitted_by_its_request() {
             .contains("member request")
     });
     refused(&net, "operator", "member rotate eve.toml", "not for a rotation");
+    assert_eq!(net.fail(&["node", "set-aside", "--dir", "home"], 9)["code"], "Q0804", "the node runs");
+    save_request(&net, &format!("--dir net/home --peer {address} --name n\u{43e}de0"), "twin.toml");
+    refused(&net, "operator", "member add twin.toml", "looks the same");
+    refused(&net, "operator", "member add eve.toml --faults 2", "5 members cannot tolerate f=2");
+    refused(&net, "operator", "member add eve.toml --replace nobody", "one of: node0, node1");
     let proposed = by(&net, "operator", "member add eve.toml");
     assert_eq!((&proposed["change"], &proposed["joiner"]["vote"]), (&"eve joins".into(), &request["vote"]));
     end(nodes.0.pop().unwrap());
@@ -102,7 +107,27 @@ fn g3_only_a_node_that_runs_and_follows_is_admitted_by_its_request() {
     });
     refused(&net, "operator", "member add eve.toml", "a member already");
 
+    approvers_see_seats_and_twins(&net);
     rotates(&net, &address);
+}
+
+fn approvers_see_seats_and_twins(net: &Net<'_>) {
+    let shown = |line: &str| {
+        let proposed = by(net, "operator", line);
+        let id = proposed["proposal"].as_str().unwrap();
+        let shown = String::from_utf8(net.run(&["proposal", "show", id]).stdout).unwrap();
+        by(net, "operator", &format!("proposal withdraw {id}"));
+        shown
+    };
+    let rotation = shown("member rotate --dir node1");
+    assert!(
+        rotation.contains("node0, node1, node2, node3, eve") && !rotation.contains("warning"),
+        "{rotation}"
+    );
+    let key = String::from_utf8(net.run(&["key", "new", "--out", "twin.pem"]).stdout).unwrap();
+    let twin = shown(&format!("operator add OPERATOR2 {} --allow-same-name", key.trim()));
+    assert!(twin.contains("warning: operator operator2"), "{twin}");
+    refused(net, "operator", "operator approvals 4", "first add an operator");
 }
 
 /// Eve asks for new keys. The operators' gateways do not include her node.

@@ -6,6 +6,7 @@ use super::raising::standing::summary;
 use super::voters::Voters;
 use super::{seats, words};
 use crate::failure::Result;
+use crate::lookalikes::look;
 use crate::names::{word, words as list};
 use quorate_client::raises::RaisePlan;
 use quorate_client::{AccessSettings, Client, KeyRights};
@@ -122,6 +123,33 @@ impl Facts<'_> {
         Some(format!("{} is or was the key of {}", public_key_to_text(key), word(name)))
     }
 
+    /// Warns of members that stay, and that the joiner could be taken for. The ledger allows both.
+    fn twins_of_joiner(&self, change: &Change) -> Vec<String> {
+        let Some(joiner) = &change.add else { return Vec::new() };
+        let twin = |seat: &Seat| {
+            let shared = match &seat.member.name {
+                name if Some(name) == change.remove.as_ref() => return None,
+                name if look(name) == look(&joiner.name) => "a name that looks the same",
+                _ if seat.peer == joiner.peer => "the same peer address",
+                _ => return None,
+            };
+            Some(format!("warning: the member {} has {shared}", word(&seat.member.name)))
+        };
+        self.members.seats.iter().filter_map(twin).collect()
+    }
+
+    /// Warns if the `new` operator has the name of another person, who may then count twice.
+    fn twin_of_operator(&self, new: &NamedKey, spare_of: Option<&PublicKey>) -> Option<String> {
+        let (own, name) = (spare_of.and_then(|key| self.voters.person(key)), look(&new.name));
+        let mut others = self.voters.operators.iter().filter(|other| Some(other.person) != own);
+        let twin =
+            others.find(|other| self.is_before && other.key != new.key && look(&other.name) == name)?;
+        Some(format!(
+            "\n  warning: operator {} has a name that looks the same, but the two count as two persons",
+            self.voters.named(&twin.key)
+        ))
+    }
+
     fn members(&self, change: &Change) -> Detail {
         let old = change.remove.as_deref().and_then(|name| self.seat(name));
         let new = change.add.as_ref().map(seats::seat_of);
@@ -153,6 +181,7 @@ impl Facts<'_> {
             lines.push(format!("{:<15} {before}", "now"));
             lines.push(format!("{:<15} {arithmetic}", "afterwards"));
             lines.push(format!("{:<15} {}", "members then", list(after.iter().copied())));
+            lines.extend(self.twins_of_joiner(change));
             document["leaver"] = shown_old.map(seats::document).into();
             document["before"] = json!({ "faults": self.members.faults, "arithmetic": before });
             document["after"] =
@@ -218,6 +247,7 @@ impl Facts<'_> {
             AccessChange::AddOperator { operator, spare_of } => {
                 let mut detail = self.new_key("add-operator", operator);
                 detail.holds = self.rights.get(&operator.key).is_some_and(|rights| rights.operator.is_some());
+                detail.text.extend(self.twin_of_operator(operator, spare_of.as_ref()));
                 detail.document["spare_of"] = spare_of.as_ref().map(public_key_to_text).into();
                 detail.obstacle = detail.obstacle.or_else(|| self.no_operator(spare_of.as_ref()?));
                 detail

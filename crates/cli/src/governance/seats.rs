@@ -43,11 +43,13 @@ pub(crate) fn arithmetic_after(set: &MemberSet, change: &Change) -> String {
     arithmetic(names_after(set, change).len(), change.faults)
 }
 
-/// The names of the members `set` after `change`.
+/// The names of the members `set` after `change`. A joiner takes the seat of the member that leaves.
 pub(crate) fn names_after<'a>(set: &'a MemberSet, change: &'a Change) -> Vec<&'a str> {
-    let names = set.seats.iter().map(|seat| &seat.member.name);
-    let staying = names.filter(|name| Some(*name) != change.remove.as_ref());
-    staying.chain(change.add.as_ref().map(|joiner| &joiner.name)).map(String::as_str).collect()
+    let mut names: Vec<&str> = set.seats.iter().map(|seat| seat.member.name.as_str()).collect();
+    let left = names.iter().position(|name| Some(*name) == change.remove.as_deref());
+    let seat = left.map_or(names.len()..names.len(), |seat| seat..seat + 1);
+    names.splice(seat, change.add.iter().map(|joiner| joiner.name.as_str()));
+    names
 }
 
 /// The keys and addresses of `seat`, each with its label.

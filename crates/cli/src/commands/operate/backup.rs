@@ -13,11 +13,11 @@ use clap::Subcommand;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
 use quorate_ledger::genesis_header;
-use quorate_node::{Keys, NodeError};
+use quorate_node::{FileConfig, Keys, NodeError};
 use quorate_proof::TrustRoot;
 use quorate_storage::RealDisk;
 use quorate_storage::backup::{Backup, BackupError, lock_for_reading, newest_certificate, newest_height};
-use quorate_storage::directory::{self, has_running_node};
+use quorate_storage::directory::{self, DataDirectory, DirectoryError, has_running_node};
 use quorate_storage::state::{OpenedState, open_state};
 use quorate_types::{CertificateKind, Header, LedgerId, Seq};
 use serde_json::json;
@@ -277,7 +277,7 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
 }
 
 pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Result {
-    let config = load_config(file)?;
+    let config = context.config_with_keys(file)?;
     directory::check_vacant(&config.node.dir).map_err(NodeError::from)?;
     let _lock = lock_for_reading(backup)?;
     let (mut files, trust) = check_state(backup, read_genesis(&config.node.genesis)?)?;
@@ -334,6 +334,33 @@ pub(super) fn not_initialised(dir: &Path) -> Failure {
             .fix("wait for it, or run it again: quorate backup restore"),
         false => failure,
     }
+}
+
+/// Fails if the data directory shows that its member has run before. A first data directory lets the
+/// node vote at once, so the member could contradict the votes that it has forgotten (D5).
+pub(super) fn check_never_used(config: &FileConfig) -> Result {
+    let dir = &config.node.dir;
+    let failure = Failure::new(ErrorCode::AlreadyInitialised)
+        .why("this member may have voted, and with a first data directory it could contradict its votes");
+    if directory::has_unfinished_restore(dir) {
+        return Err(failure
+            .what(format!("{} holds an unfinished restore", dir.display()))
+            .fix("wait for the restore, or run it again: quorate backup restore BACKUP --dir DIR")
+            .fix("or, to do without the backup: quorate node recover --dir DIR"));
+    }
+    let mut folders = directory::folders_set_aside(dir);
+    if folders.is_empty() || quorate_node::is_initialised(dir) {
+        return Ok(());
+    }
+    let identities = Keys::load(config)?.identities();
+    folders.retain(|folder| {
+        !matches!(DataDirectory::inspect(folder, &identities), Err(DirectoryError::OfAnother { .. }))
+    });
+    let Some(folder) = folders.first() else { return Ok(()) };
+    Err(failure
+        .what(format!("{} holds earlier files of this member", folder.display()))
+        .fix("run quorate backup restore BACKUP --dir DIR; or, without a backup: quorate node recover --dir DIR")
+        .fix("only if the node has never run, delete that folder and repeat this command"))
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[

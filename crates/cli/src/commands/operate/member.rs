@@ -8,7 +8,7 @@ mod request;
 mod rotation;
 
 use super::proposal::{self, Group};
-use crate::context::{Context, load_config};
+use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::proposal::Proposal;
 use crate::governance::voters::Voters;
@@ -126,16 +126,16 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
         Command::List => list::run(context).await,
         Command::Request { node, rotate: false } => joining::request(context, &node),
         Command::Request { node, rotate: true } => {
-            let config = load_config(&node.file)?;
+            let config = context.config_with_keys(&node.file)?;
             rotation::request(&context.near(&config, true)?, &config).await
         }
         Command::Add(add) => joining::add(context, add).await,
-        Command::Ready { file } => ready::print(context, &load_config(&file)?).await,
+        Command::Ready { file } => ready::print(context, &context.config_with_keys(&file)?).await,
         Command::Rotate { request: Some(path), wait, .. } => {
             rotation::propose_request(&wait.onto(context), &path).await
         }
         Command::Rotate { request: None, file, wait } => {
-            let config = load_config(&file)?;
+            let config = context.config_with_keys(&file)?;
             rotation::rotate(&wait.onto(context).near(&config, true)?, &config).await
         }
         Command::Remove { name, faults, wait } => remove(&wait.onto(context), name, faults).await,
@@ -162,6 +162,9 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
             "the node's statement that it is ready is too old: approve again. If you passed it with \
              --ready, get a new one: quorate member ready --dir DIR",
         ),
+        Governance::Propose { .. } if failure.is_why(Refusal::ChangePending) => {
+            failure.fix("try again once the next epoch has begun; to see when: quorate member list")
+        }
         _ => failure,
     })
 }
@@ -301,6 +304,13 @@ fn own_seat<'k>(config: &FileConfig, known: &'k Membership) -> Result<&'k Seat> 
 }
 
 fn store(dir: &Path) -> Result<StoreAt> {
+    if !quorate_node::is_initialised(dir) && dir.join("META.toml").try_exists().is_ok() {
+        return Err(Failure::new(ErrorCode::Io)
+            .what(format!("{} is not initialised", dir.display()))
+            .why("the members admit a node together with its data directory")
+            .fix("for a node that joins: quorate node init --dir DIR --join")
+            .fix("for a member that has lost its disk: quorate node recover --dir DIR"));
+    }
     quorate_node::store_at(dir).map_err(|error| Failure::new(error.code()).what(error.to_string()))
 }
 

@@ -98,6 +98,9 @@ fn config_of(context: &Context, file: &NodeFile) -> Result<FileConfig> {
 
 pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     let config = config_of(context, file)?;
+    if !join {
+        super::backup::check_never_used(&config)?;
+    }
     let store = if join { quorate_node::init_recovered(&config)? } else { quorate_node::init(&config)? };
     let dir = config.node.dir.display().to_string();
     let document = json!({ "schema": "quorate.node.init.v1", "dir": dir, "store": store.to_string() });
@@ -148,7 +151,7 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) 
 /// creates a new data directory. The node can then follow the ledger, but cannot vote. The second
 /// run asks the members to admit the new directory, so that the node can vote again.
 pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
-    let config = load_config(file)?;
+    let config = context.config_with_keys(file)?;
     let dir = config.node.dir.display().to_string();
     if !quorate_node::is_initialised(&config.node.dir) {
         let store = quorate_node::init_recovered(&config)?;
@@ -236,7 +239,7 @@ fn damaged_store_exit() -> Result<Option<u8>> {
 /// Shows the status of the node that `file` configures. Options override the node's address and
 /// genesis. Variables do not, because they name the whole ledger for all other commands.
 pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
-    let config = load_config(file)?;
+    let config = context.config_with_keys(file)?;
     if quorate_node::waiting_at(&config.node.dir).is_some() && has_running_node(&config.node.dir) {
         return Err(member::ready::why_waiting(context, &config).await);
     }

@@ -3,18 +3,19 @@
 
 use super::request::{self, Request};
 use super::{addresses, bad_address, client, propose, ready, store};
-use crate::context::{Context, load_config};
+use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::recent;
 use crate::governance::wait::Wait;
-use crate::names::{check_new, word};
+use crate::governance::{recent, seats};
+use crate::lookalikes::look;
+use crate::names::{check_new, word, words};
 use crate::options::NodeFile;
 use clap::Args;
 use quorate_client::{Client, Membership};
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_node::{FileConfig, Keys};
 use quorate_types::genesis::address::{api_fault, peer_fault};
-use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Signature, StoreId, rules};
+use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Refusal, Signature, StoreId, rules};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -140,7 +141,7 @@ pub(super) fn check_fields(name: &str, peer: &str, api: &str) -> Result {
 
 /// `member request`, for a new member.
 pub(super) fn request(context: &Context, node: &NewNode) -> Result {
-    let config = load_config(&node.file)?;
+    let config = context.config_with_keys(&node.file)?;
     let keys = Keys::load(&config)?;
     print_request(context, &keys.trust().ledger(), &node.describe(context, &config, &keys)?, keys.in_use().0);
     Ok(())
@@ -162,7 +163,7 @@ pub(super) fn print_request(context: &Context, ledger: &LedgerId, joiner: &Joine
 pub(super) async fn add(context: &Context, add: Add) -> Result {
     let context = &add.wait.onto(context);
     let given = add.ready.as_deref().map(ready::from_text).transpose()?;
-    let config = add.request.is_none().then(|| load_config(&add.node.file)).transpose()?;
+    let config = add.request.is_none().then(|| context.config_with_keys(&add.node.file)).transpose()?;
     let context =
         &config.as_ref().map_or_else(|| Ok(context.clone()), |config| context.near(config, false))?;
     let joiner = match (&add.request, &config) {
@@ -186,7 +187,26 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
         propose(context, &client, &known, change.clone(), Some(ready)).await
     };
     let wait = if given.is_some() { std::time::Duration::ZERO } else { context.global.timeout };
-    ready::retry_if_too_old(wait, attempt).await
+    ready::retry_if_too_old(wait, attempt).await.map_err(|failure| explained(failure, &known, &change))
+}
+
+/// Adds the facts to a refusal of `change` that `--replace` or `--faults` has caused.
+fn explained(failure: Failure, known: &Membership, change: &Change) -> Failure {
+    let (members, faults) = (seats::names_after(&known.set, change).len(), change.faults);
+    let possible = members.saturating_sub(1) / 3;
+    if let Some(name) = change.remove.as_deref().filter(|_| failure.is_why(Refusal::NoSuchMember)) {
+        let names = words(known.set.seats.iter().map(|seat| seat.member.name.as_str()));
+        failure.what(format!("{} is no member", word(name))).fix(format!("give --replace one of: {names}"))
+    } else if failure.is_why(Refusal::BadQuorum) {
+        failure
+            .what(format!("{members} members cannot tolerate f={faults} faulty"))
+            .why(format!("that takes {} members", 3 * usize::from(faults) + 1))
+            .fix(format!("leave --faults out, or give at most --faults {possible}"))
+    } else if failure.is_why(Refusal::CrashOnly) {
+        failure.fix("leave --faults out, or give at least --faults 1")
+    } else {
+        failure
+    }
 }
 
 fn newcomer_in(request: Request) -> Result<Joiner> {
@@ -220,10 +240,10 @@ fn check_place(client: &Client, known: &Membership, joiner: &Joiner, replace: Op
             )
             .fix(format!("give the new node's own address; {instead}")));
         }
-        if seat.member.name.to_lowercase() == joiner.name.to_lowercase() {
+        if look(&seat.member.name) == look(&joiner.name) {
             return Err(Failure::new(ErrorCode::ChangeRefused)
                 .what(format!("the name {} is taken", word(&joiner.name)))
-                .why(format!("the ledger has a member {other}, with other keys"))
+                .why(format!("the member {other} has this name, or one that looks the same, and other keys"))
                 .fix(format!("on the new node's machine, choose another name with --name; {instead}")));
         }
     }

@@ -148,7 +148,9 @@ async fn ask_local_node(context: &Context, config: &FileConfig) -> Result<Ready>
         let failure = not_following("the node", &url, &why);
         match (has_running_node(&config.node.dir), why.contains(quorate_node::WAITS_TO_JOIN)) {
             (_, true) => failure,
-            (true, _) => failure.fix("read the node's log; to see its state: quorate node status --dir DIR"),
+            (true, _) => failure
+                .fix("read the node's log; to see its state: quorate node status --dir DIR")
+                .fix("a node of an older release does not answer while it waits to join: run it with this program"),
             (false, _) => failure
                 .what(format!("no node runs in {}", config.node.dir.display()))
                 .fix("start it, and keep it running: quorate node run --dir DIR"),

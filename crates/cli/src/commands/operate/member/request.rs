@@ -85,7 +85,8 @@ pub(super) fn read(path: &Path, ledger: &LedgerId) -> Result<Request> {
 fn from_text(text: &str, name: &str, ledger: &LedgerId) -> Result<Request> {
     let unreadable =
         |why: String| Failure::input(format!("{name} is not a member's request"), why).fix(ASK_AGAIN);
-    let file: File = toml::from_str(text).map_err(|error| unreadable(other_file(text, &error)))?;
+    let file = toml::from_str(text).or_else(|error| toml::from_str(&as_written(text)).map_err(|_| error));
+    let file: File = file.map_err(|error| unreadable(other_file(text, &error)))?;
     if file.format != FORMAT {
         return Err(Failure::input(
             format!("{name} has format {}", file.format),
@@ -115,6 +116,19 @@ fn from_text(text: &str, name: &str, ledger: &LedgerId) -> Result<Request> {
             .fix("for another name or address, the applicant runs quorate member request again"));
     }
     Ok(request)
+}
+
+/// Undoes what mail and chat programs do to a pasted request, and unwraps the output of `-o json`.
+/// The signature shows whether the result is right.
+fn as_written(text: &str) -> String {
+    let document = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
+    let lines = document["request"].as_str().unwrap_or(text).split(['\r', '\n']);
+    let lines = lines.map(|line| line.trim_matches(|letter: char| letter.is_whitespace() || letter == '>'));
+    let field = |line: &str| match line.split_once('=') {
+        Some((field, value)) => format!("{} = {}\n", field.trim(), value.trim()),
+        None => format!("{line}\n"),
+    };
+    lines.filter(|line| !line.starts_with("```")).map(field).collect()
 }
 
 /// Says what `text` is instead of a request.
@@ -181,6 +195,20 @@ mod tests {
         for (signer, replaces) in [(key(1), None), (key(9), Some(key(9).public_key()))] {
             let read = from_text(&to_text(&LEDGER, &eve(), &signer), "file", &LEDGER).unwrap();
             assert_eq!(read, Request { joiner: eve(), replaces });
+        }
+    }
+
+    #[test]
+    fn a_request_is_read_as_people_paste_it() {
+        let text = to_text(&LEDGER, &eve(), &key(1));
+        for pasted in [
+            text.replace('\n', "\r"),
+            text.replace(" = ", "\u{a0}=\u{a0}"),
+            format!("```toml\n{text}\n```\n"),
+            format!("> {}", text.replace('\n', "\n> ")),
+            serde_json::json!({ "request": text }).to_string(),
+        ] {
+            assert_eq!(from_text(&pasted, "file", &LEDGER).expect(&pasted).joiner, eve());
         }
     }
 

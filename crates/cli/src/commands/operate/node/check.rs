@@ -110,8 +110,12 @@ fn member(checks: &mut Checks, config: &FileConfig, first: TrustRoot) -> Option<
         }
         Err(error) => checks.add("keys", Err(error.into())),
     }
-    let found =
-        DataDirectory::inspect(dir, &keys.identities()).map_err(|error| NodeError::from(error).into());
+    let found = DataDirectory::inspect(dir, &keys.identities()).map_err(|error| {
+        match quorate_storage::directory::has_unfinished_restore(dir) {
+            true => crate::commands::operate::backup::not_initialised(dir),
+            false => NodeError::from(error).into(),
+        }
+    });
     let state = if has_running_node(dir) { "a node runs in it" } else { "no node runs in it" };
     checks.add("data directory", found.and(later).map(|_| format!("{}; {state}", dir.display())));
     let name = seat.map(|seat| &seat.member.name).or(store.as_ref().map(|store| &store.node))?;

@@ -1,7 +1,7 @@
 //! `quorate rules approve` and `quorate rules show FILE`: approvals that travel as files. Also the
 //! options that say what to raise.
 
-use crate::context::{Context, load_config};
+use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::as_operator;
 use crate::governance::raising::climb::{self, Step, check_next, keys, unapproved};
@@ -130,7 +130,7 @@ pub(super) async fn approve(
     let (context, key) = match dir {
         None => (as_operator(context), as_operator(context).own_key()?),
         Some(dir) => {
-            let config = load_config(&NodeFile { dir, config: None })?;
+            let config = context.config_with_keys(&NodeFile { dir, config: None })?;
             (context.near(&config, true)?, quorate_node::Keys::load(&config)?.in_use().0.clone())
         }
     };
