@@ -15,8 +15,8 @@ mod proven_entries;
 mod resume;
 mod scan;
 
-pub(crate) use block::read_block;
 pub use block::{Appended, Change, VerifiedBlock};
+pub(crate) use block::{read_block, read_block_with};
 pub use blocks::Blocks;
 pub use changes::Changes;
 pub(crate) use expiry::read_expiry;

@@ -413,8 +413,9 @@ class Changes:
         return self._blocks
 
     async def _newest(self, asking: asyncio.Future[list[Report]]) -> int:
+        # Only a certified height counts. A gateway could invent a block, to make the watch skip those before it.
         try:
-            return (await self._client.block()).header.height
+            return (await self._client._current_header() or await self._client._proven_header(0)).height
         except ClientError:
             # A new ledger has no block yet.
             if {one.highest for one in await asking} != {0}:

@@ -34,7 +34,7 @@ from .lists import read_expiring, read_topic, topic_key
 from .merkle import root
 from .names import KEYS_AT_ONCE, name_leaves, names_in
 from .snapshots import Items, Listing
-from .state import ProvenState, kv_key, session_key
+from .state import REGISTRY_LEAF, ProvenState, kv_key, session_key
 from .transaction import Result, SignedTransaction
 from .trust import Header, ProofError, Trust
 from .values import Guarantee, LocalValue, ProvenValue, stored
@@ -49,6 +49,8 @@ _BLOCK_WAIT_S = 0.5
 _HEDGE_DELAY_S = 0.3
 # The pause before all members are asked again, when too few have answered.
 _RETRY_DELAY_S = 0.05
+# How long the client waits for a quorum to say which block is the newest, if it can do without.
+_QUORUM_WAIT_S = 2.0
 # The status codes with which a gateway says that it cannot or will not give an answer.
 _REFUSALS = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.UNAUTHENTICATED)
 _Found = TypeVar("_Found")
@@ -384,10 +386,15 @@ class Reading(metaclass=HidesInternals):
         quorum of members which block they executed last. It must therefore know and reach a quorum
         of gateways. Concurrent reads share one round of these questions.
         """
+        found = await self._at_read_index(lambda height: self._get(key, height, 0, _BLOCK_WAIT_S))
+        return replace(found, guarantee="current")
+
+    async def _at_read_index(self, read: Callable[[int], Awaitable[_Found]]) -> _Found:
+        """Calls `read` with a height that includes every write that was acknowledged before this call."""
         waited_for_all = self._wait_for_all
         async with self._with_quorum():
             try:
-                found = await self._get(key, await self._batcher.height(), 0, _BLOCK_WAIT_S)
+                return await read(await self._batcher.height())
             except TooOldError:
                 if waited_for_all:
                     raise
@@ -395,8 +402,21 @@ class Reading(metaclass=HidesInternals):
                 # From now on, collect the heights of more members than a quorum needs. The client
                 # can then ignore the highest ones, and still have a quorum.
                 self._wait_for_all = True
-                found = await self._get(key, await self._batcher.height(), 0, _BLOCK_WAIT_S)
-        return replace(found, guarantee="current")
+                return await read(await self._batcher.height())
+
+    async def _proven_header(self, at_least: int) -> Header:
+        return (await self._read([REGISTRY_LEAF], at_least, 0, _BLOCK_WAIT_S)).state.header
+
+    async def _current_header(self) -> Header | None:
+        """The certified header of the newest block. `None` if there is no block, or no quorum answers soon."""
+
+        async def read(height: int) -> Header | None:
+            return await self._proven_header(height) if height else None
+
+        with contextlib.suppress(ClientError, ProofError, TimeoutError):
+            async with asyncio.timeout(min(_QUORUM_WAIT_S, self.timeout / 2)):
+                return await self._at_read_index(read)
+        return None
 
     @contextlib.asynccontextmanager
     async def _with_quorum(self) -> AsyncIterator[None]:
@@ -547,14 +567,20 @@ class Reading(metaclass=HidesInternals):
     async def block(self, height: int = 0) -> Block:
         """Reads one block, and checks its transactions, results and certificate.
 
-        Height 0 asks for the newest block.
+        Height 0 asks for the newest block, which includes every write that was acknowledged before
+        this call. If no quorum answers, it is the block that one gateway calls the newest.
 
         A very new block may have no certificate yet; then `signers` is empty.
         """
+        newest = await self._current_header() if height == 0 else None
+        height = height if newest is None else newest.height
 
         async def ask(gateway: Gateway) -> Block:
             answer = await gateway.call("GetBlock", message("GetBlockRequest")(height=height), REQUEST_TIMEOUT_S)
-            return await self.checked_block(gateway, answer, height)
+            block = await self.checked_block(gateway, answer, height)
+            if newest is not None and block.header.hash != newest.hash:
+                raise ProofError("it is another block than the certified one")
+            return block
 
         return await self._first_valid(ask)
 

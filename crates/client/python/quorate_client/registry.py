@@ -19,13 +19,13 @@ from .names import name_leaves
 from .outcome import Outcome
 from .reading import Reading
 from .snapshots import Listing
+from .state import REGISTRY_LEAF
 from .trust import ProofError
 
 # The built-in application that executes access changes. The first byte of its payload selects one
 # of the actions below.
 _APP = "members"
 _APPROVE, _WITHDRAW, _PROPOSE, _ROTATE = 2, 3, 6, 7
-_REGISTRY_LEAF = b"\0\x0f\2"
 # If a gateway lacks the block that a read asks for, it waits up to this many seconds for the block.
 _BLOCK_WAIT_S = 0.5
 # How long the client tries to find out why the ledger refuses a key.
@@ -141,7 +141,7 @@ class Registry(Reading):
         public = key.public if isinstance(key, Key) else as_bytes(key, "the key")
         if len(public) != 32:
             raise InputError("a public key has 32 bytes: Key.public, or public_key_from_text")
-        keys = [*name_leaves(public), _REGISTRY_LEAF]
+        keys = [*name_leaves(public), REGISTRY_LEAF]
         state = (await self._read(keys, await self._known_height(), 0, _BLOCK_WAIT_S)).state
         place = (state.header.height, state.header.time_ms)
         leaves = [leaf for leaf, _ in state.leaves]

@@ -12,6 +12,8 @@ from .trust import Certificate, Header, ProofError, Trust
 
 _EMPTY = bytes(32)
 _MAX_PATH = 256
+# The state key of the setting that makes the ledger open, closed or private.
+REGISTRY_LEAF = b"\0\x0f\2"
 
 
 def kv_key(key: bytes) -> bytes:

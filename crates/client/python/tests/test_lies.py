@@ -16,6 +16,7 @@ import pytest
 from conftest import Net
 
 from quorate_client import (
+    AsyncClient,
     BlocksError,
     Client,
     ClientError,
@@ -291,3 +292,39 @@ def test_a_lone_gateway_cannot_postdate_transactions(net: Net) -> None:
 
     with lying(gateways(net)[0], "GetStatus", next_year) as liar, connect(net, endpoints=[liar.address]) as client:
         assert client.sign([]).transaction.valid_until_ms < (time.time() + 3_600) * 1_000
+
+
+def _far_ahead(block: Any) -> None:
+    block.header.height += 1_000_000
+    block.ClearField("certificate")
+
+
+@pytest.mark.parametrize("lie", ["invented", "old"])
+def test_one_gateway_does_not_decide_which_block_is_the_newest(net: Net, lie: str) -> None:
+    honest, *others = gateways(net)
+    with connect(net) as client:
+        client.put("newest", "first")
+        change = _far_ahead if lie == "invented" else _replay(honest_answer(honest, "GetBlock"))
+        height = client.put("newest", "before").height
+        with lying(honest, "GetBlock", change) as liar, connect(net, endpoints=[liar.address, *others]) as reader:
+            changes = reader.watch("newest")
+            newest = reader.block().header
+            assert height <= newest.height < 1_000_000
+            assert newest.hash == client.block(newest.height).header.hash
+            client.put("newest", "after")
+            assert next(changes)[1].value == b"after"
+
+
+def test_an_only_gateway_cannot_make_a_watch_skip_blocks(net: Net) -> None:
+    async def first_value(address: str) -> bytes | None:
+        async with await AsyncClient.connect(
+            net.directory / "genesis.toml", key=net.directory / "keys/client.pem", endpoints=[address]
+        ) as client:
+            await client.put("other", "key")
+            changes = client.watch("skipped")
+            await changes.begin()
+            await client.put("skipped", "seen")
+            return (await asyncio.wait_for(anext(changes), 30))[1].value
+
+    with lying(gateways(net)[0], "GetBlock", _far_ahead) as liar:
+        assert asyncio.run(first_value(liar.address)) == b"seen"

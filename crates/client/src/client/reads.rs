@@ -5,10 +5,14 @@ use crate::checks::check_keys;
 use crate::error::ClientError;
 use crate::read::{
     Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry,
-    VerifiedBlock, read_all_keys, read_block, read_index, read_keys, read_local, read_topic,
+    VerifiedBlock, read_all_keys, read_block, read_block_with, read_index, read_keys, read_local, read_topic,
 };
 use quorate_api::v1;
 use quorate_types::StateKey;
+use std::time::Duration;
+
+/// How long the client waits for a quorum to say which block is the newest, if it can do without.
+const QUORUM_WAIT: Duration = Duration::from_secs(2);
 
 impl Client {
     /// Reads from the state of the first gateway that answers. The answer is not proven: the
@@ -138,13 +142,23 @@ impl Client {
     }
 
     /// Reads one block, and checks its transactions and results against its header. If `height` is
-    /// 0, reads the newest block. The header is proven only if the result has a
-    /// [`certificate`](VerifiedBlock::certificate).
+    /// 0, reads the newest block, which includes every write that was acknowledged before this
+    /// call. If no quorum answers, that is the block that one gateway calls the newest. The header is
+    /// proven only if the result has a [`certificate`](VerifiedBlock::certificate).
     ///
     /// # Errors
     /// If no gateway has the block, or no answer verifies.
     pub async fn block(&self, height: u64) -> Result<VerifiedBlock, ClientError> {
-        self.in_time(read_block(&self.pool, height)).await
+        let read = async {
+            if height == 0 {
+                let hasty = self.with_timeout(QUORUM_WAIT.min(self.timeout / 2));
+                if let Ok(current) = hasty.read_current(&[StateKey::Registry]).await {
+                    return read_block_with(&self.pool, &current.state.header).await;
+                }
+            }
+            read_block(&self.pool, height).await
+        };
+        self.in_time(read).await
     }
 
     /// Streams every block, beginning with the one at height `from`. To stream the whole ledger,

@@ -155,10 +155,26 @@ impl VerifiedBlock {
 /// Reads the block at `height` from the first gateway that sends a valid answer. If `height` is 0,
 /// reads the newest block.
 pub(crate) async fn read_block(pool: &Pool, height: u64) -> Result<VerifiedBlock, ClientError> {
+    read_fitting(pool, height, |_| true).await
+}
+
+/// Reads the block whose `header` is proven already.
+pub(crate) async fn read_block_with(pool: &Pool, header: &Header) -> Result<VerifiedBlock, ClientError> {
+    read_fitting(pool, header.height.get(), |found| found == header).await
+}
+
+async fn read_fitting(
+    pool: &Pool,
+    height: u64,
+    fits: impl Fn(&Header) -> bool,
+) -> Result<VerifiedBlock, ClientError> {
     let ask = |mut api: Api| async move {
         api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await
     };
-    let check = |wire| VerifiedBlock::from_wire(pool, wire, height);
+    let check = |wire| {
+        let block = VerifiedBlock::from_wire(pool, wire, height)?;
+        if fits(&block.header) { Ok(block) } else { Err("it is not the certified block".to_owned()) }
+    };
     let (_, block) =
         pool.first_valid(&pool.proven_delay, ask, |wire: &v1::Block| wire.header.as_ref(), check).await?;
     Ok(block)
