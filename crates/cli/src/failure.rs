@@ -15,6 +15,7 @@ use quorate_node::config::ConfigError;
 use quorate_types::ErrorCode;
 use serde_json::json;
 pub(crate) use silence::is_silence;
+use silence::was_closed;
 use std::net::SocketAddr;
 
 /// Why a command failed. Each error code has default texts for `what`, `why` and `fix`. The default
@@ -304,6 +305,9 @@ impl From<NodeError> for Failure {
 pub(crate) fn unreachable_fix(why: &str) -> &'static str {
     tls_fix(why).unwrap_or(if why.contains(quorate_node::WAITS_TO_JOIN) {
         "ask a member; to see what that node lacks, run on its machine: quorate node status --dir DIR"
+    } else if is_silence(why) && was_closed(why) {
+        "if the port is forwarded, start the node behind it: quorate node run; otherwise check the address \
+         and its scheme, http:// or https://"
     } else if is_silence(why) {
         "check the addresses, and start the replicas: quorate node run"
     } else {

@@ -47,3 +47,19 @@ fn a_stranger_to_a_private_ledger_learns_who_is_down_and_what_stays_unseen() {
         change["what"] == "node1 gets other keys" && change["effective_from"] == 129
     });
 }
+
+#[test]
+fn a_forwarded_port_whose_node_is_down_refuses_nobody() {
+    let place = Place::beside_others(248);
+    place.new_testnet(&[]);
+    place.succeed(&["tls", "new", "--host", "127.0.0.1", "--out", "node"]);
+    let forwarder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = forwarder.local_addr().unwrap();
+    std::thread::spawn(move || forwarder.incoming().for_each(drop));
+    for scheme in ["http", "https"] {
+        let url = format!("{scheme}://{address}");
+        let status = ["--genesis", "net/genesis.toml", "--tls-trust", "ca.pem", "-e", &url, "status"];
+        let said = printed(&place.run(&status));
+        assert!(said.contains("Q0501") && said.contains("quorate node run"), "{said}");
+    }
+}

@@ -12,11 +12,21 @@ const SILENCE: [&str; 7] = [
     "this node is stopping",
 ];
 
+/// What the client says if a connection ends without an answer. A port forwarder, such as Docker's,
+/// accepts connections for a node that is down, and closes them.
+const CLOSED: [&str; 3] = ["connection closed", "connection reset", "broken pipe"];
+
+/// Whether a gateway in `why` has closed the connection, and nothing points to TLS as the cause.
+pub(crate) fn was_closed(why: &str) -> bool {
+    let is_closed = |one: &str| CLOSED.iter().any(|words| one.to_lowercase().contains(words));
+    why.split("; http").any(|one| is_closed(one) && super::tls_fix(one).is_none())
+}
+
 /// Whether `why`, the error of one or several gateways, says that nothing answered. Any other error
 /// shows that something listens at the address: it may want TLS, a certificate or a key, or have too
 /// many clients.
 pub(crate) fn is_silence(why: &str) -> bool {
-    why.split("; http").all(|one| SILENCE.iter().any(|words| one.contains(words)))
+    why.split("; http").all(|one| was_closed(one) || SILENCE.iter().any(|words| one.contains(words)))
 }
 
 #[cfg(test)]

@@ -85,11 +85,23 @@ impl Connector {
         let host = self.gateway.host().unwrap_or_default().trim_matches(['[', ']']);
         let shake = TlsConnector::from(config).connect(ServerName::try_from(host.to_owned())?, tcp);
         let too_slow = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake got no answer");
-        let tls = tokio::time::timeout(TLS_TIMEOUT, shake).await.map_err(too_slow)??;
+        let tls = tokio::time::timeout(TLS_TIMEOUT, shake).await.map_err(too_slow)?.map_err(unanswered)?;
         if tls.get_ref().1.alpn_protocol() != Some(b"h2") {
             return Err("the server does not offer HTTP/2, which gRPC needs".into());
         }
         Ok(Box::new(tls))
+    }
+}
+
+/// Says so if a TLS handshake ended without an alert. A node gives a reason when it refuses a client,
+/// but a port forwarder whose node is down just closes the connection.
+fn unanswered(error: io::Error) -> io::Error {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    match error.kind() {
+        BrokenPipe | ConnectionReset | UnexpectedEof => {
+            io::Error::other("the TLS handshake got no answer: connection closed")
+        }
+        _ => error,
     }
 }
 
