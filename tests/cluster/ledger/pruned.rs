@@ -57,6 +57,9 @@ fn reads_name_pruned_blocks_while_a_replica_is_down() {
         assert_eq!(net.fail(arguments, 3)["code"], "Q0509", "{arguments:?}");
     }
     assert_eq!(net.fail(&["block", "show", "100000"], 3)["code"], "Q0506");
+    let kept = net.json(&["block", "list", "--limit", "1000"]);
+    let heights = Vec::from_iter(kept["blocks"].as_array().unwrap().iter().map(|one| one["height"].as_u64()));
+    assert!(heights[0] > Some(1) && heights.is_sorted() && kept["more"] == false, "{kept}");
 
     // A watch warns only if a key may have expired and left the state.
     let watch = || {

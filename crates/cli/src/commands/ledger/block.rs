@@ -96,8 +96,18 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     let begins_there = from.is_some();
     let from = from.unwrap_or_else(|| newest.saturating_sub(limit.saturating_sub(1))).max(1);
     let (mut documents, mut rows, mut names) = (Vec::new(), Vec::new(), KeyNames::default());
-    for height in (from..=newest).take(usize::try_from(limit).unwrap_or(usize::MAX)) {
-        let block = client.block(height).await?;
+    let mut rest = further(from, begins_there, limit, newest);
+    let count = newest.saturating_add(1).saturating_sub(from).min(limit);
+    // A list of the newest blocks is read backwards, so that it can end where the kept blocks end.
+    for height in (0..count).map(|step| if begins_there { from + step } else { newest - step }) {
+        let block = match client.block(height).await {
+            Err(error) if error.is_pruned() && !begins_there && height < newest => {
+                context.output.note(format!("no reachable gateway has the blocks before {}", height + 1));
+                rest = None;
+                break;
+            }
+            block => block?,
+        };
         if context.output.is_json() {
             names.add(client, senders(&block)).await;
         }
@@ -110,8 +120,11 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
             signers(client, &block).join(","),
         ]);
     }
+    if !begins_there {
+        documents.reverse();
+        rows.reverse();
+    }
     let mut document = json!({ "schema": "quorate.block.list.v1", "blocks": documents });
-    let rest = further(from, begins_there, limit, newest);
     tell_rest(context, &mut document, "--from-block", rest.map(|height| (json!(height), height.to_string())));
     context.output.table(&document, &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
     Ok(())
