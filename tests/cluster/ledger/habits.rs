@@ -67,6 +67,8 @@ fn every_write_takes_a_fence(net: &Net<'_>) {
     drop(holder.stdin.take());
     assert!(holder.wait().unwrap().success());
     assert_eq!(net.json(&["lease", "list"])["leases"], json!([]));
+    let free = net.fail(&["lease", "end", "job/1"], 4)["fix"].to_string();
+    assert!(free.contains("lease list") && !free.contains("member list"), "{free}");
 
     let schema = jsonschema::validator_for(&net.json(&["schema", "transaction"])).unwrap();
     let guard = |fence: Value| json!({ "operations": [{ "guard": { "name": "job/1", "fence": fence } }] });

@@ -86,6 +86,9 @@ pub(super) async fn revoke(context: &Context, name: String) -> Result {
             true => failure
                 .what("only an operator can end a lease")
                 .fix("or stop the process that holds the lock; to find it: quorate lease list"),
+            false if failure.sentence().contains("no client has a lease") => {
+                failure.only_fix("check the name; to list the locks that are held: quorate lease list")
+            }
             false => failure,
         }
     })
