@@ -11,7 +11,7 @@ use quorate_api::v1;
 use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::KvScan;
 use quorate_ledger::Snapshot;
-use quorate_types::{Lease, StateKey};
+use quorate_types::{Lease, LedgerTime, StateKey};
 use serde_json::{Value, json};
 use std::io;
 use std::time::Instant;
@@ -67,24 +67,45 @@ fn page(state: &Snapshot, list: &List, mut page: v1::ReadLocalResponse) -> io::R
 }
 
 fn add_leases(state: &Snapshot, scan: &KvScan, page: &mut v1::ReadLocalResponse) -> io::Result<()> {
-    let kind = StateKey::Lease(&[]).to_bytes();
-    let from = scan.after.as_ref().map(|after| [&kind, &after[..], &[0]].concat()).unwrap_or_default();
-    let leaves = state.tree.leaves(&StateKey::Lease(&scan.prefix).to_bytes(), &from);
-    let mut last = Vec::new();
-    page.more = Some(false);
-    for (examined, leaf) in leaves.enumerate() {
-        if examined == EXAMINED_LEASES || page.entries.len() == max_entries(scan.limit) {
-            (page.more, page.next) = (Some(true), last);
-            break;
-        }
-        let (mut key, value) = leaf?;
-        last = key.split_off(kind.len());
-        if let Some(lease) = Lease::from_bytes(&value).ok().filter(|lease| lease.holds_at(state.time)) {
-            let (key, expires_ms) = (last.clone(), Some(lease.expires.0));
-            page.entries.push(v1::KvEntry { key, value, expires_ms, ..v1::KvEntry::default() });
-        }
-    }
+    let found = leases(state, &scan.prefix, scan.after.as_deref(), max_entries(scan.limit), state.time)?;
+    let entry = |(key, lease): (Vec<u8>, Lease)| {
+        let (value, expires_ms) = (lease.to_bytes(), Some(lease.expires.0));
+        v1::KvEntry { key, value, expires_ms, ..v1::KvEntry::default() }
+    };
+    page.entries = found.held.into_iter().map(entry).collect();
+    (page.more, page.next) = (Some(found.next.is_some()), found.next.unwrap_or_default());
     Ok(())
+}
+
+/// One page of leases.
+pub(crate) struct LeasePage {
+    pub(crate) held: Vec<(Vec<u8>, Lease)>,
+    /// The name after which the list goes on.
+    pub(crate) next: Option<Vec<u8>>,
+}
+
+/// Returns up to `limit` leases that hold at `now`. Ended leases stay in the state until writes sweep
+/// them away, so the number of examined leaves has a limit too.
+pub(crate) fn leases(
+    state: &Snapshot,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+    limit: usize,
+    now: LedgerTime,
+) -> io::Result<LeasePage> {
+    let kind = StateKey::Lease(&[]).to_bytes();
+    let from = after.map(|after| [&kind, after, &[0]].concat()).unwrap_or_default();
+    let (mut held, mut last) = (Vec::new(), Vec::new());
+    for (examined, leaf) in state.tree.leaves(&[&kind, prefix].concat(), &from).enumerate() {
+        let (mut key, leaf) = leaf?;
+        let lease = Lease::from_bytes(&leaf).ok().filter(|lease| lease.holds_at(now));
+        if examined == EXAMINED_LEASES || (lease.is_some() && held.len() == limit) {
+            return Ok(LeasePage { held, next: Some(last) });
+        }
+        last = key.split_off(kind.len());
+        held.extend(lease.map(|lease| (last.clone(), lease)));
+    }
+    Ok(LeasePage { held, next: None })
 }
 
 /// Describes `list` for the access log.

@@ -7,16 +7,16 @@ use super::lists::{ListOf, page_after};
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Bytes;
 use crate::api::access_log;
+use crate::api::lists::{self, LeasePage};
 use crate::api::reads::max_entries;
 use crate::api::service::Service;
 use crate::pipeline::shared::wall_millis;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use quorate_ledger::{KvScan, Snapshot};
+use quorate_ledger::Snapshot;
 use quorate_types::{LedgerTime, StateKey};
 use serde::Serialize;
 use serde_json::json;
-use std::io;
 use utoipa::ToSchema;
 
 /// A granted lease.
@@ -110,36 +110,14 @@ pub(super) async fn leases(
     let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
     access_log::reads(|| json!({ "locks": access_log::text(&prefix) }));
     let read = freshness.slowly(&service, move |service, state| {
-        let page = scan(state, &prefix, after.as_deref(), max_entries(asked.limit));
-        let ((leases, last), height) = (service.or_stop(page)?, state.height.get());
+        let page = lists::leases(state, &prefix, after.as_deref(), max_entries(asked.limit), now(state));
+        let (LeasePage { held, next: last }, height) = (service.or_stop(page)?, state.height.get());
+        let named =
+            |(name, lease): (Vec<u8>, _)| NamedLease { name: name.into(), lease: Some(Lease::from(lease)) };
+        let leases = held.into_iter().map(named).collect();
         let paging = freshness.page(asked.first_height, height);
         let next = last.map(|last| paging.next(page_after("/v1/leases", &prefix, &last, asked.limit)));
         Ok(Json(Leases { height, moved: paging.has_moved, leases, next }).into_response())
     });
     read.await
-}
-
-/// Returns up to `limit` leases, and the name after which the list goes on. Ended leases stay in
-/// the state until writes sweep them away, so the number of examined leaves has a limit too.
-fn scan(
-    state: &Snapshot,
-    prefix: &[u8],
-    after: Option<&[u8]>,
-    limit: usize,
-) -> io::Result<(Vec<NamedLease>, Option<Vec<u8>>)> {
-    let kind = StateKey::Lease(&[]).to_bytes();
-    let from = after.map(|after| [&kind, after, &[0]].concat()).unwrap_or_default();
-    let (now, mut found, mut last) = (now(state), Vec::new(), Vec::new());
-    for (examined, leaf) in state.tree.leaves(&[&kind, prefix].concat(), &from).enumerate() {
-        let (mut key, leaf) = leaf?;
-        let lease = held(&leaf, now);
-        if examined == KvScan::KEYS || (lease.is_some() && found.len() == limit) {
-            return Ok((found, Some(last)));
-        }
-        last = key.split_off(kind.len());
-        if lease.is_some() {
-            found.push(NamedLease { name: last.clone().into(), lease });
-        }
-    }
-    Ok((found, None))
 }
