@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import subprocess
 import time
 from collections.abc import Awaitable, Callable
 from itertools import islice, takewhile
@@ -202,8 +203,8 @@ def test_one_liar_can_neither_hide_nor_invent_an_expiry(net: Net) -> None:
 def test_a_watch_can_begin_before_the_first_block(net: Net, tmp_path: Path) -> None:
     Net(tmp_path, net.program).run("testnet", "new", "new", "--base-port", "0", "-n", "1", "--allow-crash-only")
     net = Net(tmp_path / "new", net.program)
-    # Without `--only`, the command would commit a transaction.
-    net.run("testnet", "up", "--detach", "--only", "0")
+    # `testnet up` would commit a transaction.
+    node = subprocess.Popen([net.program, "node", "run", "--dir", net.directory / "node0"], stderr=subprocess.DEVNULL)
     try:
         end = time.monotonic() + 60
         while True:
@@ -217,4 +218,5 @@ def test_a_watch_can_begin_before_the_first_block(net: Net, tmp_path: Path) -> N
             client.put("a", "1").committed()
             assert next(changes)[1].key == b"a"
     finally:
-        net.run("testnet", "down")
+        node.terminate()
+        node.wait()
