@@ -281,6 +281,10 @@ impl Reader {
         if row.filled().take(1).chain([name]).any(|column| may_be_comment(row.cell(column))) {
             return Err("it begins like a comment; add a client with such a name by itself".to_owned());
         }
+        let is_words = |remark: &str| !remark.starts_with(|letter: char| letter.is_ascii_digit());
+        if row.cells[..key].iter().any(|cell| comment(cell).is_some_and(is_words)) {
+            return Err("a column before its key begins like a comment".to_owned());
+        }
         if let Some(headings) = &self.headings {
             headings.check_state(row, [name, key])?;
         }

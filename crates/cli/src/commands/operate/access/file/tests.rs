@@ -201,6 +201,7 @@ fn a_row_in_doubt_is_refused() {
         ("?# former,K3", 1, "comment"),
         ("sep=|\n,# former|K3", 2, "comment"),
         ("REM former,K3", 1, "comment"),
+        ("no,remark,name,key\n2,# old,former,K3", 2, "comment"),
         ("/*\nformer,K3\n*/", 1, "comment"),
         ("# old,K1,\"a\nformer,K3\n\"", 1, "enclose a later line"),
         ("shop,#K1", 1, "no column of its own"),
