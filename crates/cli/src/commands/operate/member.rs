@@ -259,7 +259,7 @@ async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result 
                 "{left} members would remain, and cannot tolerate f={faults} faulty: that takes {needed}"
             ))
             .fix(format!("let a new member take the seat: quorate member add REQUEST --replace {name}"));
-        match possible > 0 || client.trust().genesis().allow_crash_only {
+        match possible > 0 || (left > 0 && client.trust().genesis().allow_crash_only) {
             true => failure
                 .fix(format!("or tolerate fewer faults: quorate member remove {name} --faults {possible}")),
             false => failure,
