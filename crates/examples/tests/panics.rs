@@ -6,6 +6,8 @@
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
 use serde_json::Value;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, ExitCode, Output};
 use std::sync::Arc;
@@ -67,6 +69,17 @@ fn until_all_vote(net: &Path) {
     }
 }
 
+/// Reads the current value of the application's `key` from node0.
+fn over_http(net: &Path, key: &str) -> Value {
+    let status: Value = serde_json::from_slice(&run(net, &["-o", "json", "status"]).stdout).unwrap();
+    let address = status["nodes"][0]["api"].as_str().unwrap().trim_start_matches("http://");
+    let (mut node, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
+    node.write_all(format!("GET /v1/app/{key}?read=current&wait_ms=30000 HTTP/1.0\r\n\r\n").as_bytes())
+        .unwrap();
+    node.read_to_string(&mut answer).unwrap();
+    serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
+}
+
 /// Stops the replicas, and checks that their ledgers are equal. Also replays one replica's blocks,
 /// and checks that the replay produces the same headers.
 fn check_ledgers(net: &Path) {
@@ -99,6 +112,8 @@ fn a_panic_fails_one_transaction_on_every_replica() {
         succeed(&net, &["testnet", "restart", "1"]);
         until_all_vote(&net);
     }
+    panics();
+    assert_eq!(over_http(&net, "last")["value"], "abc", "the write before the panic is undone");
     check_ledgers(&net);
     let log = std::fs::read_to_string(net.join("node2/node.log")).unwrap();
     assert!(log.contains("application_panicked"), "{log}");
