@@ -72,7 +72,7 @@ fn main() -> ExitCode {
         std::thread::sleep(Duration::from_millis(100));
     }
     let warned = String::from_utf8(net.run("status").stderr).unwrap();
-    assert!(warned.contains("version 9: quorate rules raise --application veteran"), "{warned}");
+    assert!(warned.contains("version 9: quorate rules propose --application veteran"), "{warned}");
 
     // One approval of each operator covers two steps.
     net.succeed("rules propose --application veteran --to 3");
