@@ -42,7 +42,7 @@ pub(super) struct Page {
     wait_ms: Option<u32>,
     /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
     #[serde(default)]
-    #[param(value_type = i64, minimum = 0)]
+    #[param(value_type = i64, format = "uint64", minimum = 0)]
     first_height: Option<u64>,
 }
 

@@ -105,7 +105,7 @@ pub(super) struct ListOf {
     wait_ms: Option<u32>,
     /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
     #[serde(default)]
-    #[param(value_type = i64, minimum = 0)]
+    #[param(value_type = i64, format = "uint64", minimum = 0)]
     pub(super) first_height: Option<u64>,
 }
 
@@ -211,6 +211,7 @@ pub(super) async fn topics(
 pub(super) struct EntriesOf {
     /// The index of the first entry in the answer. The first entry of a topic has index 0.
     #[serde(default)]
+    #[param(format = "uint64")]
     from: u64,
     /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
     /// 3 MiB. If there are more entries, the answer's field `next` has the path of the next page.
@@ -234,7 +235,7 @@ pub(super) struct EntriesOf {
     wait_ms: Option<u32>,
     /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
     #[serde(default)]
-    #[param(value_type = i64, minimum = 0)]
+    #[param(value_type = i64, format = "uint64", minimum = 0)]
     first_height: Option<u64>,
 }
 
