@@ -4,7 +4,7 @@
 use crate::v1;
 use quorate_crypto::sparse::Terminal;
 use quorate_crypto::{MerklePath, SparsePath};
-use quorate_proof::{ProvenLeaf, ProvenState, Receipt};
+use quorate_proof::{ProvenLeaf, ProvenState, ReadMark, Receipt};
 use quorate_types::{
     BlockCertificate, CertificateKind, Digest, Epoch, Handover, Header, LedgerId, LedgerTime, MemberSet,
     Number, PublicKey, ReplicaId, Seq, SessionId, Signature, SignedTransaction, Transaction,
@@ -160,6 +160,19 @@ pub fn handover_from(wire: &v1::Handover) -> Result<Handover, Malformed> {
         header: header_from(wire.header.as_ref().ok_or(Malformed("header"))?)?,
         certificate: certificate_from(wire.certificate.as_ref().ok_or(Malformed("certificate"))?)?,
         next: MemberSet::from_bytes(&wire.next_members).map_err(|_| Malformed("next_members"))?,
+    })
+}
+
+/// Reads a READ-MARK (X1).
+///
+/// # Errors
+/// If a field is malformed.
+pub fn mark_from(wire: &v1::Mark) -> Result<ReadMark, Malformed> {
+    Ok(ReadMark {
+        epoch: Epoch::new(wire.epoch),
+        member: ReplicaId::new(u16::try_from(wire.member).map_err(|_| Malformed("member"))?),
+        executed: Seq::new(wire.executed),
+        signature: Signature(array(&wire.signature, "signature")?),
     })
 }
 

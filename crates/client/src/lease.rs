@@ -83,20 +83,24 @@ impl LeaseError {
 
     /// Whether another attempt may succeed, for example once the ledger has a quorum again.
     pub fn is_temporary(&self) -> bool {
+        !matches!(self, Self::Client(ClientError::Closed)) && Self::is_temporary_code(self.code())
+    }
+
+    /// Whether a request for a lease that failed with `code` may succeed if it is retried.
+    pub fn is_temporary_code(code: ErrorCode) -> bool {
         use ErrorCode as E;
-        !matches!(self, Self::Client(ClientError::Closed))
-            && matches!(
-                self.code(),
-                E::Unknown
-                    | E::Busy
-                    | E::NotReady
-                    | E::Unreachable
-                    | E::Indexing
-                    | E::Pruned
-                    | E::Expired
-                    | E::Superseded
-                    | E::NumberOutsideWindow
-            )
+        matches!(
+            code,
+            E::Unknown
+                | E::Busy
+                | E::NotReady
+                | E::Unreachable
+                | E::Indexing
+                | E::Pruned
+                | E::Expired
+                | E::Superseded
+                | E::NumberOutsideWindow
+        )
     }
 }
 

@@ -14,9 +14,9 @@ use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Pool, straggler_wait};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::v1;
+use quorate_api::{mark_from, v1};
 use quorate_proof::{Nonce, ReadIndex, ReadMark};
-use quorate_types::{Epoch, ReplicaId, Seq, Signature, StateKey};
+use quorate_types::{Seq, StateKey};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -185,12 +185,7 @@ async fn ask_mark(pool: &Pool, gateway: &Gateway, nonce: Nonce) -> Option<ReadMa
     let ask = |mut api: Api| async move { api.get_mark(v1::GetMarkRequest { nonce: nonce.to_vec() }).await };
     let mark = gateway.ask(MARK_TIMEOUT, ask).await.ok()?;
     pool.trust.learn(&mut gateway.api(), mark.epoch).await;
-    Some(ReadMark {
-        epoch: Epoch::new(mark.epoch),
-        member: ReplicaId::new(u16::try_from(mark.member).ok()?),
-        executed: Seq::new(mark.executed),
-        signature: Signature(mark.signature.try_into().ok()?),
-    })
+    mark_from(&mark).ok()
 }
 
 #[cfg(test)]

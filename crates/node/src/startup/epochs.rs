@@ -24,6 +24,8 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tonic::transport::Channel;
+use tonic::{Response, Status};
 
 /// How often this node polls a gateway while too few members are connected to form a quorum.
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
@@ -89,22 +91,29 @@ fn refusal(config: &FileConfig) -> Option<String> {
     verifier.verify_client_cert(own, intermediates, UnixTime::now()).err().map(|error| error.to_string())
 }
 
+/// Makes one call over a new connection to `gateway`. On failure, returns the reason.
+pub(super) async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
+    gateway: &str,
+    tls: &Tls,
+    timeout: Duration,
+    ask: impl FnOnce(LedgerClient<Channel>) -> F,
+) -> Result<T, String> {
+    let (_, endpoint) = endpoint(gateway, tls).map_err(|error| error.to_string())?;
+    let answer = async {
+        let channel = endpoint.connect().await.map_err(|error| causes(&error))?;
+        let answer = ask(LedgerClient::new(channel)).await;
+        answer.map_err(|status| status.source().map_or_else(|| status.message().to_owned(), causes))
+    };
+    Ok(tokio::time::timeout(timeout, answer).await.map_err(|_| "no answer")??.into_inner())
+}
+
 /// Asks `gateway` for all handovers, starting from the newest epoch that `trust` knows. Stores new
 /// handovers durably, and returns whether there were any.
 async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> Result<bool, String> {
-    let (_, endpoint) = endpoint(gateway, tls).map_err(|error| error.to_string())?;
     let request = v1::GetHandoversRequest { from_epoch: trust.members().epoch().get() };
-    let answer = async {
-        let channel = endpoint.connect().await.map_err(|error| causes(&error))?;
-        LedgerClient::new(channel)
-            .get_handovers(request)
-            .await
-            .map_err(|status| status.source().map_or_else(|| status.message().to_owned(), causes))
-    };
-    let answer =
-        tokio::time::timeout(GATEWAY_TIMEOUT, answer).await.map_err(|_| "no answer".to_owned())??;
-    let handovers: Result<Vec<Handover>, _> =
-        answer.into_inner().handovers.iter().map(handover_from).collect();
+    let ask = |mut api: LedgerClient<Channel>| async move { api.get_handovers(request).await };
+    let answer = call(gateway, tls, GATEWAY_TIMEOUT, ask).await?;
+    let handovers: Result<Vec<Handover>, _> = answer.handovers.iter().map(handover_from).collect();
     keep_valid(trust, &handovers.map_err(|error| error.to_string())?, directory)
 }
 

@@ -5,15 +5,13 @@
 //! and covers a new nonce, so no gateway can answer for another member, or replay an old answer.
 
 use crate::config::FileConfig;
-use crate::startup::epochs::{gateways, tls};
+use crate::startup::epochs::{call, gateways, tls};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::v1::ledger_client::LedgerClient;
-use quorate_api::{Tls, causes, endpoint, v1};
+use quorate_api::{Tls, mark_from, v1};
 use quorate_proof::{Nonce, ReadMark, TrustRoot};
-use quorate_types::{Epoch, ReplicaId, Seq, Signature};
+use quorate_types::Seq;
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::time::Duration;
 
 /// How long a member may take to answer.
@@ -57,20 +55,9 @@ fn confirmed(mut heights: Vec<Seq>, faults: u16) -> Seq {
 }
 
 async fn mark(gateway: &str, tls: &Tls, nonce: Nonce) -> Result<ReadMark, String> {
-    let (_, endpoint) = endpoint(gateway, tls).map_err(|error| error.to_string())?;
-    let answer = async {
-        let channel = endpoint.connect().await.map_err(|error| causes(&error))?;
-        let answer = LedgerClient::new(channel).get_mark(v1::GetMarkRequest { nonce: nonce.to_vec() }).await;
-        answer.map_err(|status| status.source().map_or_else(|| status.message().to_owned(), causes))
-    };
-    let mark = tokio::time::timeout(MARK_TIMEOUT, answer).await.map_err(|_| "no answer")??.into_inner();
-    let malformed = "the answer is malformed";
-    Ok(ReadMark {
-        epoch: Epoch::new(mark.epoch),
-        member: ReplicaId::new(mark.member.try_into().map_err(|_| malformed)?),
-        executed: Seq::new(mark.executed),
-        signature: Signature(mark.signature.try_into().map_err(|_| malformed)?),
-    })
+    let request = v1::GetMarkRequest { nonce: nonce.to_vec() };
+    let mark = call(gateway, tls, MARK_TIMEOUT, |mut api| async move { api.get_mark(request).await }).await?;
+    mark_from(&mark).map_err(|_| "the answer is malformed".to_owned())
 }
 
 #[cfg(test)]

@@ -208,7 +208,7 @@ fn failure(error: LeaseError) -> Failure {
         LeaseError::Duration { .. } => Failure::input("--ttl is too short or too long", error.to_string())
             .fix("choose another --ttl, such as 15s"),
         LeaseError::Undecided(outcome) => match outcome.code().unwrap_or(ErrorCode::Unknown) {
-            code if is_temporary(code) => Failure::new(code).fix("try again"),
+            code if LeaseError::is_temporary_code(code) => Failure::new(code).fix("try again"),
             code => Failure::new(code),
         }
         .what("the ledger did not decide who holds the lock")
@@ -300,7 +300,7 @@ fn candidate(client: &Client, hold: &Hold, about: &str) -> Result<Candidate> {
 /// client for good, for example because its key was revoked.
 async fn give_back(candidate: &Candidate) -> Option<String> {
     let error = tokio::time::timeout(GIVE_BACK_LIMIT, candidate.give_back()).await.ok()?.err()?;
-    (!is_temporary(error.code())).then(|| failure(error).sentence())
+    (!LeaseError::is_temporary_code(error.code())).then(|| failure(error).sentence())
 }
 
 /// Waits until this process holds a lease with enough time left to start the command.
@@ -352,7 +352,7 @@ async fn acquire(
             }
             Err(error) => {
                 let failure = failure(error);
-                if hold.no_wait || !is_temporary(failure.code) {
+                if hold.no_wait || !LeaseError::is_temporary_code(failure.code) {
                     return Err(failure);
                 }
                 // The error is temporary, so wait and retry. For example, the ledger may lack a
@@ -367,23 +367,6 @@ async fn acquire(
             }
         }
     }
-}
-
-/// Whether a request that failed with `code` may succeed if it is retried.
-fn is_temporary(code: ErrorCode) -> bool {
-    use ErrorCode as E;
-    matches!(
-        code,
-        E::Unknown
-            | E::Busy
-            | E::NotReady
-            | E::Unreachable
-            | E::Indexing
-            | E::Pruned
-            | E::Expired
-            | E::Superseded
-            | E::NumberOutsideWindow
-    )
 }
 
 /// Whether `signal` counts as a request to exit.

@@ -28,6 +28,8 @@ use quorate_types::{
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
+const AFTER_THE_EPOCH: &str = "try again once the next epoch has begun; to see when: quorate member list";
+
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
     /// List the members, the number of tolerated faults, and the proposed changes
@@ -162,9 +164,7 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
             "the node's statement that it is ready is too old: approve again. If you passed it with \
              --ready, get a new one: quorate member ready --dir DIR",
         ),
-        Governance::Propose { .. } if failure.is_why(Refusal::ChangePending) => {
-            failure.fix("try again once the next epoch has begun; to see when: quorate member list")
-        }
+        Governance::Propose { .. } if failure.is_why(Refusal::ChangePending) => failure.fix(AFTER_THE_EPOCH),
         _ => failure,
     })
 }
@@ -248,9 +248,7 @@ async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result 
             return failure;
         }
         if known.next.is_some() {
-            return failure
-                .why(Refusal::ChangePending.to_string())
-                .fix("try again once the next epoch has begun; to see when: quorate member list");
+            return failure.why(Refusal::ChangePending.to_string()).fix(AFTER_THE_EPOCH);
         }
         let (name, needed, possible) = (word(&name), 3 * usize::from(faults) + 1, left.saturating_sub(1) / 3);
         let failure = failure

@@ -76,7 +76,7 @@ pub(crate) fn keys(approvals: &[Approval]) -> Vec<PublicKey> {
 }
 
 /// Whether `key` made `signature` over `message`.
-pub(super) fn is_signed(key: PublicKey, message: Vec<u8>, signature: Signature) -> bool {
+pub(crate) fn is_signed(key: PublicKey, message: Vec<u8>, signature: Signature) -> bool {
     Ed25519Verifier.verify(&[Claim::new(key, message, signature, Rule::Strict)]) == [true]
 }
 

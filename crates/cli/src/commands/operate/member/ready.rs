@@ -4,9 +4,10 @@
 use super::store;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::raising::climb;
 use crate::names::word;
 use quorate_client::{Client, ErrorCode, v1};
-use quorate_crypto::{Claim, Ed25519Signer, Ed25519Verifier, Rule, Signer, Verifier};
+use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_node::FileConfig;
 use quorate_storage::directory::has_running_node;
 use quorate_types::{
@@ -255,8 +256,7 @@ pub(super) fn checked(ready: Ready, ledger: &LedgerId, joiner: &Joiner) -> Resul
 }
 
 fn is_signed(ready: &Ready, ledger: &LedgerId) -> bool {
-    let claim = Claim::new(ready.vote, ready.signed_bytes(ledger), ready.signature, Rule::Strict);
-    Ed25519Verifier.verify(&[claim]) == [true]
+    climb::is_signed(ready.vote, ready.signed_bytes(ledger), ready.signature)
 }
 
 /// Returns the answers of the gateways that claim to run on the data directory `store`.
