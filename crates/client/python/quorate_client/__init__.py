@@ -75,6 +75,8 @@ from .transaction import (
 )
 from .trust import Certificate, Handover, Header, MemberSet, ProofError, Trust
 from .values import Guarantee, LocalValue, ProvenValue
+from .writer import AsyncPendingWrite, AsyncWriter, PendingWrite, Writer
+from .written import NotSentError, WriteError, Written
 
 __version__ = "0.1.0"
 
@@ -89,6 +91,8 @@ __all__ = [
     "Append",
     "Appended",
     "AsyncClient",
+    "AsyncPendingWrite",
+    "AsyncWriter",
     "Block",
     "Blocks",
     "BlocksError",
@@ -138,11 +142,13 @@ __all__ = [
     "Member",
     "MemberSet",
     "NotCommittedError",
+    "NotSentError",
     "Operation",
     "Operator",
     "Outcome",
     "Output",
     "PastWrite",
+    "PendingWrite",
     "ProofError",
     "ProvenState",
     "ProvenValue",
@@ -178,5 +184,8 @@ __all__ = [
     "Value",
     "Verified",
     "VerifiedExpiry",
+    "WriteError",
+    "Writer",
+    "Written",
     "__version__",
 ]

@@ -9,11 +9,12 @@ import asyncio
 import contextlib
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
+from weakref import WeakSet
 
 from . import forks
 from .access import Access
@@ -35,6 +36,7 @@ from .gateway import Gateway, NoAnswer
 from .genesis import Genesis
 from .handshake import mistake
 from .history import KeyHistory, TopicHistory
+from .joining import Joiner, is_interrupt
 from .keys import Key, verify_client
 from .lease import Held, lock
 from .outcome import FINAL, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
@@ -57,6 +59,7 @@ from .transaction import (
 )
 from .trust import ProofError, Trust
 from .wire import message, receipt_from, transaction_to
+from .writer import AsyncWriter
 
 _KV = "kv"
 # How long the client waits for an outcome before it also sends the transaction to another gateway.
@@ -119,6 +122,8 @@ class AsyncClient(Registry):
         self.valid_for = 60.0
         # The `time.monotonic()` at which this client last saw one of its transactions executed.
         self._last_used = time.monotonic()
+        self._joiners: WeakSet[Joiner] = WeakSet()
+        self._is_closed = False
 
     @classmethod
     async def connect(
@@ -172,17 +177,34 @@ class AsyncClient(Registry):
             raise
         return client
 
+    async def close(self) -> None:
+        """Waits for the writes of open writers, then closes all connections."""
+        try:
+            await self._close_writers(is_interrupted=False)
+        finally:
+            await super().close()
+
+    async def __aexit__(self, *exception: object) -> None:
+        try:
+            if any(map(is_interrupt, exception)):
+                await self._close_writers(is_interrupted=True)
+        finally:
+            await self.close()
+
     async def disconnect(self) -> None:
         await super().disconnect()
         self._in_flight, self._window = asyncio.Semaphore(_MAX_IN_FLIGHT), self._window.on_another_loop()
 
     # Signing.
 
+    def _now_ms(self) -> int:
+        return max(int((time.time() + self._clock_ahead) * 1_000), self._ledger_ms)
+
     def _build(self, key: Key, data: bytes, session: int, number: int, app: str = _KV) -> Transaction:
         # Start the transaction's validity period at the ledger's time or the local time, whichever
         # is later. The ledger's time never goes back, so it can be ahead of all clocks if the
         # members' clocks were set back.
-        now_ms = max(int((time.time() + self._clock_ahead) * 1_000), self._ledger_ms)
+        now_ms = self._now_ms()
         # The ledger refuses a transaction that expires more than `max-validity` after the ledger's
         # time. That time may be a little behind the local clock. To leave a margin, use at most
         # nine tenths of `max-validity`.
@@ -197,6 +219,10 @@ class AsyncClient(Registry):
 
     def _is_too_large(self, transaction: Transaction) -> bool:
         return len(transaction.signed_bytes()) + _SIGNATURE_BYTES > self._trust.genesis.max_transaction_bytes
+
+    def _empty_size(self) -> int:
+        """The size of a transaction without operations. Raises `ClientError` if this client cannot send operations."""
+        return len(self._build(self._own_key(), self._payload([]), 0, 0).signed_bytes()) + _SIGNATURE_BYTES
 
     def sign(self, operations: Sequence[Operation]) -> SignedTransaction:
         """Signs a transaction with the session's next number.
@@ -516,14 +542,18 @@ class AsyncClient(Registry):
         """
         return await self._execute(*_checked(app, payload), timeout)
 
-    async def _execute(self, app: str, data: bytes, timeout: float | None) -> Outcome:
+    async def _execute(
+        self, app: str, data: bytes, timeout: float | None, on_signed: Callable[[SignedTransaction], None] = lambda signed: None
+    ) -> Outcome:
         # Wait for a turn to send before signing, because signing fixes the transaction's expiry
         # time. Otherwise, if a program starts many calls, the last transactions would expire in the
         # queue.
         async with self._in_flight:
             end = time.monotonic() + (self.timeout if timeout is None else timeout)
             while True:
-                outcome = await self._submit(self._sign(app, data, await self._number()), end - time.monotonic())
+                signed = self._sign(app, data, await self._number())
+                on_signed(signed)
+                outcome = await self._submit(signed, end - time.monotonic())
                 if not isinstance(outcome, (Expired, Superseded)) or time.monotonic() >= end:
                     return outcome
 
@@ -634,6 +664,36 @@ class AsyncClient(Registry):
     async def append(self, topic: str | bytes, entry: str | bytes) -> Outcome:
         """Appends an entry to a topic. The output is the index of the entry."""
         return await self.execute([Append(as_bytes(topic, "the topic's name"), as_bytes(entry, "the entry"))])
+
+    # Writers.
+
+    def writer(self, *, stop_on_failure: bool = False) -> AsyncWriter:
+        """Returns a writer, which joins many writes into few transactions. Use it in a `with` statement.
+
+        Each write takes effect at most once, and the writes to one key or topic take effect in the
+        order of their calls. Writes that share a transaction also share its receipt, which shows
+        the keys and values of all of them.
+
+        stop_on_failure: After the first write that does not commit, send no later write.
+        """
+        return AsyncWriter(self._joiner(stop_on_failure, lambda call: asyncio.get_running_loop().call_soon(call)))
+
+    def _joiner(self, stop_on_failure: bool, schedule: Callable[[Callable[[], None]], object]) -> Joiner:
+        if self._is_closed:
+            raise ClientError("the client was closed")
+        self._joiners.add(joiner := Joiner(self, stop_on_failure, schedule))
+        return joiner
+
+    async def _close_writers(self, is_interrupted: bool) -> None:
+        self._is_closed = True
+        joiners = [joiner for joiner in self._joiners if not joiner.is_inherited]
+        try:
+            async with asyncio.TaskGroup() as group:
+                for joiner in joiners:
+                    group.create_task(joiner.close(is_interrupted))
+        finally:
+            for joiner in joiners:
+                joiner.failures.warn()
 
     # Leases.
 

@@ -20,6 +20,7 @@ from .expiry import Expiry
 from .genesis import Genesis
 from .helptext import documented_like
 from .history import PastWrite
+from .joining import is_interrupt
 from .keys import Key
 from .lease import Held
 from .outcome import Outcome
@@ -29,6 +30,7 @@ from .snapshots import Items, Listing
 from .transaction import Operation, SignedTransaction
 from .trust import Trust
 from .values import Guarantee, LocalValue, ProvenValue
+from .writer import Writer
 
 _Found = TypeVar("_Found")
 _Item = TypeVar("_Item", covariant=True)
@@ -51,20 +53,38 @@ class _Loop:
         self._running: set[Future[Any]] = set()
         self._is_closed = False
 
+    def _started(self) -> asyncio.AbstractEventLoop:
+        forks.check()
+        if self._is_closed:
+            raise ClientError("the client was closed")
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+            self._thread = threading.Thread(target=self._loop.run_forever, name="quorate-client", daemon=True)
+            self._thread.start()
+        return self._loop
+
+    def is_current(self) -> bool:
+        """Whether the caller runs on the loop's thread, as the callbacks of a writer's futures do."""
+        return threading.current_thread() is self._thread
+
+    def check_may_wait(self) -> None:
+        if self.is_current():
+            raise ClientError("a callback cannot wait for the client, whose thread it runs on: pass the work to another thread")
+
+    def schedule(self, call: Callable[[], None]) -> None:
+        """Has the loop's thread call a function soon, unless the loop was closed."""
+        with forks.LOCK:
+            if not self._is_closed:
+                self._started().call_soon_threadsafe(call)
+
     def start(self, work: Coroutine[Any, Any, _Found]) -> Future[_Found]:
         with forks.LOCK:
             try:
-                forks.check()
-                if self._is_closed:
-                    raise ClientError("the client was closed")
+                loop = self._started()
             except ClientError:
                 work.close()
                 raise
-            if self._loop is None:
-                self._loop = asyncio.new_event_loop()
-                self._thread = threading.Thread(target=self._loop.run_forever, name="quorate-client", daemon=True)
-                self._thread.start()
-            future = asyncio.run_coroutine_threadsafe(work, self._loop)
+            future = asyncio.run_coroutine_threadsafe(work, loop)
             self._running.add(future)
         future.add_done_callback(self._running.discard)
         return future
@@ -84,6 +104,7 @@ class _Loop:
                 ended.set()
 
         try:
+            self.check_may_wait()
             future = self.start(watched())
         except ClientError:
             work.close()
@@ -105,15 +126,15 @@ class _Loop:
             self._running.discard(future)
         return found.pop()
 
-    def suspend(self, finish: Callable[[], Coroutine[Any, Any, None]]) -> bool:
+    def suspend(self, finish: Callable[[], Coroutine[Any, Any, None]], is_busy: Callable[[], bool]) -> bool:
         """If the event loop is idle, runs the coroutine `finish` and then stops the loop's thread.
 
-        If other work is running, does nothing and returns false. A stopped thread starts again when
-        new work arrives.
+        If other work is running, or `is_busy` says so, does nothing and returns false. A stopped
+        thread starts again when new work arrives.
         """
         if self._loop is None:
             return True
-        if self._running:
+        if self._running or is_busy():
             return False
         self.run(finish())
         self._end()
@@ -231,22 +252,31 @@ class Client:
     def suspend(self) -> bool:
         """Closes all connections, so that the process can fork.
 
-        Does nothing if a client call is running. Returns whether the connections are now closed.
-        The client reopens them when it is next used.
+        Does nothing if a client call is running, or a writer has unfinished writes. Returns whether
+        the connections are now closed. The client reopens them when it is next used.
         """
-        return self._loop.suspend(self._client.disconnect)
+        with forks.LOCK:
+            return self._loop.suspend(self._client.disconnect, lambda: any(one.is_busy for one in self._client._joiners))
 
     def close(self) -> None:
-        """Closes all connections."""
-        with contextlib.suppress(ClientError):
-            self._loop.run(self._client.close())
-        self._loop.close()
+        """See `AsyncClient.close`."""
+        self._loop.check_may_wait()
+        try:
+            with contextlib.suppress(ClientError):
+                self._loop.run(self._client.close())
+        finally:
+            self._loop.close()
 
     def __enter__(self) -> Client:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, *exception: object) -> None:
+        try:
+            if any(map(is_interrupt, exception)):
+                with contextlib.suppress(ClientError):
+                    self._loop.run(self._client._close_writers(is_interrupted=True))
+        finally:
+            self.close()
 
     @property
     def trust(self) -> Trust:
@@ -326,6 +356,15 @@ class Client:
     def append(self, topic: str | bytes, entry: str | bytes) -> Outcome:
         """See `AsyncClient.append`."""
         return self._loop.run(self._client.append(topic, entry))
+
+    def writer(self, *, stop_on_failure: bool = False) -> Writer:
+        """See `AsyncClient.writer`."""
+
+        async def begin() -> Writer:
+            # Only the loop's thread changes the client's set of writers.
+            return Writer(self._client._joiner(stop_on_failure, self._loop.schedule), self._loop)
+
+        return self._loop.run(begin())
 
     def value(self, key: str | bytes, guarantee: Guarantee = "current") -> bytes | None:
         """See `AsyncClient.value`."""

@@ -43,7 +43,7 @@ def test_the_readme(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_guide(net: Net, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plain = [example for example in examples(ROOT / "docs/develop/python.md") if "tls_trust" not in example[0]]
-    assert len(plain) == 14
+    assert len(plain) == 17
     monkeypatch.chdir(tmp_path)
     (tmp_path / "mynet").symlink_to(net.directory)
     run(plain)["ledger"].close()
