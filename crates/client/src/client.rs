@@ -22,7 +22,8 @@ use crate::submit::Submitter;
 use quorate_crypto::{Ed25519Signer, Signer, transaction_id};
 use quorate_proof::TrustRoot;
 use quorate_types::{
-    LedgerTime, Number, Operations, PublicKey, SessionId, SignedTransaction, Transaction, operation,
+    LedgerTime, Number, Operations, PublicKey, SessionId, Signature, SignedTransaction, Transaction,
+    operation,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,9 +154,23 @@ impl Client {
     }
 
     /// Validates `operations`, and encodes them as a transaction payload.
-    fn payload_of(&self, operations: &Operations) -> Result<Vec<u8>, ClientError> {
+    pub(crate) fn payload_of(&self, operations: &Operations) -> Result<Vec<u8>, ClientError> {
         check_operations(operations, self.trust().genesis().parameters.max_transaction_bytes as usize)?;
         Ok(operations.to_payload())
+    }
+
+    /// How many bytes of operations fit into one transaction.
+    pub(crate) fn payload_room(&self) -> usize {
+        let payload = Operations::default().to_payload();
+        let sender = PublicKey([0; 32]);
+        let empty = self.transaction(operation::APP, payload, (SessionId::ZERO, Number::ZERO), sender);
+        let most = self.trust().genesis().parameters.max_transaction_bytes as usize;
+        most.saturating_sub(empty.signed_len() + Signature::LEN)
+    }
+
+    /// The time from which a new transaction is valid.
+    pub(crate) fn signing_time(&self) -> LedgerTime {
+        LedgerTime(self.pool.clock.signing_ms())
     }
 
     /// Like [`Client::sign`], but signs an arbitrary `payload` for the application `app`.
@@ -169,7 +184,7 @@ impl Client {
         // would leave a gap in the session's numbers. A gap eventually blocks the session, because
         // the ledger refuses numbers far beyond the lowest unused one.
         let most = self.trust().genesis().parameters.max_transaction_bytes;
-        let draft = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), key);
+        let draft = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), key.public_key());
         if !draft.within_limits(most) {
             let size = draft.signed_len() + 64;
             return Err(ClientError::TooLarge { what: TRANSACTION, size, most: most as usize });
@@ -185,7 +200,7 @@ impl Client {
     fn sign_empty(&self, session: SessionId, number: Number) -> Result<SignedTransaction, ClientError> {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         let payload = Operations::default().to_payload();
-        Ok(sign(self.transaction(operation::APP, payload, (session, number), key), key))
+        Ok(sign(self.transaction(operation::APP, payload, (session, number), key.public_key()), key))
     }
 
     fn transaction(
@@ -193,12 +208,12 @@ impl Client {
         app: &str,
         payload: Vec<u8>,
         (session, number): (SessionId, Number),
-        key: &Ed25519Signer,
+        sender: PublicKey,
     ) -> Transaction {
         let valid_for = u64::try_from(self.valid_for.as_millis()).unwrap_or(u64::MAX);
         Transaction {
             ledger: self.trust().ledger(),
-            sender: key.public_key(),
+            sender,
             session,
             number,
             valid_until: LedgerTime(self.pool.clock.signing_ms().saturating_add(valid_for)),

@@ -6,6 +6,7 @@ use crate::checks::too_large;
 use crate::lease::LeaseError;
 use crate::session::SessionError;
 use crate::submit::NotCommitted;
+use crate::writer::WriteError;
 use quorate_api::EndpointError;
 use quorate_crypto::KeyError;
 use quorate_proof::{ExpiryError, TrustFileError, genesis_file::GenesisFileError};
@@ -38,6 +39,9 @@ pub enum Error {
     /// A lease was not granted, or its holder could not be determined.
     #[error("{0}")]
     Lease(#[from] LeaseError),
+    /// A write of a [`crate::Writer`] did not commit, or its outcome is not known yet.
+    #[error("{0}")]
+    Write(#[from] WriteError),
 }
 
 impl Error {
@@ -47,6 +51,7 @@ impl Error {
             Self::Client(error) => error.code(),
             Self::NotCommitted(error) => error.code(),
             Self::Lease(error) => error.code(),
+            Self::Write(error) => error.code(),
         }
     }
 }

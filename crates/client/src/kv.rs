@@ -135,10 +135,7 @@ impl Kv<'_> {
         value: impl Into<Vec<u8>>,
         lasts: Duration,
     ) -> Result<Outcome, ClientError> {
-        let (key, value) = (key.into(), value.into());
-        let lasts_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
-        let expire = Operation::Expire { key: key.clone(), lasts_ms };
-        self.client.execute(&Operations(vec![Operation::Put { key, value }, expire])).await
+        self.client.execute(&put_for(key.into(), value.into(), lasts)).await
     }
 
     /// Sets `key` if it is absent. If the key exists, the transaction fails.
@@ -183,6 +180,13 @@ impl Kv<'_> {
     pub async fn delete(&self, key: impl Into<Vec<u8>>) -> Result<Outcome, ClientError> {
         self.execute(Operation::Delete { key: key.into() }).await
     }
+}
+
+/// The operations that set `key` and make it expire after `lasts`.
+pub(crate) fn put_for(key: Vec<u8>, value: Vec<u8>, lasts: Duration) -> Operations {
+    let lasts_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
+    let expire = Operation::Expire { key: key.clone(), lasts_ms };
+    Operations(vec![Operation::Put { key, value }, expire])
 }
 
 /// A topic: a replicated, append-only log. The receipt of an append shows the index of the entry.

@@ -63,9 +63,9 @@
 //! # }
 //! ```
 //!
-//! [`Client::lock`] takes a lock, [`Client::blocks`] streams all blocks, and
-//! [`Client::with_timeout`] sets a timeout for a single call. The crate logs with `tracing`. The
-//! folder `examples` has complete programs.
+//! [`Client::writer`] joins many writes into few transactions, [`Client::lock`] takes a lock,
+//! [`Client::blocks`] streams all blocks, and [`Client::with_timeout`] sets a timeout for a single
+//! call. The crate logs with `tracing`. The folder `examples` has complete programs.
 
 #![warn(missing_docs)]
 
@@ -80,6 +80,7 @@ pub mod lease;
 mod read;
 mod session;
 mod submit;
+mod writer;
 
 pub use builder::Builder;
 pub use client::{
@@ -95,6 +96,7 @@ pub use read::{
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{NotCommitted, Outcome, ProvenOutcome};
+pub use writer::{PendingWrite, WriteError, Writer, Written};
 
 pub use futures_util::stream::{BoxStream, Stream};
 pub use quorate_api::{EndpointError, raises, v1};

@@ -65,13 +65,25 @@ impl Client {
     /// # Errors
     /// Fails in the same cases as [`Client::execute`].
     pub async fn execute_payload(&self, app: &str, payload: &[u8]) -> Result<Outcome, ClientError> {
+        self.sign_and_submit(app, payload).await?.1
+    }
+
+    /// Does the work of [`Client::execute_payload`]. Returns the last transaction that it signed,
+    /// and the result of submitting that one. The outer error comes from signing.
+    pub(crate) async fn sign_and_submit(
+        &self,
+        app: &str,
+        payload: &[u8],
+    ) -> Result<(Arc<SignedTransaction>, Result<Outcome, ClientError>), ClientError> {
         let deadline = deadline_after(self.timeout);
         loop {
-            let signed = self.sign_payload(app, payload.to_vec())?;
-            let outcome = self.submit_until(signed, deadline, true).await?;
-            let never_executed = matches!(outcome, Outcome::Expired(_) | Outcome::Superseded(_));
-            if !(never_executed || outcome.is_unsent()) || Instant::now() >= deadline {
-                return Ok(outcome);
+            let signed = Arc::new(self.sign_payload(app, payload.to_vec())?);
+            let outcome = self.submit_until(signed.clone(), deadline, true).await;
+            let never_executed = outcome.as_ref().is_ok_and(|outcome| {
+                matches!(outcome, Outcome::Expired(_) | Outcome::Superseded(_)) || outcome.is_unsent()
+            });
+            if !never_executed || Instant::now() >= deadline {
+                return Ok((signed, outcome));
             }
         }
     }
@@ -95,7 +107,7 @@ impl Client {
         transaction: SignedTransaction,
         timeout: Duration,
     ) -> Result<Outcome, ClientError> {
-        self.submit_until(transaction, deadline_after(timeout), false).await
+        self.submit_until(Arc::new(transaction), deadline_after(timeout), false).await
     }
 
     /// Submits a signed transaction. Set `replaceable` if the caller can sign the payload again
@@ -103,7 +115,7 @@ impl Client {
     /// would refuse.
     async fn submit_until(
         &self,
-        transaction: SignedTransaction,
+        transaction: Arc<SignedTransaction>,
         deadline: Instant,
         replaceable: bool,
     ) -> Result<Outcome, ClientError> {
@@ -112,7 +124,7 @@ impl Client {
             // bytes cannot be encoded, and therefore has no id.
             check_application(&transaction.transaction.app)?;
         }
-        let (id, transaction) = (transaction_id(&transaction.transaction), Arc::new(transaction));
+        let id = transaction_id(&transaction.transaction);
         let mut outcome = if replaceable && self.is_blocked(&transaction.transaction).await {
             Outcome::unsent(id)
         } else {

@@ -29,6 +29,10 @@ const SHOWN_CHARS: usize = 80;
 pub struct NotCommitted(Box<Outcome>);
 
 impl NotCommitted {
+    pub(crate) fn new(outcome: Outcome) -> Self {
+        Self(Box::new(outcome))
+    }
+
     /// Returns the outcome, which is never [`Outcome::Committed`].
     pub fn outcome(&self) -> &Outcome {
         &self.0
@@ -84,7 +88,7 @@ impl Outcome {
     pub fn committed(self) -> Result<ProvenOutcome, NotCommitted> {
         match self {
             Self::Committed(proven) => Ok(*proven),
-            other => Err(NotCommitted(Box::new(other))),
+            other => Err(NotCommitted::new(other)),
         }
     }
 

@@ -1,0 +1,174 @@
+//! The writer, which joins concurrent writes into shared transactions.
+//!
+//! Every replica verifies, indexes and proves each transaction. Writes that share a transaction
+//! share that cost.
+//!
+//! A call encodes its write here, and hands it to the writer's task. `queue` decides which writes
+//! leave together, and what each caller is told. `task` sends the transactions, and `settle` makes
+//! sure that one without a known outcome cannot overtake later writes.
+
+mod ledger;
+mod queue;
+mod results;
+mod settle;
+mod task;
+
+pub use results::{PendingWrite, WriteError, Written};
+
+use crate::client::Client;
+use crate::error::{ClientError, TRANSACTION};
+use queue::{Encoded, Queue, Write};
+use quorate_types::{Operation, Operations};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use task::Command;
+use tokio::sync::{mpsc, oneshot, watch};
+
+/// The queue is full when its unfinished writes take this many bytes.
+const QUEUE_BYTES: u64 = 4 * 1024 * 1024;
+/// What a write takes in the queue besides its encoding.
+const WRITE_OVERHEAD_BYTES: u64 = 256;
+
+impl Client {
+    /// Starts a [`Writer`], which joins concurrent writes into shared transactions. Only the writes
+    /// of one writer and its clones are joined, so create one and share it.
+    ///
+    /// # Panics
+    /// If called outside a Tokio runtime.
+    pub fn writer(&self) -> Writer {
+        let (commands, receiver) = mpsc::unbounded_channel();
+        let (finishing, finished) = watch::channel(0);
+        let room = self.payload_room();
+        tokio::spawn(task::run(self.clone(), Queue::new(room, finishing), receiver));
+        let shared = Shared { client: self.clone(), room, hasher: RandomState::new(), handed: 0.into() };
+        Writer { shared: Arc::new(shared), commands, finished }
+    }
+}
+
+/// Joins concurrent writes into shared transactions. Clones are cheap and share one queue.
+///
+/// An idle writer sends a write at once. Writes gather only while a transaction is in flight. Each
+/// caller gets its own result, and the receipt of the shared transaction. That receipt shows the
+/// keys and values of the other writes too.
+///
+/// A write takes its place in the queue when you call the method, not when you await the result.
+/// Writes to one key or topic take effect in the order of these calls, each at most once. The
+/// client's timeout applies to each transaction, and begins when that transaction is sent.
+///
+/// ```no_run
+/// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
+/// let writer = client.writer();
+/// let written = writer.append("audit", "the import begins").await?;
+/// println!("entry {:?} in block {}", written.index(), written.height());
+///
+/// for number in 0..100_000 {
+///     writer.put(format!("order/{number}"), "open").queued().await;
+/// }
+/// writer.flush().await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// If you drop the writer, it still sends what it was given, as long as the runtime lives.
+#[derive(Clone, Debug)]
+pub struct Writer {
+    shared: Arc<Shared>,
+    commands: mpsc::UnboundedSender<Command>,
+    /// The queue bytes of all writes that have finished.
+    finished: watch::Receiver<u64>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    client: Client,
+    /// How many bytes of operations fit into one transaction.
+    room: usize,
+    hasher: RandomState,
+    /// The queue bytes of all writes that were handed over.
+    handed: AtomicU64,
+}
+
+/// What a write changes. A key and a topic of the same name are unrelated.
+#[derive(Hash)]
+enum Target<'a> {
+    Key(&'a [u8]),
+    Topic(&'a [u8]),
+}
+
+impl Writer {
+    /// Makes this writer and its clones stop at the first write that does not commit. Later writes
+    /// that were not sent yet then fail with [`WriteError::NotSent`]. A topic therefore gets no
+    /// entry after a missing one. Later writes to other keys or topics may be in flight already.
+    #[must_use]
+    pub fn stop_on_failure(self) -> Self {
+        let _ = self.commands.send(Command::StopOnFailure);
+        self
+    }
+
+    /// Sets a key.
+    pub fn put(&self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> PendingWrite {
+        let (key, value) = (key.into(), value.into());
+        self.hand_over(self.hash(Target::Key(&key)), vec![Operation::Put { key, value }])
+    }
+
+    /// Sets `key`, and makes it expire after the duration `lasts`, like [`crate::Kv::put_for`].
+    pub fn put_for(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+        lasts: Duration,
+    ) -> PendingWrite {
+        let key = key.into();
+        self.hand_over(self.hash(Target::Key(&key)), crate::kv::put_for(key, value.into(), lasts).0)
+    }
+
+    /// Deletes a key. The write commits even if the key is absent.
+    pub fn delete(&self, key: impl Into<Vec<u8>>) -> PendingWrite {
+        let key = key.into();
+        self.hand_over(self.hash(Target::Key(&key)), vec![Operation::Delete { key }])
+    }
+
+    /// Appends an entry to a topic. [`Written::index`] tells the entry's index.
+    pub fn append(&self, topic: impl Into<Vec<u8>>, entry: impl Into<Vec<u8>>) -> PendingWrite {
+        let (topic, entry) = (topic.into(), entry.into());
+        self.hand_over(self.hash(Target::Topic(&topic)), vec![Operation::Append { topic, entry }])
+    }
+
+    /// Waits until every write that was handed over before this call has its result.
+    ///
+    /// # Errors
+    /// If one of these writes did not commit, and no finished flush has covered it. The error is
+    /// that of the earliest such write.
+    pub fn flush(&self) -> impl Future<Output = Result<(), WriteError>> + Send + use<> {
+        let (reply, flushed) = oneshot::channel();
+        let _ = self.commands.send(Command::Flush(reply));
+        async { flushed.await.unwrap_or_else(|_| Err(ClientError::Closed.into())) }
+    }
+
+    fn hash(&self, target: Target<'_>) -> u64 {
+        self.shared.hasher.hash_one(target)
+    }
+
+    /// An invalid write also goes to the task, because `flush` and `stop_on_failure` need its place
+    /// in the order.
+    fn hand_over(&self, target: u64, operations: Vec<Operation>) -> PendingWrite {
+        let encoded = self.encode(target, &Operations(operations));
+        let bytes = WRITE_OVERHEAD_BYTES + encoded.as_ref().map_or(0, |write| write.bytes().len() as u64);
+        let handed = self.shared.handed.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let (reply, result) = oneshot::channel();
+        let _ = self.commands.send(Command::Write(Write { bytes, reply }, encoded));
+        PendingWrite::new(result, self.finished.clone(), handed.saturating_sub(QUEUE_BYTES))
+    }
+
+    fn encode(&self, target: u64, operations: &Operations) -> Result<Encoded, WriteError> {
+        let Shared { client, room, .. } = &*self.shared;
+        let encoded = Encoded::new(target, operations.0.len(), client.payload_of(operations)?);
+        if let Some(excess @ 1..) = encoded.bytes().len().checked_sub(*room) {
+            let most = client.trust().genesis().parameters.max_transaction_bytes as usize;
+            return Err(ClientError::TooLarge { what: TRANSACTION, size: most + excess, most }.into());
+        }
+        Ok(encoded)
+    }
+}

@@ -1,0 +1,276 @@
+//! The queue of a writer: decides which writes leave together, and what each caller is told. It
+//! does no IO and reads no clock.
+//!
+//! Writes are numbered in the order of their calls, and a transaction takes a run of them from the
+//! front. The ledger may order two transactions in flight either way. So a run ends before a write
+//! whose key or topic is in flight, and nothing leaves while an earlier transaction is in doubt.
+
+mod flushes;
+
+use super::ledger::Sent;
+use super::results::{WriteError, Written};
+use super::settle::Doubt;
+use crate::error::ClientError;
+use crate::submit::{NotCommitted, Outcome, ProvenOutcome};
+use flushes::Flushes;
+use quorate_types::layout::Writer;
+use quorate_types::{FailReason, limits};
+use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::sync::Arc;
+use tokio::sync::{oneshot, watch};
+
+/// The most transactions in flight. Four of the largest ones fill a block.
+const MAX_IN_FLIGHT: usize = 4;
+/// The size of the count of operations with which a payload begins.
+const COUNT_BYTES: usize = 4;
+
+/// A caller's side of a write.
+pub(super) struct Write {
+    /// How much of the queue the write takes until it has its result.
+    pub(super) bytes: u64,
+    pub(super) reply: oneshot::Sender<Result<Written, WriteError>>,
+}
+
+/// The operations of a valid write.
+pub(super) struct Encoded {
+    /// A hash of the key or topic. A collision only makes a write wait.
+    target: u64,
+    operations: usize,
+    payload: Vec<u8>,
+}
+
+impl Encoded {
+    /// `payload` is that of a transaction with only this write's `operations`.
+    pub(super) fn new(target: u64, operations: usize, payload: Vec<u8>) -> Self {
+        Self { target, operations, payload }
+    }
+
+    /// What the write adds to a payload.
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.payload[COUNT_BYTES..]
+    }
+}
+
+struct Entry {
+    number: u64,
+    write: Write,
+    encoded: Encoded,
+}
+
+/// The writes of one transaction in flight.
+struct Flight {
+    entries: Vec<Entry>,
+    targets: HashSet<u64>,
+}
+
+pub(super) struct Queue {
+    /// How many bytes of operations fit into a transaction.
+    room: usize,
+    /// The most writes for the next transaction. A failed write halves it and a commit doubles it,
+    /// so that many failures do not resend the same neighbours again and again.
+    most_writes: usize,
+    next_number: u64,
+    /// The writes that are not in flight, sorted by number.
+    waiting: VecDeque<Entry>,
+    waiting_bytes: usize,
+    /// The transactions in flight, by the number of their first write.
+    flights: BTreeMap<u64, Flight>,
+    doubts: VecDeque<Doubt>,
+    /// While the first doubt is being settled: the first write that came after the attempt began.
+    settling: Option<u64>,
+    stops_on_failure: bool,
+    /// The earliest write that has stopped the writer, and its error.
+    stopped: Option<(u64, Arc<WriteError>)>,
+    flushes: Flushes,
+    finished_bytes: u64,
+    finished: watch::Sender<u64>,
+}
+
+impl Queue {
+    pub(super) fn new(room: usize, finished: watch::Sender<u64>) -> Self {
+        Self {
+            room,
+            most_writes: limits::MAX_OPERATIONS,
+            next_number: 0,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            flights: BTreeMap::new(),
+            doubts: VecDeque::new(),
+            settling: None,
+            stops_on_failure: false,
+            stopped: None,
+            flushes: Flushes::default(),
+            finished_bytes: 0,
+            finished,
+        }
+    }
+
+    pub(super) fn stop_on_failure(&mut self) {
+        self.stops_on_failure = true;
+    }
+
+    pub(super) fn push(&mut self, write: Write, encoded: Result<Encoded, WriteError>) {
+        let number = self.next_number;
+        self.next_number += 1;
+        match encoded {
+            Ok(encoded) => self.enqueue(Entry { number, write, encoded }),
+            Err(error) => self.fail(number, write, error),
+        }
+    }
+
+    pub(super) fn flush(&mut self, reply: oneshot::Sender<Result<(), WriteError>>) {
+        self.flushes.add(self.next_number, reply);
+    }
+
+    /// Answers the flushes that are complete, and wakes the callers that wait for room.
+    pub(super) fn report_progress(&mut self) {
+        let waiting = self.waiting.front().map(|entry| entry.number);
+        let unfinished = waiting.into_iter().chain(self.flights.keys().next().copied()).min();
+        self.flushes.finish_below(unfinished.unwrap_or(self.next_number));
+        let bytes = self.finished_bytes;
+        self.finished.send_if_modified(|finished| std::mem::replace(finished, bytes) != bytes);
+    }
+
+    /// Takes the writes for a transaction, if one should leave. Returns the name of its flight and
+    /// its payload.
+    pub(super) fn next_transaction(&mut self) -> Option<(u64, Vec<u8>)> {
+        if !self.doubts.is_empty() || !self.has_gathered_enough() {
+            return None;
+        }
+        let (mut operations, mut bytes) = (0, 0);
+        let run = self.waiting.iter().take(self.most_writes).take_while(|Entry { encoded, .. }| {
+            let fits = operations + encoded.operations <= limits::MAX_OPERATIONS
+                && bytes + encoded.bytes().len() <= self.room
+                && !self.flights.values().any(|flight| flight.targets.contains(&encoded.target));
+            if fits {
+                operations += encoded.operations;
+                bytes += encoded.bytes().len();
+            }
+            fits
+        });
+        let count = run.count();
+        let entries: Vec<Entry> = self.waiting.drain(..count).collect();
+        let first = entries.first()?.number;
+        self.waiting_bytes -= bytes;
+        let mut payload = Writer::untagged();
+        payload.count(operations);
+        let mut payload = payload.finish();
+        payload.reserve_exact(bytes);
+        entries.iter().for_each(|entry| payload.extend_from_slice(entry.encoded.bytes()));
+        let targets = entries.iter().map(|entry| entry.encoded.target).collect();
+        self.flights.insert(first, Flight { entries, targets });
+        Some((first, payload))
+    }
+
+    /// An idle writer sends at once. A further transaction probably costs a further block, so it
+    /// must be at least half full.
+    fn has_gathered_enough(&self) -> bool {
+        let is_half_full = 2 * self.waiting.len() >= self.most_writes || 2 * self.waiting_bytes >= self.room;
+        self.flights.is_empty() || (self.flights.len() < MAX_IN_FLIGHT && is_half_full)
+    }
+
+    pub(super) fn on_outcome(&mut self, flight: u64, sent: Result<Sent, ClientError>) {
+        let Some(Flight { entries, .. }) = self.flights.remove(&flight) else { return };
+        let (signed, outcome) = match sent {
+            Ok(sent) => sent,
+            Err(error) => return self.fail_all(entries, &error.into()),
+        };
+        if !outcome.is_final() && !outcome.is_unsent() {
+            self.doubts.push_back(Doubt { signed, refused: matches!(outcome, Outcome::Refused { .. }) });
+        }
+        match outcome.committed() {
+            Ok(proven) => self.on_commit(entries, proven),
+            Err(error) => self.on_failure(entries, error),
+        }
+    }
+
+    fn on_commit(&mut self, entries: Vec<Entry>, proven: ProvenOutcome) {
+        self.most_writes = (2 * self.most_writes).min(limits::MAX_OPERATIONS);
+        let (outputs, proven, mut position) = (proven.outputs(), Arc::new(proven), 0);
+        for Entry { write, encoded, .. } in entries {
+            let output = outputs.get(position as usize).cloned();
+            self.finish(write, Ok(Written { proven: proven.clone(), position, output }));
+            position += u32::try_from(encoded.operations).unwrap_or_default();
+        }
+    }
+
+    /// If the ledger names the operation that failed, only its write fails. The transaction had no
+    /// effect, so the other writes are sent again.
+    fn on_failure(&mut self, mut entries: Vec<Entry>, error: NotCommitted) {
+        let Some(index) = culprit(&entries, error.outcome()) else {
+            return self.fail_all(entries, &error.into());
+        };
+        self.most_writes = entries.len().div_ceil(2);
+        let Entry { number, write, .. } = entries.remove(index);
+        self.fail(number, write, error.into());
+        entries.into_iter().rev().for_each(|entry| self.enqueue(entry));
+    }
+
+    /// Returns a transaction to settle, if writes are waiting for that and no attempt is under way.
+    pub(super) fn next_doubt(&mut self) -> Option<Doubt> {
+        let doubt = self.doubts.front().filter(|_| self.settling.is_none() && !self.waiting.is_empty())?;
+        self.settling = Some(self.next_number);
+        Some(doubt.clone())
+    }
+
+    /// If the attempt has failed, so do the writes that have waited for all of it.
+    pub(super) fn on_settled(&mut self, settled: Result<(), WriteError>) {
+        let Some(later) = self.settling.take() else { return };
+        match settled {
+            Ok(()) => drop(self.doubts.pop_front()),
+            Err(cause) => {
+                let entries = self.take_waiting(0..self.place_of(later));
+                self.fail_all(entries, &WriteError::NotSent(Arc::new(cause)));
+            }
+        }
+    }
+
+    fn place_of(&self, number: u64) -> usize {
+        self.waiting.partition_point(|entry| entry.number < number)
+    }
+
+    fn enqueue(&mut self, entry: Entry) {
+        if let Some((_, cause)) = self.stopped.as_ref().filter(|(number, _)| *number < entry.number) {
+            return self.fail(entry.number, entry.write, WriteError::NotSent(cause.clone()));
+        }
+        self.waiting_bytes += entry.encoded.bytes().len();
+        self.waiting.insert(self.place_of(entry.number), entry);
+    }
+
+    fn take_waiting(&mut self, places: std::ops::Range<usize>) -> Vec<Entry> {
+        let entries: Vec<Entry> = self.waiting.drain(places).collect();
+        self.waiting_bytes -= entries.iter().map(|entry| entry.encoded.bytes().len()).sum::<usize>();
+        entries
+    }
+
+    fn fail_all(&mut self, entries: Vec<Entry>, error: &WriteError) {
+        entries.into_iter().for_each(|entry| self.fail(entry.number, entry.write, error.clone()));
+    }
+
+    fn fail(&mut self, number: u64, write: Write, error: WriteError) {
+        self.flushes.note_failure(number, &error);
+        self.finish(write, Err(error.clone()));
+        if self.stops_on_failure && self.stopped.as_ref().is_none_or(|(first, _)| number < *first) {
+            let cause = Arc::new(error);
+            self.stopped = Some((number, cause.clone()));
+            let later = self.take_waiting(self.place_of(number)..self.waiting.len());
+            self.fail_all(later, &WriteError::NotSent(cause));
+        }
+    }
+
+    fn finish(&mut self, write: Write, result: Result<Written, WriteError>) {
+        self.finished_bytes += write.bytes;
+        let _ = write.reply.send(result);
+    }
+}
+
+/// The index of the write whose operation has failed the transaction, if the ledger names one.
+fn culprit(entries: &[Entry], outcome: &Outcome) -> Option<usize> {
+    let Outcome::Failed(proven) = outcome else { return None };
+    let (_, operation) = proven.failure().filter(|(reason, _)| *reason != FailReason::Malformed)?;
+    let mut end = 0;
+    entries.iter().position(|entry| {
+        end += entry.encoded.operations;
+        end > operation as usize
+    })
+}
