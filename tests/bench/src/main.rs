@@ -115,7 +115,8 @@ enum Command {
         #[arg(long)]
         in_genesis: bool,
     },
-    /// Compare write performance with etcd under the same load; needs `etcd` and `etcdctl`
+    /// Compare write performance with etcd and CometBFT under the same load, with and without
+    /// joined writes. `tests/bench/install-peers` builds their programs
     Peers(peers::Plan),
     /// Fill ledgers with keys, and measure the costs that may grow with the number of keys: memory,
     /// startup, membership changes, checkpoints, backups, key listings and state transfer
@@ -205,7 +206,11 @@ fn measure(options: &Options) -> Result<(), String> {
             };
             ("clients", clients::run(&program(options)?, &plan)?)
         }
-        Command::Peers(plan) => ("peers", peers::run(&program(options)?, plan)?),
+        Command::Peers(plan) => {
+            let report = peers::run(&program(options)?, plan)?;
+            broken = report.broken;
+            ("peers", report.text)
+        }
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),
         Command::Worst(plan) => {

@@ -1,23 +1,32 @@
-//! Compares the write performance of a ledger and of etcd. The same load generator drives each
-//! system in turn, on the same machine and disk.
+//! Compares the write performance of Quorate, etcd and CometBFT. The same load generator drives
+//! each system in turn, on the same machine and disk.
+//!
+//! Every measurement starts a new cluster and removes it afterwards. So no idle system takes CPU
+//! time from the measured one, none carries the history of earlier cases, and the disk holds the
+//! data of one measurement at most.
 
+mod chart;
+mod cometbft;
 mod etcd;
+mod joining;
+mod programs;
+mod results;
+mod rpc;
+mod systems;
+mod targets;
 
-use crate::net::Net;
-use crate::table::spread;
-use crate::writers::{Sample, load, put, signing};
 use crate::{Runs, at_least_one};
 use clap::Args;
-use etcd::{Etcd, NODES};
-use quorate_client::Client;
+use programs::Program;
+use results::{Case, Row};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use systems::{Kind, System};
 use tokio::runtime::Runtime;
 
-const MEMBERS: u16 = 4;
-const GUARANTEES: &str = "Both systems survive the crash of one node. Only Quorate survives a node that lies, \
-                          and proves each answer with the signatures of three nodes.";
+/// How long each of a peer's settings is tried, after the warm-up.
+const TRIAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
@@ -30,131 +39,183 @@ pub(crate) struct Plan {
     /// Sizes of the values, in bytes
     #[arg(long, value_delimiter = ',', default_value = "128,1024")]
     size: Vec<usize>,
-    /// Also measure this older `quorate`
+    /// The systems to measure
+    #[arg(long, value_delimiter = ',', default_value = "etcd,etcd-txn,cometbft,quorate,writer")]
+    systems: Vec<Kind>,
+    /// Also measure this older `quorate`, in each of the chosen systems `quorate` and `writer`
     #[arg(long, value_name = "PROGRAM")]
     old: Option<PathBuf>,
+    /// The server of etcd. `etcdctl` must be in the same place
+    #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
+    etcd: PathBuf,
+    /// The program of CometBFT
+    #[arg(long, value_name = "PROGRAM", default_value = "cometbft")]
+    cometbft: PathBuf,
+    /// How many Txns `etcd-txn` may have in flight. Each case uses the value that is fastest in a
+    /// short trial
+    #[arg(long, value_delimiter = ',', default_value = "1,2,4", value_parser = at_least_one)]
+    txn_depth: Vec<usize>,
+    /// CometBFT's `peer_gossip_sleep_duration`, in milliseconds. Each case uses the value that is
+    /// fastest in a short trial
+    #[arg(long, value_delimiter = ',', default_value = "1,3,10", value_parser = at_least_one)]
+    gossip_sleep: Vec<usize>,
     /// Do not compare the load generator with `etcdctl check perf`, which takes a minute
     #[arg(long)]
     no_etcdctl: bool,
+    /// Write a chart of the writes per second to this SVG file
+    #[arg(long, value_name = "FILE")]
+    svg: Option<PathBuf>,
+    /// Fail if the writer misses a target in a measured case. With 128 bytes, its median must be
+    /// 1.7 times that of `etcd` with 256 clients, and 2.5 times with 1,000. With 1,024 bytes, it
+    /// must reach that of `etcd` from 256 clients on. With one client, it must reach that of
+    /// `quorate`; to allow for noise, 90 % of the slowest run of `quorate` is enough
+    #[arg(long)]
+    check: bool,
 }
 
-/// A number of clients, and the size of their values in bytes.
-type Case = (usize, usize);
-
-enum System<'a> {
-    Etcd(&'a Etcd),
-    Ledger(Net<'a>, Vec<Client>),
+pub(crate) struct Report {
+    pub(crate) text: String,
+    /// Missed targets, and other reasons to fail although there are results.
+    pub(crate) broken: Vec<String>,
 }
 
-impl<'a> System<'a> {
-    async fn ledger(program: &'a Path) -> Result<Self, String> {
-        let net = Net::new(program, MEMBERS)?;
-        net.run(&["testnet", "up", ".", "--detach"])?;
-        let signers = signing(&net).await?;
-        Ok(Self::Ledger(net, signers))
+impl Plan {
+    fn cases(&self) -> Vec<Case> {
+        let of_size = |size| self.clients.iter().map(move |&clients| Case { clients, size });
+        self.size
+            .iter()
+            .copied()
+            .flat_map(of_size)
+            .filter(|case| self.runs.wants(&case.to_string()))
+            .collect()
     }
 
-    async fn measure(&self, (clients, size): Case, duration: Duration) -> Result<Sample, String> {
-        let key = |client: usize, number: u64| format!("bench/{client}/{}", number % 64).into_bytes();
-        match self {
-            Self::Etcd(etcd) => {
-                let channels = etcd.connect(clients).await?;
-                let write = |client: usize, number| {
-                    etcd::put(
-                        channels[client % channels.len()].clone(),
-                        key(client, number),
-                        vec![b'x'; size],
-                    )
-                };
-                load(clients, duration, &etcd.pids(), write).await
-            }
-            Self::Ledger(net, signers) => {
-                let pids: Vec<u32> = net.pids()?.into_iter().flatten().collect();
-                let write = |client: usize, number| {
-                    put(signers[client % signers.len()].clone(), key(client, number), vec![b'x'; size])
-                };
-                let sample = load(clients, duration, &pids, write).await?;
-                // Wait for lagging members. Otherwise they would use CPU time while the next system
-                // is measured.
-                net.settle(&[0, 1, 2, 3])?;
-                Ok(sample)
+    /// The chosen systems. Fails if one of their programs is missing.
+    fn systems(&self, quorate: &Path) -> Result<Vec<System>, String> {
+        let mut systems = Vec::new();
+        for &kind in
+            <Kind as clap::ValueEnum>::value_variants().iter().filter(|kind| self.systems.contains(kind))
+        {
+            let (program, settings) = match kind {
+                Kind::Etcd => (Program::etcd(&self.etcd)?, Vec::new()),
+                Kind::EtcdTxn => (Program::etcd(&self.etcd)?, self.txn_depth.clone()),
+                Kind::Cometbft => (Program::cometbft(&self.cometbft)?, self.gossip_sleep.clone()),
+                Kind::Quorate | Kind::Writer => (Program::quorate(quorate)?, Vec::new()),
+            };
+            systems.push(System { kind, old: false, program, settings });
+            if let (Some(old), Kind::Quorate | Kind::Writer) = (&self.old, kind) {
+                systems.push(System {
+                    kind,
+                    old: true,
+                    program: Program::quorate(old)?,
+                    settings: Vec::new(),
+                });
             }
         }
+        if self.old.is_some() && !systems.iter().any(|system| system.old) {
+            return Err("--old has nothing to measure: add `quorate` or `writer` to --systems".to_owned());
+        }
+        Ok(systems)
     }
 }
 
-/// Measures etcd and Quorate for each combination of client count and value size. The systems take
-/// turns, and their order is reversed after each run.
+/// Measures each system for each combination of client count and value size.
 ///
 /// # Errors
-/// If etcd is not installed, or if a command or a write fails. Also if this program's load
-/// generator is slower than `etcdctl`, which would make the comparison unfair to etcd.
-pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
+/// If a program is not installed, or if a command or a write fails.
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
+    let (cases, systems) = (plan.cases(), plan.systems(program)?);
+    if cases.is_empty() || plan.runs.runs == 0 || plan.runs.seconds == 0 {
+        return Err("there is nothing to measure: --runs and --seconds must be at least 1, and --only must \
+                    be part of a case's name, such as `clients=256 B=128`"
+            .to_owned());
+    }
+    if plan.check {
+        targets::can_be_checked(&cases, &plan.systems)?;
+    }
+    let etcd = systems.iter().find(|system| system.kind == Kind::Etcd).filter(|_| !plan.no_etcdctl);
+    let etcdctl = etcd.map(|_| Program::etcdctl(&plan.etcd)).transpose()?;
+
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
-    let old = plan.old.as_deref().map(crate::absolute).transpose()?;
-    let etcd = Etcd::start()?;
-    let mut systems = vec![(format!("{NODES} × {}", etcd.version()), System::Etcd(&etcd))];
-    systems.push((format!("{MEMBERS} × Quorate"), runtime.block_on(System::ledger(program))?));
-    if let Some(old) = &old {
-        systems.push((format!("{MEMBERS} × old Quorate"), runtime.block_on(System::ledger(old))?));
+    let mut rows = Vec::new();
+    for case in cases {
+        rows.extend(measure(&runtime, &systems, case, &plan.runs)?);
     }
-    let mut text = String::from("| median (least–most) | system | writes/s | p50, ms | p99, ms |");
-    text += " CPU-s per 1,000 |\n|---|---|---|---|---|---|\n";
-    for case in plan.size.iter().flat_map(|size| plan.clients.iter().map(|clients| (*clients, *size))) {
-        let title = format!("clients={} B={}", case.0, case.1);
-        if plan.runs.only.as_ref().is_some_and(|only| !title.contains(only)) {
-            continue;
-        }
-        let mut samples: Vec<Vec<Sample>> = systems.iter().map(|_| Vec::new()).collect();
-        let mut order: Vec<_> = systems.iter().zip(&mut samples).collect();
-        for run in 1..=plan.runs.runs {
-            for ((name, system), samples) in &mut order {
-                let sample = runtime.block_on(system.measure(case, plan.runs.duration()))?;
-                eprintln!("{run}/{} {title} {name}: {:.0}/s", plan.runs.runs, sample.writes_per_second);
-                samples.push(sample);
-            }
-            order.reverse();
-        }
-        for ((name, _), samples) in systems.iter().zip(&samples) {
-            let _ = writeln!(text, "| {title} | {name} | {} |", cells(samples).join(" | "));
+    let mut text = format!("{}\n{}", results::table(&rows), results::guarantees(&systems));
+    let mut broken = if plan.check { targets::missed(&rows) } else { Vec::new() };
+    if let Some(path) = &plan.svg
+        && let Err(why) = std::fs::write(path, chart::svg(&rows))
+    {
+        broken.push(format!("{}: {why}", path.display()));
+    }
+    if let Some((etcd, etcdctl)) = etcd.zip(etcdctl) {
+        match check_generator(&runtime, etcd, &etcdctl, plan.runs.duration()) {
+            Ok(line) => _ = writeln!(text, "\n{line}"),
+            Err(why) => broken.push(why),
         }
     }
-    for (_, system) in &systems {
-        if let System::Ledger(net, _) = system {
-            net.verify_ledgers(&[0, 1, 2, 3])?;
+    Ok(Report { text, broken })
+}
+
+/// Measures one case. The systems take turns, and their order is reversed after each run.
+fn measure(runtime: &Runtime, systems: &[System], case: Case, runs: &Runs) -> Result<Vec<Row>, String> {
+    let mut turns = Vec::new();
+    for system in systems {
+        let row = Row { case, kind: system.kind, old: system.old, samples: Vec::new() };
+        turns.push((system, best_setting(runtime, system, case)?, row));
+    }
+    let mut order: Vec<_> = turns.iter_mut().collect();
+    for run in 1..=runs.runs {
+        for (system, setting, row) in &mut order {
+            let sample = runtime.block_on(system.measure(case, *setting, runs.duration()));
+            let sample = sample.map_err(|why| format!("{case} {}: {why}", row.name()))?;
+            eprintln!("{run}/{} {case} {}: {:.0}/s", runs.runs, row.name(), sample.writes_per_second);
+            row.samples.push(sample);
+        }
+        order.reverse();
+    }
+    Ok(turns.into_iter().map(|(_, _, row)| row).collect())
+}
+
+/// The setting with which `system` is fastest in `case`. The trials do not count as runs, because
+/// the best of several is biased.
+fn best_setting(runtime: &Runtime, system: &System, case: Case) -> Result<usize, String> {
+    let mut best = (0.0, system.settings.first().copied().unwrap_or_default());
+    // One client never has a second Txn in flight.
+    if system.settings.len() < 2 || (system.kind == Kind::EtcdTxn && case.clients == 1) {
+        return Ok(best.1);
+    }
+    for &setting in &system.settings {
+        let title = format!("trial {case} {} with {setting}", system.kind.name());
+        let sample = runtime.block_on(system.measure(case, setting, TRIAL));
+        let rate = sample.map_err(|why| format!("{title}: {why}"))?.writes_per_second;
+        eprintln!("{title}: {rate:.0}/s");
+        if rate > best.0 {
+            best = (rate, setting);
         }
     }
-    let _ = writeln!(text, "\n{GUARANTEES}");
-    if !plan.no_etcdctl {
-        let checked = check_generator(&runtime, plan.runs.duration()).inspect_err(|_| print!("{text}"))?;
-        let _ = writeln!(text, "{checked}");
-    }
-    Ok(text)
+    Ok(best.1)
 }
 
 /// Checks that this program's load generator gets at least as many writes per second from a new
 /// etcd cluster as `etcdctl check perf` does. A slower generator would make the comparison unfair
 /// to etcd.
-fn check_generator(runtime: &Runtime, duration: Duration) -> Result<String, String> {
-    let etcd = Etcd::start()?;
-    let own =
-        runtime.block_on(System::Etcd(&etcd).measure(etcd::CHECK_PERF_CASE, duration))?.writes_per_second;
-    let theirs = etcd.check_perf()?;
+fn check_generator(
+    runtime: &Runtime,
+    etcd: &System,
+    etcdctl: &Program,
+    duration: Duration,
+) -> Result<String, String> {
+    let (clients, size) = etcd::CHECK_PERF_CASE;
+    let own = runtime.block_on(etcd.measure(Case { clients, size }, 0, duration))?.writes_per_second;
+    let cluster = etcd::Etcd::start(&etcd.program.path)?;
+    runtime.block_on(cluster.connect(1))?;
+    let theirs = cluster.check_perf(&etcdctl.path)?;
     let line = format!(
         "This load generator gets {own:.0} writes/s from etcd; `etcdctl check perf` gets {theirs:.0}."
     );
     if own >= theirs { Ok(line) } else { Err(format!("the comparison is unfair to etcd. {line}")) }
 }
 
-fn cells(samples: &[Sample]) -> [String; 4] {
-    let cell = |decimals: usize, of: fn(&Sample) -> f64| {
-        let (median, least, most) = spread(samples.iter().map(of).collect());
-        format!("{median:.decimals$} ({least:.decimals$}–{most:.decimals$})")
-    };
-    [
-        cell(0, |one| one.writes_per_second),
-        cell(1, |one| one.p50),
-        cell(1, |one| one.p99),
-        cell(3, |one| one.cpu),
-    ]
-}
+#[cfg(test)]
+mod tests;

@@ -42,12 +42,26 @@ fn ledgers_with_few_and_many_keys_are_compared() {
     assert!(row(&table, "| 100 keys |").ends_with(" % |"), "{table}");
 }
 
-#[test]
-#[ignore = "needs the program `etcd`"]
-fn etcd_is_compared() {
-    let line = "bench peers --runs 1 --seconds 1 --clients 16 --size 100 --no-etcdctl";
+fn compare_peers(options: &str) -> String {
+    let line = format!("bench peers --runs 1 --seconds 2 --clients 16 --size 100 --no-etcdctl {options}");
     let Command::Peers(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
-    let table = peers::run(&quorate(), &plan).unwrap();
+    let table = peers::run(&quorate(), &plan).unwrap().text;
     println!("{table}");
     assert!(!table.contains("NaN"), "{table}");
+    table
+}
+
+#[test]
+fn the_writer_is_measured_without_any_peer() {
+    let table = compare_peers("--systems writer --etcd missing --cometbft missing");
+    assert!(row(&table, "| 16 | 100 |").contains("Quorate, joined"), "{table}");
+}
+
+#[test]
+#[ignore = "needs the programs `etcd` and `cometbft`"]
+fn peers_are_compared() {
+    let table = compare_peers("--txn-depth 1,2 --gossip-sleep 5");
+    for name in ["| etcd |", "| etcd, joined |", "| CometBFT |", "| Quorate |", "| Quorate, joined |"] {
+        row(&table, name);
+    }
 }

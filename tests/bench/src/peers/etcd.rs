@@ -1,10 +1,11 @@
 //! Runs a cluster of etcd nodes on loopback, and writes to it over gRPC.
 
+use super::programs::{free_addresses, spawn};
 use crate::processes::{Guard, Running};
 use prost::Message;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
@@ -15,6 +16,10 @@ pub(super) const NODES: usize = 3;
 pub(super) const CHECK_PERF_CASE: (usize, usize) = (1_000, 1_024);
 /// How many clients share a connection.
 const CLIENTS_PER_CONNECTION: usize = 16;
+/// The most puts in a `Txn`. A transaction of Quorate holds as many operations.
+pub(super) const MAX_TXN_OPS: usize = 1_024;
+/// The largest quota that etcd advises. A cluster lives for one measurement, and stays far below.
+const QUOTA_BYTES: u64 = 8 << 30;
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// The part of etcd's `PutRequest` that this program needs.
@@ -26,24 +31,57 @@ struct PutRequest {
     value: Vec<u8>,
 }
 
-/// The response to a put. The benchmark ignores its fields.
+/// A message whose fields the benchmark neither sets nor reads.
 #[derive(Clone, PartialEq, Message)]
-struct PutResponse {}
+struct Empty {}
+
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    request_put: Option<PutRequest>,
+}
+
+/// A `Txn` without conditions, which therefore executes `success`.
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnResponse {
+    #[prost(bool, tag = "2")]
+    succeeded: bool,
+    #[prost(message, repeated, tag = "3")]
+    responses: Vec<Empty>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ResponseHeader {
+    #[prost(uint64, tag = "2")]
+    member_id: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StatusResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(uint64, tag = "4")]
+    leader: u64,
+}
 
 /// A cluster in a temporary directory. Its nodes end when this value is dropped, or when this
 /// process ends without dropping it.
 pub(super) struct Etcd {
     nodes: Vec<Running>,
     urls: Vec<String>,
-    version: String,
     _guard: Guard,
     _place: tempfile::TempDir,
 }
 
 impl Etcd {
     /// Starts the nodes, without waiting until they accept writes.
-    pub(super) fn start() -> Result<Self, String> {
-        let version = version()?;
+    pub(super) fn start(program: &Path) -> Result<Self, String> {
         let place = tempfile::tempdir().map_err(|why| why.to_string())?;
         let guard = Guard::of(place.path(), &["true".as_ref()])?;
         let addresses = free_addresses(2 * NODES)?;
@@ -53,20 +91,21 @@ impl Etcd {
         let cluster: Vec<String> =
             peers.iter().enumerate().map(|(number, peer)| format!("n{number}={peer}")).collect();
         let cluster = cluster.join(",");
-        let start = |number: usize| node(place.path(), number, (&urls[number], &peers[number]), &cluster);
-        let nodes = (0..NODES).map(start).map(|node| node.map(Running)).collect::<Result<_, _>>()?;
-        Ok(Self { nodes, urls, version, _guard: guard, _place: place })
+        let start =
+            |number: usize| node(program, place.path(), number, (&urls[number], &peers[number]), &cluster);
+        let nodes = (0..NODES).map(start).collect::<Result<_, _>>()?;
+        Ok(Self { nodes, urls, _guard: guard, _place: place })
     }
 
     /// Connects `clients` clients as soon as the cluster takes writes. Spreads the connections
-    /// evenly over the nodes.
+    /// evenly over the nodes. The first one goes to the leader, which answers soonest.
     pub(super) async fn connect(&self, clients: usize) -> Result<Vec<Channel>, String> {
         let count = clients.div_ceil(CLIENTS_PER_CONNECTION).max(NODES);
         let channel = |number: usize| {
             let endpoint = Endpoint::from_shared(self.urls[number % NODES].clone());
             endpoint.map(|endpoint| endpoint.tcp_nodelay(true).connect_lazy()).map_err(|why| why.to_string())
         };
-        let channels = (0..count).map(channel).collect::<Result<Vec<_>, _>>()?;
+        let mut channels = (0..count).map(channel).collect::<Result<Vec<_>, _>>()?;
         let start = Instant::now();
         for channel in &channels {
             while let Err(why) = put(channel.clone(), b"first".to_vec(), b"one".to_vec()).await {
@@ -76,12 +115,20 @@ impl Etcd {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
-        Ok(channels)
+        for number in 0..NODES {
+            let status: StatusResponse =
+                call(channels[number].clone(), "/etcdserverpb.Maintenance/Status", Empty {}).await?;
+            if status.header.is_some_and(|header| header.member_id == status.leader) {
+                channels.swap(0, number);
+                return Ok(channels);
+            }
+        }
+        Err("the etcd nodes have no leader".to_owned())
     }
 
     /// Runs `etcdctl check perf`, which always takes a minute. Returns the writes per second.
-    pub(super) fn check_perf(&self) -> Result<f64, String> {
-        let mut command = Command::new("etcdctl");
+    pub(super) fn check_perf(&self, etcdctl: &Path) -> Result<f64, String> {
+        let mut command = Command::new(etcdctl);
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("ETCDCTL_API", "3");
         command.args([
             "check",
@@ -93,11 +140,7 @@ impl Etcd {
             "--endpoints",
             &self.urls.join(","),
         ]);
-        let output = command.stdin(Stdio::null()).output().map_err(|why| {
-            format!(
-                "the program `etcdctl` does not run ({why}); on Debian, install it: apt install etcd-client"
-            )
-        })?;
+        let output = command.stdin(Stdio::null()).output().map_err(|why| format!("etcdctl: {why}"))?;
         // Ignore the exit code. It says only whether etcd met the performance targets of `etcdctl`.
         let text = String::from_utf8_lossy(&output.stdout);
         let rate =
@@ -110,55 +153,51 @@ impl Etcd {
     pub(super) fn pids(&self) -> Vec<u32> {
         self.nodes.iter().map(|node| node.0.id()).collect()
     }
-
-    /// The name and version of the program, such as `etcd 3.4.23`.
-    pub(super) fn version(&self) -> &str {
-        &self.version
-    }
 }
 
-fn version() -> Result<String, String> {
-    let output = Command::new("etcd").arg("--version").stdin(Stdio::null()).output().map_err(|why| {
-        format!("the program `etcd` does not run ({why}); on Debian, install it: apt install etcd-server")
-    })?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    let version = text.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-    version
-        .map(|version| format!("etcd {version}"))
-        .ok_or_else(|| "`etcd --version` names no version".to_owned())
+fn node(
+    program: &Path,
+    place: &Path,
+    number: usize,
+    (client, peer): (&str, &str),
+    cluster: &str,
+) -> Result<Running, String> {
+    spawn(program, &place.join(format!("n{number}.log")), |command| {
+        command.args(["--name", &format!("n{number}"), "--data-dir"]).arg(place.join(format!("n{number}")));
+        command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
+        command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
+        command.args(["--initial-cluster", cluster, "--initial-cluster-state", "new"]);
+        command.args(["--max-txn-ops", &MAX_TXN_OPS.to_string(), "--log-level", "error"]);
+        command.args(["--quota-backend-bytes", &QUOTA_BYTES.to_string()]);
+    })
 }
 
-/// Returns `count` loopback addresses whose ports were free during the call.
-fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
-    // Keep every socket open until all ports are chosen, so that the system cannot assign the same
-    // port twice.
-    let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>();
-    let held = held.map_err(|why| why.to_string())?;
-    held.iter().map(|socket| socket.local_addr().map_err(|why| why.to_string())).collect()
-}
-
-fn node(place: &Path, number: usize, (client, peer): (&str, &str), cluster: &str) -> Result<Child, String> {
-    let log = std::fs::File::create(place.join(format!("n{number}.log"))).map_err(|why| why.to_string())?;
-    // `setpriv` asks the kernel to kill the node when this process ends.
-    let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL", "etcd", "--name", &format!("n{number}"), "--data-dir"]);
-    command.arg(place.join(format!("n{number}")));
-    command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
-    command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
-    command.args(["--initial-cluster", cluster, "--initial-cluster-state", "new"]);
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ETCD_")) {
-        command.env_remove(name);
-    }
-    let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
-    child.map_err(|why| format!("setpriv (of util-linux): {why}"))
+async fn call<Q, A>(channel: Channel, path: &'static str, request: Q) -> Result<A, String>
+where
+    Q: Message + 'static,
+    A: Message + Default + 'static,
+{
+    let mut api = tonic::client::Grpc::new(channel);
+    api.ready().await.map_err(|why| why.to_string())?;
+    let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::<Q, A>::default());
+    let answer = api.unary(tonic::Request::new(request), path, codec).await;
+    answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
 }
 
 /// Sets a key, and waits for the answer.
 pub(super) async fn put(channel: Channel, key: Vec<u8>, value: Vec<u8>) -> Result<(), String> {
-    let mut api = tonic::client::Grpc::new(channel);
-    api.ready().await.map_err(|why| why.to_string())?;
-    let codec = ProstCodec::<PutRequest, PutResponse>::default();
-    let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
-    let answer = api.unary(tonic::Request::new(PutRequest { key, value }), path, codec).await;
-    answer.map(|_| ()).map_err(|status| status.message().to_owned())
+    call(channel, "/etcdserverpb.KV/Put", PutRequest { key, value }).await.map(|Empty {}| ())
+}
+
+/// Sets several different keys in one `Txn`, and waits for the answer.
+pub(super) async fn put_all(channel: Channel, puts: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String> {
+    let count = puts.len();
+    let operation = |(key, value)| RequestOp { request_put: Some(PutRequest { key, value }) };
+    let request = TxnRequest { success: puts.into_iter().map(operation).collect() };
+    let answer: TxnResponse = call(channel, "/etcdserverpb.KV/Txn", request).await?;
+    if answer.succeeded && answer.responses.len() == count {
+        Ok(())
+    } else {
+        Err(format!("etcd did not execute all {count} puts of a Txn"))
+    }
 }
