@@ -1,5 +1,6 @@
 //! Tests what holds for every command: help, JSON schemas and exit codes.
 
+mod bench;
 pub(crate) mod commands;
 mod references;
 pub(crate) mod terminal;

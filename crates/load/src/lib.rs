@@ -6,9 +6,10 @@
 
 mod measured;
 
+use measured::Done;
 pub use measured::Measured;
 use quorate_client::v1::read_local_request::Query;
-use quorate_client::{Client, ClientError, Freshness, Operation, Operations, Outcome};
+use quorate_client::{Client, ClientError, Freshness, Operation, Operations, Outcome, Writer};
 use quorate_types::{ErrorCode, StateKey};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -42,7 +43,20 @@ pub fn read_key(number: u64) -> Vec<u8> {
 }
 
 impl Load {
-    async fn one(&self, number: u64) -> Result<(), Option<ErrorCode>> {
+    async fn one(&self, number: u64, writer: Option<&Writer>) -> Result<Done, Option<ErrorCode>> {
+        let Some(writer) = writer else { return self.alone(number).await.map(|()| Done::First) };
+        match writer.put(self.key(number), vec![b'x'; self.size]).await {
+            Ok(written) if written.position == 0 => Ok(Done::First),
+            Ok(_) => Ok(Done::Follower),
+            Err(error) => Err(Some(error.code())),
+        }
+    }
+
+    fn key(&self, number: u64) -> Vec<u8> {
+        format!("{}/{}", self.prefix, number % 64).into_bytes()
+    }
+
+    async fn alone(&self, number: u64) -> Result<(), Option<ErrorCode>> {
         match &self.reads {
             Some(consistency) => self.read(consistency, number).await.map_err(|error| Some(error.code())),
             None => match self.write(number).await {
@@ -70,10 +84,7 @@ impl Load {
         }
         let value = vec![b'x'; self.size];
         let operations = match self.appends {
-            None => {
-                let key = format!("{}/{}", self.prefix, number % 64).into_bytes();
-                vec![Operation::Put { key, value }]
-            }
+            None => vec![Operation::Put { key: self.key(number), value }],
             Some(count) => {
                 let topic = self.prefix.clone().into_bytes();
                 vec![Operation::Append { topic, entry: value }; count]
@@ -86,14 +97,32 @@ impl Load {
 /// Starts a closed loop: each client sends its next transaction when its previous one has finished.
 /// The task ends when the last one has.
 pub fn closed_loop(loads: Vec<Load>, measured: Arc<Measured>) -> JoinHandle<()> {
+    closed(loads, None, measured)
+}
+
+/// Starts a loop in which all clients put their keys through `writer`: an open loop if there is an
+/// `interval`, and otherwise a closed one. Of each load, only `prefix` and `size` count.
+pub fn writer_loop(
+    loads: Vec<Load>,
+    writer: Writer,
+    interval: Option<Duration>,
+    measured: Arc<Measured>,
+) -> JoinHandle<()> {
+    match interval {
+        None => closed(loads, Some(writer), measured),
+        Some(interval) => open(loads, Some(writer), interval, measured),
+    }
+}
+
+fn closed(loads: Vec<Load>, writer: Option<Writer>, measured: Arc<Measured>) -> JoinHandle<()> {
     let mut tasks = JoinSet::new();
     for load in loads {
-        let measured = measured.clone();
+        let (writer, measured) = (writer.clone(), measured.clone());
         tasks.spawn(async move {
             let mut number = 0;
             while Instant::now() < measured.until {
                 let start = Instant::now();
-                let outcome = load.one(number).await;
+                let outcome = load.one(number, writer.as_ref()).await;
                 measured.record(start, outcome);
                 number += 1;
             }
@@ -106,6 +135,15 @@ pub fn closed_loop(loads: Vec<Load>, measured: Arc<Measured>) -> JoinHandle<()> 
 /// of earlier ones. If too many transactions are in flight, the next one waits, and its latency
 /// includes that wait.
 pub fn open_loop(loads: Vec<Load>, interval: Duration, measured: Arc<Measured>) -> JoinHandle<()> {
+    open(loads, None, interval, measured)
+}
+
+fn open(
+    loads: Vec<Load>,
+    writer: Option<Writer>,
+    interval: Duration,
+    measured: Arc<Measured>,
+) -> JoinHandle<()> {
     tokio::spawn(async move {
         let loads: Vec<Arc<Load>> = loads.into_iter().map(Arc::new).collect();
         let in_flight = Arc::new(tokio::sync::Semaphore::new(OPEN_LOOP_IN_FLIGHT));
@@ -116,9 +154,9 @@ pub fn open_loop(loads: Vec<Load>, interval: Duration, measured: Arc<Measured>) 
             tokio::time::sleep_until(due.into()).await;
             let Ok(permit) = in_flight.clone().acquire_owned().await else { break };
             let load = loads[usize::try_from(number).unwrap_or(0) % loads.len()].clone();
-            let measured = measured.clone();
+            let (writer, measured) = (writer.clone(), measured.clone());
             tasks.spawn(async move {
-                let outcome = load.one(number).await;
+                let outcome = load.one(number, writer.as_ref()).await;
                 measured.record(due, outcome);
                 drop(permit);
             });

@@ -7,6 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+/// The place of a successful write in its transaction.
+pub(crate) enum Done {
+    /// The first or only write of a transaction, or a read.
+    First,
+    Follower,
+}
+
 /// The measurements of all clients together.
 #[derive(Debug)]
 pub struct Measured {
@@ -14,6 +21,8 @@ pub struct Measured {
     /// is measured from the scheduled send time, even if the transaction was sent late.
     pub latencies: Mutex<Histogram<u64>>,
     pub committed: AtomicU64,
+    /// How many of the committed writes followed another write in their transaction.
+    followers: AtomicU64,
     others: Mutex<BTreeMap<Option<ErrorCode>, u64>>,
     pub from: Instant,
     pub until: Instant,
@@ -29,6 +38,7 @@ impl Measured {
                     .expect("the histogram must accept these bounds"),
             ),
             committed: AtomicU64::new(0),
+            followers: AtomicU64::new(0),
             others: Mutex::default(),
             from,
             until: from + duration,
@@ -40,16 +50,28 @@ impl Measured {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Number of transactions that committed. With a writer, `committed` counts writes, of which
+    /// several share a transaction.
+    pub fn transactions(&self) -> u64 {
+        let committed = self.committed.load(Ordering::Relaxed);
+        // The first write of the only transaction may belong to the warm-up.
+        committed.saturating_sub(self.followers.load(Ordering::Relaxed)).max(committed.min(1))
+    }
+
     /// Records a transaction that was scheduled for `due` and has just finished. Ignores the
     /// transaction if it was due before `self.from` or finished after `self.until`.
-    pub(crate) fn record(&self, due: Instant, done: Result<(), Option<ErrorCode>>) {
+    pub(crate) fn record(&self, due: Instant, done: Result<Done, Option<ErrorCode>>) {
         let now = Instant::now();
         if due < self.from || now > self.until {
             return;
         }
-        if let Err(code) = done {
-            *self.others().entry(code).or_default() += 1;
-            return;
+        match done {
+            Err(code) => {
+                *self.others().entry(code).or_default() += 1;
+                return;
+            }
+            Ok(Done::First) => {}
+            Ok(Done::Follower) => _ = self.followers.fetch_add(1, Ordering::Relaxed),
         }
         self.committed.fetch_add(1, Ordering::Relaxed);
         let micros = u64::try_from((now - due).as_micros()).unwrap_or(u64::MAX);

@@ -11,7 +11,7 @@ use crate::schema::Document;
 use clap::Args;
 use quorate_client::{Client, Operation, Operations, Session, v1};
 use quorate_crypto::Ed25519Signer;
-use quorate_load::{Load, Measured, READ_KEYS, closed_loop, open_loop, read_key};
+use quorate_load::{Load, Measured, READ_KEYS, closed_loop, open_loop, read_key, writer_loop};
 use quorate_types::{ErrorCode, RegistryMode};
 use report::Replicas;
 use std::ffi::OsString;
@@ -46,6 +46,10 @@ pub(crate) struct Bench {
     /// combines concurrent reads into shared requests to the replicas
     #[arg(long, value_parser = ["current", "proven", "local"], conflicts_with = "appends", value_name = "CONSISTENCY")]
     pub(crate) reads: Option<String>,
+    /// Let all clients put their keys through one writer, which joins concurrent writes into
+    /// shared transactions. --rate and the results then count writes, not transactions
+    #[arg(long, conflicts_with_all = ["appends", "payload", "reads"])]
+    pub(crate) writer: bool,
     /// Number of signing keys. To use more than one, the ledger must have been created with --open
     #[arg(long, default_value_t = 1)]
     pub(crate) keys: usize,
@@ -104,6 +108,12 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
             .why("--clients, --keys and --appends must be at least 1")
             .fix("choose a larger number, or leave the option out"));
     }
+    if options.writer && options.keys > 1 {
+        return Err(Failure::new(ErrorCode::Usage)
+            .what("--writer does not combine with several --keys")
+            .why("all clients share one writer, and a writer signs with one key")
+            .fix("leave out --keys or --writer"));
+    }
     let client = context.client(None).await?;
     fits(&client, options)?;
     let limits = statuses(&client).await.first().and_then(|status| status.limits).unwrap_or_default();
@@ -113,8 +123,9 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
         set_read_keys(&loads[0].client, options.size).await?;
     }
     context.output.note(format!(
-        "{} clients, {} keys, values of {} bytes, {}, {:?} after {:?} of warm-up",
+        "{} clients{}, {} keys, values of {} bytes, {}, {:?} after {:?} of warm-up",
         options.clients,
+        if options.writer { " that share one writer" } else { "" },
         options.keys,
         options.size,
         options.rate.map_or("closed loop".to_owned(), |rate| format!("open loop at {rate}/s")),
@@ -129,10 +140,15 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
             statuses(&client).await
         })
     };
-    let running = match options.rate {
-        None => closed_loop(loads, measured.clone()),
+    let interval = match options.rate {
         Some(0) => return Err(Failure::new(ErrorCode::Usage).what("--rate must be at least 1")),
-        Some(rate) => open_loop(loads, Duration::from_nanos(1_000_000_000 / rate), measured.clone()),
+        rate => rate.map(|rate| Duration::from_nanos(1_000_000_000 / rate)),
+    };
+    let writer = options.writer.then(|| loads[0].client.writer());
+    let running = match (writer, interval) {
+        (Some(writer), _) => writer_loop(loads, writer, interval, measured.clone()),
+        (None, None) => closed_loop(loads, measured.clone()),
+        (None, Some(interval)) => open_loop(loads, interval, measured.clone()),
     };
     running.await.expect("the load generator does not panic");
     let after = statuses(&client).await;
@@ -195,7 +211,7 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("latency_ms", "object"),
         ("replica_cpu_seconds_per_1000_txs", "number"),
     ],
-    &[("floor?", "object"), ("reads", "any")],
+    &[("floor?", "object"), ("reads", "any"), ("unit?", "string"), ("writer?", "object")],
 )];
 
 #[cfg(test)]

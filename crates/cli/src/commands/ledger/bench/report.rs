@@ -80,7 +80,14 @@ fn document(options: &Bench, replicas: &Replicas, floor: Option<Floor>, measured
     let millis = |quantile: f64| latencies.value_at_quantile(quantile) as f64 / 1_000.0;
     let committed = measured.committed.load(Ordering::Relaxed);
     let (seconds, blocks) = (options.duration.as_secs_f64(), replicas.blocks());
-    let per_thousand = if committed == 0 { 0.0 } else { replicas.cpu_seconds() * 1_000.0 / committed as f64 };
+    let transactions = measured.transactions();
+    let per = |amount: f64, count: u64| if count == 0 { 0.0 } else { amount / count as f64 };
+    let per_thousand = |count: u64| per(replicas.cpu_seconds() * 1_000.0, count);
+    let unit = match (options.writer, &options.reads) {
+        (true, _) => "writes",
+        (false, Some(_)) => "reads",
+        (false, None) => "transactions",
+    };
     let (quorums, limits) = (&replicas.quorums, &replicas.limits);
     let mut document = json!({
         "schema": "quorate.tx.bench.v1",
@@ -92,14 +99,23 @@ fn document(options: &Bench, replicas: &Replicas, floor: Option<Floor>, measured
         "reads": options.reads,
         "loop": if options.rate.is_some() { "open" } else { "closed" },
         "seconds": seconds,
+        "unit": unit,
         "committed": committed, "others": measured.others().values().sum::<u64>(),
         "reasons": reasons(measured),
         "throughput": committed as f64 / seconds, "blocks": blocks,
-        "txs_per_block": if blocks == 0 { 0.0 } else { committed as f64 / blocks as f64 },
+        "txs_per_block": per(transactions as f64, blocks),
         "latency_ms": { "p50": millis(0.5), "p90": millis(0.9), "p99": millis(0.99), "p999": millis(0.999),
                         "max": latencies.max() as f64 / 1_000.0 },
-        "replica_cpu_seconds_per_1000_txs": per_thousand,
+        "replica_cpu_seconds_per_1000_txs": per_thousand(transactions),
     });
+    if options.writer {
+        document["operations_per_tx"] =
+            json!((committed + transactions / 2).checked_div(transactions).unwrap_or(0));
+        document["writer"] = json!({
+            "transactions": transactions, "writes_per_tx": per(committed as f64, transactions),
+            "replica_cpu_seconds_per_1000_writes": per_thousand(committed),
+        });
+    }
     if let Some(floor) = floor {
         document["floor"] = json!({
             "verify_single_per_core_s": floor.verify_single, "verify_batch_per_core_s": floor.verify_batch,
@@ -128,6 +144,11 @@ fn write_distribution(path: &Path, latencies: &Histogram<u64>) -> Result {
 
 fn text(document: &Value) -> String {
     let number = |pointer: &str| document.pointer(pointer).and_then(Value::as_f64).unwrap_or(0.0);
+    let unit = document["unit"].as_str().unwrap_or_default();
+    let (cpu, cpu_unit) = match document.get("writer") {
+        Some(_) => (format!("{:.3}", number("/writer/replica_cpu_seconds_per_1000_writes")), "writes"),
+        None => (format!("{:.2}", number("/replica_cpu_seconds_per_1000_txs")), "transactions"),
+    };
     let mut lines = vec![
         format!(
             "cluster     n={} f={} q={}; blocks of at most {} transactions and {} B, depth {}, window {}",
@@ -142,7 +163,7 @@ fn text(document: &Value) -> String {
         format!(
             "throughput  {:.0} {}/s ({} done in {} s, {} without success)",
             number("/throughput"),
-            if document["reads"].is_null() { "tx" } else { "reads" },
+            if unit == "transactions" { "tx" } else { unit },
             document["committed"],
             document["seconds"],
             document["others"]
@@ -158,11 +179,15 @@ fn text(document: &Value) -> String {
             document["loop"].as_str().unwrap_or_default()
         ),
         format!("blocks      {} ({:.1} transactions each)", document["blocks"], number("/txs_per_block")),
-        format!(
-            "cpu         {:.2} s per 1,000 transactions, all replicas together",
-            number("/replica_cpu_seconds_per_1000_txs")
-        ),
+        format!("cpu         {cpu} s per 1,000 {cpu_unit}, all replicas together"),
     ];
+    if let Some(writer) = document.get("writer") {
+        let each = number("/writer/writes_per_tx");
+        lines.insert(
+            2,
+            format!("joined      {each:.1} writes in each of {} transactions", writer["transactions"]),
+        );
+    }
     for (code, count) in document["reasons"].as_object().into_iter().flatten() {
         let what = code.parse::<ErrorCode>().map_or("", |code| code.text().what);
         lines.push(format!("failed      {count} times {code}: {what}"));
