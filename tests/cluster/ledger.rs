@@ -6,6 +6,7 @@ mod habits;
 pub(crate) mod http;
 mod http_answers;
 pub(crate) mod imitations;
+mod imports;
 mod lists;
 mod lost_rights;
 mod many_clients;

@@ -25,7 +25,7 @@ pub(crate) fn quoted(bytes: &[u8]) -> String {
 }
 
 /// Whether a reader could mistake `text` for an encoding produced by [`shown`].
-fn looks_encoded(text: &str) -> bool {
+pub(crate) fn looks_encoded(text: &str) -> bool {
     let is_hex = |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     text.strip_prefix("0x").is_some_and(is_hex)
         || text.strip_prefix('"').is_some_and(|rest| rest.contains('\\') || rest.starts_with("0x"))

@@ -67,6 +67,13 @@ impl Failure {
         self
     }
 
+    /// Makes the default advice explicit if there is no other, so that more advice does not replace it.
+    #[must_use]
+    pub(crate) fn with_default_fix(self) -> Self {
+        let default = self.code.text().fix;
+        if self.fix.is_empty() { self.fix(default) } else { self }
+    }
+
     #[must_use]
     pub(crate) fn txid(mut self, txid: impl ToString) -> Self {
         self.txid = Some(txid.to_string());

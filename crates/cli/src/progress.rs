@@ -28,7 +28,28 @@ impl Progress {
         Self::Bar(ProgressBar::new(total).with_style(style))
     }
 
-    /// Shows that `done` bytes were read so far.
+    /// Creates a display that counts `things` from a pipe. It shows only on a terminal, and not while
+    /// the user types the input there.
+    pub(crate) fn count(output: Output, things: &str) -> Self {
+        if output.quiet || output.is_json() || std::io::stdin().is_terminal() {
+            return Self::Bar(ProgressBar::hidden());
+        }
+        let style =
+            ProgressStyle::with_template(&format!("  {{spinner}} {{human_pos}} {things}  {{elapsed}}"));
+        Self::Bar(
+            ProgressBar::no_length().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner())),
+        )
+    }
+
+    /// Hides the bar while `print` writes to stderr.
+    pub(crate) fn suspend(&self, print: impl FnOnce()) {
+        match self {
+            Self::Bar(bar) => bar.suspend(print),
+            Self::Lines { .. } => print(),
+        }
+    }
+
+    /// Shows that `done` bytes, or things, were read so far.
     pub(crate) fn at(&self, done: u64) {
         match self {
             Self::Bar(bar) => bar.set_position(done),

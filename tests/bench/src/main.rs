@@ -8,6 +8,7 @@ mod elect;
 mod failover;
 mod functions;
 mod hot;
+mod import;
 mod keys;
 mod net;
 mod peers;
@@ -123,6 +124,9 @@ enum Command {
     Size(size::Plan),
     /// Compare the throughput of writes to random keys in ledgers with few and with many keys
     Keys(keys::Plan),
+    /// Import files with few and with many keys. Fail if the time grows over a fifth faster than the
+    /// number of keys, or if the command's memory grows
+    Import(import::Plan),
     /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
     /// view change occurs
     Soak(soak::Plan),
@@ -213,6 +217,11 @@ fn measure(options: &Options) -> Result<(), String> {
         }
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),
+        Command::Import(plan) => {
+            let text;
+            (text, broken) = import::run(&program(options)?, plan)?;
+            ("import", text)
+        }
         Command::Worst(plan) => {
             let report = worst::run(plan)?;
             broken = report.broken;

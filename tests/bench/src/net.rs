@@ -162,13 +162,14 @@ impl Net<'_> {
         get(self.api(member)?, "/metrics", START_TIME_LIMIT).map_err(|why| format!("member {member}: {why}"))
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    /// A command for the testnet's directory that writes JSON and no notes.
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        self.plain_command(&[&["-o", "json", "-q"], arguments].concat())
+    }
+
+    pub(crate) fn plain_command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(self.program);
-        command
-            .current_dir(self.place.path())
-            .stdin(Stdio::null())
-            .args(["-o", "json", "-q"])
-            .args(arguments);
+        command.current_dir(self.place.path()).stdin(Stdio::null()).args(arguments);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUORATE_")) {
             command.env_remove(name);
         }

@@ -35,6 +35,14 @@ fn everything_that_may_grow_is_measured_and_checked() {
 }
 
 #[test]
+fn imports_of_few_and_many_keys_are_compared() {
+    let line = "bench import --keys 10,100 --runs 1";
+    let Command::Import(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
+    let (table, _) = import::run(&quorate(), &plan).unwrap();
+    assert!(row(&table, "| 100 |").contains("| 10.0 |") && !table.contains("NaN"), "{table}");
+}
+
+#[test]
 fn ledgers_with_few_and_many_keys_are_compared() {
     let line = "bench keys --keys 10,100 --rounds 1 --seconds 1 --clients 4";
     let Command::Keys(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };

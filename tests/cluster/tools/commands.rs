@@ -45,6 +45,7 @@ fn every_command_runs_against_a_live_testnet() {
     let mut run = BTreeSet::from(["testnet new".to_owned(), "testnet up".to_owned()]);
     let operations = r#"{"operations": [{"put": {"key": "a", "value": "1"}}]}"#;
     std::fs::write(net.dir().join("operations.json"), operations).unwrap();
+    std::fs::write(net.dir().join("keys.csv"), "key,value\nb,2\n").unwrap();
     let put = net.json(&["kv", "put", "a", "1", "--receipt", "receipt.json"]);
     let txid = put["txid"].as_str().unwrap();
     run.insert("kv put".to_owned());
@@ -61,6 +62,7 @@ fn every_command_runs_against_a_live_testnet() {
         ("tx bench", "-c 2 -d 1s --warmup 100ms"),
         ("kv get", "a"),
         ("kv cas", "a 2 --expect 1"),
+        ("kv import", "keys.csv"),
         ("kv list", ""),
         ("kv history", "a"),
         ("lease list", ""),
@@ -70,6 +72,7 @@ fn every_command_runs_against_a_live_testnet() {
         ("lock", "job -- true"),
         ("elect", "job -- true"),
         ("topic append", "log entry"),
+        ("topic append", "log --lines keys.csv"),
         ("topic read", "log"),
         ("topic list", ""),
         ("topic history", "log"),

@@ -3,6 +3,7 @@
 mod app;
 mod bench;
 mod block;
+mod bulk;
 mod history;
 mod hold;
 mod kv;
@@ -78,6 +79,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     tx::DOCUMENTS,
     bench::DOCUMENTS,
     kv::DOCUMENTS,
+    bulk::DOCUMENTS,
     topic::DOCUMENTS,
     history::DOCUMENTS,
     app::DOCUMENTS,

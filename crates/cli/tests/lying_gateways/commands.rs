@@ -249,8 +249,11 @@ fn rules(net: &Net) {
 
 fn writes(net: &Net) {
     std::fs::write(net.path("put.json"), r#"{"operations": [{"put": {"key": "b", "value": "3"}}]}"#).unwrap();
+    std::fs::write(net.path("keys.csv"), "key,value\nc,4\nc,5\n").unwrap();
     for line in [
         "kv put a 1",
+        "kv import keys.csv",
+        "topic append lines --lines keys.csv",
         "kv cas a 2 --expect 1",
         "kv put gone 1",
         "kv delete gone",
@@ -265,6 +268,10 @@ fn writes(net: &Net) {
     net.said(&format!("elect job {CLIENT} -- true"));
     assert_eq!(net.json(&format!("kv get a --consistency ordered {CLIENT}"))["value"], "2");
     assert_eq!(net.truth(&format!("kv get b {CLIENT}"))["value"], "3");
+    assert_eq!(net.truth(&format!("kv get c {CLIENT}"))["value"], "5");
+    let lines = net.truth("topic read lines --consistency current")["entries"].take();
+    let lines: Vec<_> = lines.as_array().unwrap().iter().map(|found| text(&found["entry"])).collect();
+    assert_eq!(lines, ["key,value", "c,4", "c,5"]);
     assert_eq!(net.through(&net.honest.join(","), &format!("kv get gone {CLIENT}")).status.code(), Some(3));
     let kept = net.json(&format!("tx submit --file put.json --dry-run {CLIENT}"));
     assert_eq!(

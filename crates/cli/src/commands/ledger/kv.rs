@@ -5,6 +5,7 @@ mod watch;
 
 use crate::checks::{has_keys, named};
 use crate::clock::millis;
+use crate::commands::ledger::bulk::{self, Import};
 use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
@@ -94,6 +95,15 @@ pub(crate) enum Kv {
         #[command(flatten)]
         write: Write,
     },
+    /// Set many keys, from CSV or from the output of `kv list`
+    ///
+    /// The command puts many keys into each transaction, so an import is not atomic. If a key is
+    /// repeated, its last value stays. At a bad line, everything before it is written, and nothing
+    /// after it. Whenever the command stops early, it says what is written and how to go on.
+    #[command(after_help = "Examples:\n  quorate kv import prices.csv\n  quorate kv import stock.csv \
+                            --key-column sku --value-column count\n  quorate -o json kv list > keys.json\n  \
+                            quorate kv import keys.json --genesis other.toml")]
+    Import(Import),
     /// Print changes of keys as they are committed
     ///
     /// Verifies a proof for each change, and never skips a write or a deletion. A watch that starts
@@ -179,6 +189,7 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
                 Operation::Cas { key: key(name)?, expected, value: values::given(value, file.as_deref())? };
             change(context, &how, "quorate.kv.cas.v1", fence.before([operation])?).await
         }
+        Kv::Import(asked) => bulk::import(context, asked).await,
         Kv::Get(asked) => get::run(context, &asked).await,
         Kv::History { name, down_to, range } => {
             history::run(context, History { name: Some(name), topic: None, down_to, range }).await

@@ -3,6 +3,7 @@
 mod read;
 
 use crate::checks::{has_keys, named};
+use crate::commands::ledger::bulk::{self, Lines};
 use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
@@ -26,16 +27,18 @@ use std::path::PathBuf;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Topic {
-    /// Append an entry, and print its index
+    /// Append an entry and print its index, or append the lines of a file
     Append {
         /// Name of the topic
         topic: OsString,
         /// The entry
-        #[arg(required_unless_present = "file", allow_hyphen_values = true)]
+        #[arg(required_unless_present_any = ["file", "lines"], allow_hyphen_values = true)]
         entry: Option<OsString>,
         /// File that holds the entry, byte for byte; - for stdin
         #[arg(long, conflicts_with = "entry")]
         file: Option<PathBuf>,
+        #[command(flatten)]
+        lines: Lines,
         #[command(flatten)]
         fence: Fence,
         #[command(flatten)]
@@ -108,9 +111,13 @@ const FIRST_TOPICS: u32 = 1_000;
 
 pub(crate) async fn run(context: &Context, command: Topic) -> Result {
     match command {
-        Topic::Append { topic, entry, file, fence, write: how } => {
+        Topic::Append { topic, entry, file, lines, fence, write: how } => {
             let topic = topic.into_vec();
             named("topic", &topic)?;
+            if lines.lines {
+                let file = entry.map(PathBuf::from).or(file).unwrap_or_else(|| "-".into());
+                return bulk::append(context, topic, &file, &lines, how.valid_for).await;
+            }
             let entry = values::given(entry, file.as_deref())?;
             let operation = Operation::Append { topic, entry };
             let committed = write(context, &how, fence.before([operation])?).await?;

@@ -1,0 +1,110 @@
+//! `quorate kv import` and `quorate topic append --lines`: write a stream of records, many in each
+//! transaction.
+
+mod csv;
+mod feed;
+mod input;
+mod json;
+mod layout;
+mod listed;
+mod record;
+mod report;
+mod source;
+#[cfg(test)]
+mod tests;
+
+use crate::checks::has_keys;
+use crate::clock::millis;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::options::duration;
+use clap::{Args, value_parser};
+use feed::Job;
+use input::{Content, Reading};
+use quorate_types::rules;
+pub(super) use report::DOCUMENTS;
+use report::Report;
+use source::Source;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Import {
+    /// File with the keys and values; - for stdin
+    file: PathBuf,
+    /// Remove each key after TIME, unless the input says when it expires
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    ttl: Option<Duration>,
+    /// How long each transaction stays valid, measured by the ledger's clock
+    #[arg(long, value_parser = duration, default_value = "60s", value_name = "TIME")]
+    valid_for: Duration,
+    /// Check the input up to its first fault, and write nothing. Needs no running ledger
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    reading: Reading,
+}
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Lines {
+    /// Append each line of a file as an entry. ENTRY then names the file; without it, or with -, the
+    /// lines come from stdin
+    ///
+    /// The entries keep the order of the lines, and lose their line endings. A line from a slow pipe
+    /// is sent at once. If the command stops early, it says which lines are written, and how to go
+    /// on without repeating or skipping one.
+    #[arg(long, conflicts_with_all = ["fence", "receipt"])]
+    pub(super) lines: bool,
+    /// With --lines, skip the lines before line N; the first line is 1
+    #[arg(long, value_name = "N", requires = "lines", value_parser = value_parser!(u64).range(1..))]
+    from_line: Option<u64>,
+    /// With --lines, check the input and write nothing
+    #[arg(long, requires = "lines")]
+    dry_run: bool,
+}
+
+pub(super) async fn import(context: &Context, asked: Import) -> Result {
+    if asked.ttl.is_some_and(|ttl| !rules::newest().expire_ms.contains(&millis(ttl))) {
+        let allowed = "a key can last from 1 ms to ten years";
+        return Err(Failure::input("--ttl is out of range", allowed).fix("give another time"));
+    }
+    let content = Content::Keys(asked.reading);
+    run(context, &asked.file, content, asked.ttl, (!asked.dry_run).then_some(asked.valid_for)).await
+}
+
+pub(super) async fn append(
+    context: &Context,
+    topic: Vec<u8>,
+    file: &Path,
+    asked: &Lines,
+    valid_for: Duration,
+) -> Result {
+    let (what, size, most) = ("the topic's name", topic.len(), rules::newest().max_topic_bytes);
+    if size > most {
+        return Err(quorate_client::ClientError::TooLarge { what, size, most }.into());
+    }
+    let content = Content::Lines { topic, from: asked.from_line.unwrap_or(1) };
+    run(context, file, content, None, (!asked.dry_run).then_some(valid_for)).await
+}
+
+/// Writes the records of `file`. Without `valid_for`, only checks them.
+async fn run(
+    context: &Context,
+    file: &Path,
+    content: Content,
+    ttl: Option<Duration>,
+    valid_for: Option<Duration>,
+) -> Result {
+    let source = Source::open(file)?;
+    let mut report = Report::new(&source, &content, valid_for.is_none());
+    let job = Job { source, content, ttl };
+    let Some(valid_for) = valid_for else {
+        feed::check(context, job, &mut report).await;
+        return report.finish(context, None).await;
+    };
+    let client = context.client(Some(valid_for)).await?;
+    has_keys(&client)?;
+    feed::write(context, &client, job, &mut report).await?;
+    report.finish(context, Some(&client)).await
+}

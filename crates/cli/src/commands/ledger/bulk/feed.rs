@@ -1,0 +1,328 @@
+//! Hands the records of an input to a writer, and collects the outcomes in the same order.
+//!
+//! A thread of its own reads the input, because a read cannot be interrupted. The command can thus
+//! end while a pipe is silent.
+
+use super::input::{Content, Input};
+use super::record::{Record, Span, Unit};
+use super::report::{Report, Stop};
+use super::source::{Fault, Source};
+use crate::clock::wall_ms;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::progress::Progress;
+use quorate_client::{Client, Operation, Operations, PendingWrite, Writer};
+use quorate_types::{ErrorCode, Signature, Transaction, limits, operation, rules};
+use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+/// How far the reader may be ahead of the outcomes. This bounds the memory, and the wait after Ctrl-C.
+const AHEAD_RECORDS: usize = 8 * limits::MAX_OPERATIONS;
+const AHEAD_BYTES: usize = 8 * limits::MAX_TRANSACTION_BYTES as usize;
+/// While outcomes come without a pause, the progress is drawn once for so many.
+const DRAW_EVERY: u64 = 512;
+
+pub(super) struct Job {
+    pub(super) source: Source,
+    pub(super) content: Content,
+    /// How long a key lasts for which the input names no time.
+    pub(super) ttl: Option<Duration>,
+}
+
+/// What the reader tells the command.
+enum Event<W> {
+    Begun(Unit),
+    Note(String),
+    /// A record was passed on. `bytes_read` is the position in the input.
+    Write {
+        span: Span,
+        write: W,
+        bytes_read: u64,
+    },
+    /// A key was left out, because its time has passed.
+    Expired,
+    Ended(Result),
+}
+
+/// A record that is within the ledger's limits.
+struct Checked {
+    record: Record,
+    lasts: Option<Duration>,
+}
+
+/// Checks each record before the writer gets it, so that nothing after a bad one is written.
+struct Rules {
+    is_topic: bool,
+    ttl: Option<Duration>,
+    max_transaction_bytes: u32,
+    clock_ahead_ms: i64,
+}
+
+impl Rules {
+    /// Returns `None` for a key that has expired.
+    fn check(&self, record: Record) -> Result<Option<Checked>, Fault> {
+        let length = record.key.len();
+        if length == 0 {
+            return Err(Fault::new("its key is empty", "give it a key, or remove it"));
+        }
+        if length > rules::newest().max_key_bytes {
+            let why =
+                format!("its key has {length} bytes; at most {} are allowed", rules::newest().max_key_bytes);
+            return Err(Fault::new(why, "shorten the key"));
+        }
+        let left_ms = |at: i64| i128::from(at) - i128::from(wall_ms()) - i128::from(self.clock_ahead_ms);
+        let lasts = match record.expires_ms.map(|at| u64::try_from(left_ms(at))) {
+            None => self.ttl,
+            Some(Err(_) | Ok(0)) => return Ok(None),
+            Some(Ok(left)) if rules::newest().expire_ms.contains(&left) => Some(Duration::from_millis(left)),
+            Some(Ok(_)) => {
+                return Err(Fault::new("it expires in more than ten years", "give an earlier time, or null"));
+            }
+        };
+        // Measuring takes time, and a record of half the limit fits with any framing.
+        let (size, most) = (record.value.len(), self.max_transaction_bytes as usize);
+        if 2 * (2 * length + size + Transaction::FIXED_BYTES) > most {
+            let room = most.saturating_sub(self.framing(&record.key, lasts.is_some()));
+            if size > room {
+                let why = format!("it holds {size} bytes, but a transaction has room for {room}");
+                return Err(Fault::new(why, "keep the data elsewhere, and store their SHA-256 hash"));
+            }
+        }
+        Ok(Some(Checked { record, lasts }))
+    }
+
+    /// The size of a transaction that writes an empty value to `key`.
+    fn framing(&self, key: &[u8], expires: bool) -> usize {
+        let mut operations = vec![match self.is_topic {
+            true => Operation::Append { topic: key.to_vec(), entry: Vec::new() },
+            false => Operation::Put { key: key.to_vec(), value: Vec::new() },
+        }];
+        operations.extend(expires.then(|| Operation::Expire { key: key.to_vec(), lasts_ms: 1 }));
+        Transaction::FIXED_BYTES
+            + operation::APP.len()
+            + Operations(operations).to_payload().len()
+            + Signature::LEN
+    }
+
+    /// Reads the input, and tells each event until `tell` returns false.
+    async fn read(&self, job: Job, mut tell: impl AsyncFnMut(Event<Checked>) -> bool) {
+        let mut input = match Input::begin(job.source, job.content) {
+            Ok(input) => input,
+            Err(failure) => {
+                tell(Event::Ended(Err(failure))).await;
+                return;
+            }
+        };
+        let mut event = Event::Begun(input.unit());
+        let mut told = 0;
+        loop {
+            while let Some(note) = input.source.notes.get(told) {
+                tell(Event::Note(note.clone())).await;
+                told += 1;
+            }
+            let is_last = matches!(event, Event::Ended(_));
+            if !tell(event).await || is_last {
+                return;
+            }
+            event = self.next(&mut input).unwrap_or_else(|failure| Event::Ended(Err(failure)));
+        }
+    }
+
+    fn next(&self, input: &mut Input) -> Result<Event<Checked>> {
+        let Some(record) = input.next()? else { return Ok(Event::Ended(Ok(()))) };
+        let (span, bytes_read) = (record.span, input.source.bytes_read);
+        match self.check(record) {
+            Ok(Some(write)) => Ok(Event::Write { span, write, bytes_read }),
+            Ok(None) => Ok(Event::Expired),
+            Err(fault) => {
+                Err(fault.at(&format!("{} {} of {}", input.unit().name(), span.first, input.source.name)))
+            }
+        }
+    }
+}
+
+impl Job {
+    fn rules(&self, max_transaction_bytes: u32, clock_ahead_ms: i64) -> Rules {
+        let is_topic = matches!(self.content, Content::Lines { .. });
+        Rules { is_topic, ttl: self.ttl, max_transaction_bytes, clock_ahead_ms }
+    }
+}
+
+/// Enters the events into the report, and shows the progress.
+struct Listener<'a> {
+    context: &'a Context,
+    report: &'a mut Report,
+    progress: Progress,
+    is_file: bool,
+}
+
+impl<'a> Listener<'a> {
+    fn new(context: &'a Context, source: &Source, report: &'a mut Report) -> Self {
+        let progress = match source.size {
+            Some(size) => Progress::bytes(context.output, size),
+            None => Progress::count(context.output, report.noun()),
+        };
+        Self { context, report, progress, is_file: source.size.is_some() }
+    }
+
+    /// Returns the write of `event` with its place in the input, if it has one.
+    fn hear<W>(&mut self, event: Event<W>) -> Option<(Span, W, u64)> {
+        match event {
+            Event::Write { span, write, bytes_read } => return Some((span, write, bytes_read)),
+            Event::Begun(unit) => self.report.unit = unit,
+            Event::Note(text) => self.note(&text),
+            Event::Expired => self.report.expired += 1,
+            Event::Ended(Ok(())) => self.report.is_read = true,
+            Event::Ended(Err(failure)) => self.report.stop_for(Stop::Input(failure)),
+        }
+        None
+    }
+
+    fn note(&self, text: &str) {
+        self.progress.suspend(|| self.context.output.note(text));
+    }
+
+    fn draw(&self, bytes_read: u64, is_idle: bool) {
+        if is_idle || self.report.written.is_multiple_of(DRAW_EVERY) {
+            self.progress.at(if self.is_file { bytes_read } else { self.report.written });
+        }
+    }
+}
+
+/// Checks the input against the limits of the ledger, or against the default limits if there is no
+/// genesis at hand.
+pub(super) async fn check(context: &Context, job: Job, report: &mut Report) {
+    let most = context.trust().map(|trust| trust.genesis().parameters.max_transaction_bytes);
+    let rules = job.rules(most.unwrap_or(limits::MAX_TRANSACTION_BYTES), 0);
+    let mut listener = Listener::new(context, &job.source, report);
+    let tell = async |event| {
+        if let Some((span, _, bytes_read)) = listener.hear(event) {
+            listener.report.count(span);
+            listener.draw(bytes_read, false);
+        }
+        true
+    };
+    rules.read(job, tell).await;
+    listener.progress.finish();
+}
+
+/// A write, and its share of [`AHEAD_BYTES`].
+type Handed = (PendingWrite, OwnedSemaphorePermit);
+
+/// Hands the records to `writer` until `events` is closed.
+async fn hand_over(rules: Rules, job: Job, writer: Writer, events: mpsc::Sender<Event<Handed>>) {
+    let ahead = std::sync::Arc::new(Semaphore::new(AHEAD_BYTES));
+    let tell = async |event: Event<Checked>| {
+        let size = match &event {
+            Event::Write { write, .. } => {
+                (write.record.key.len() + write.record.value.len()).min(AHEAD_BYTES)
+            }
+            _ => 0,
+        };
+        let Ok(share) = ahead.clone().acquire_many_owned(size.try_into().unwrap_or(0)).await else {
+            return false;
+        };
+        // A closed channel still delivers into a reserved place. So the command learns of every
+        // write that the writer gets.
+        let Ok(place) = events.reserve().await else { return false };
+        place.send(match event {
+            Event::Write {
+                span,
+                write: Checked { record: Record { key, value, .. }, lasts },
+                bytes_read,
+            } => {
+                let write = match lasts {
+                    Some(lasts) => writer.put_for(key, value, lasts),
+                    None if rules.is_topic => writer.append(key, value),
+                    None => writer.put(key, value),
+                };
+                Event::Write { span, write: (write, share), bytes_read }
+            }
+            Event::Begun(unit) => Event::Begun(unit),
+            Event::Note(text) => Event::Note(text),
+            Event::Expired => Event::Expired,
+            Event::Ended(end) => Event::Ended(end),
+        });
+        true
+    };
+    rules.read(job, tell).await;
+}
+
+/// Ctrl-C and SIGTERM.
+struct Signals([Signal; 2]);
+
+impl Signals {
+    /// Waits for either. Returns the exit code that a shell gives a process which it ends.
+    async fn next(&mut self) -> u8 {
+        let [interrupt, terminate] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => 130,
+            _ = terminate.recv() => 143,
+        }
+    }
+}
+
+/// Writes the records until the input ends, a write fails or a signal comes. Then waits for the
+/// outcome of every write that the writer has, unless a second signal comes.
+pub(super) async fn write(context: &Context, client: &Client, job: Job, report: &mut Report) -> Result {
+    let io = |error: std::io::Error| Failure::new(ErrorCode::Io).what(error.to_string());
+    let mut signals =
+        Signals([signal(SignalKind::interrupt()).map_err(io)?, signal(SignalKind::terminate()).map_err(io)?]);
+    let rules = job.rules(client.trust().genesis().parameters.max_transaction_bytes, client.clock_ahead_ms());
+    let mut listener = Listener::new(context, &job.source, report);
+    let (sender, mut events) = mpsc::channel(AHEAD_RECORDS);
+    let (writer, runtime) = (client.writer().stop_on_failure(), tokio::runtime::Handle::current());
+    // The writer must outlive the reader, which may end before the last write is sent.
+    let own = writer.clone();
+    std::thread::Builder::new()
+        .spawn(move || runtime.block_on(hand_over(rules, job, own, sender)))
+        .map_err(io)?;
+
+    let mut awaited = None;
+    let mut exit = None;
+    loop {
+        let signalled = tokio::select! {
+            biased;
+            exit = signals.next() => exit,
+            () = collect(&mut listener, &mut events, &mut awaited) => break,
+        };
+        events.close();
+        if exit.replace(signalled).is_none() {
+            listener.report.stop_for(Stop::Signal(signalled));
+            if awaited.is_some() {
+                listener.note("stopping: waiting for the writes on their way, to tell you where to go on");
+            }
+            continue;
+        }
+        let rest = std::iter::from_fn(|| events.try_recv().ok()).filter_map(|event| listener.hear(event));
+        let spans: Vec<Span> = awaited.take().into_iter().chain(rest).map(|(span, ..)| span).collect();
+        spans.into_iter().for_each(|span| listener.report.abandon(span));
+        break;
+    }
+    listener.progress.finish();
+    Ok(())
+}
+
+/// Collects outcomes until `events` ends. `awaited` keeps the present write if this call is cancelled.
+async fn collect(
+    listener: &mut Listener<'_>,
+    events: &mut mpsc::Receiver<Event<Handed>>,
+    awaited: &mut Option<(Span, Handed, u64)>,
+) {
+    loop {
+        if let Some((span, (write, _), bytes_read)) = awaited {
+            match write.await {
+                Ok(written) => listener.report.wrote(*span, &written),
+                Err(error) => {
+                    events.close();
+                    listener.report.failed(*span, error);
+                }
+            }
+            listener.draw(*bytes_read, events.is_empty());
+            *awaited = None;
+        }
+        let Some(event) = events.recv().await else { return };
+        *awaited = listener.hear(event);
+    }
+}

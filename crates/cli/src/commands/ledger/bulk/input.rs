@@ -1,0 +1,156 @@
+//! Chooses the reader for an input, and returns its records.
+
+use super::json::{self, Entries};
+use super::layout::{self, Choices, Table};
+use super::listed;
+use super::record::{Record, Span, Unit};
+use super::source::{Fault, Source};
+use crate::failure::{Failure, Result};
+use clap::{Args, ValueEnum, value_parser};
+use quorate_types::ErrorCode;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Rows of cells, as spreadsheets save them
+    #[value(alias = "tsv")]
+    Csv,
+    /// The JSON of `kv list`, an array of its entries, or one entry on each line
+    #[value(alias = "jsonl")]
+    Json,
+    /// The text that `kv list` writes to a file or a pipe
+    List,
+}
+
+/// How `kv import` reads its input.
+#[derive(Clone, Debug, Args)]
+pub(super) struct Reading {
+    /// Format of the input. By default it is detected
+    #[arg(long, value_enum)]
+    format: Option<Format>,
+    /// Skip the lines before line N; the first line is 1. A heading still counts
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    from_line: Option<u64>,
+    /// In JSON, skip the entries before entry N; the first entry is 1
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), conflicts_with = "from_line")]
+    from_entry: Option<u64>,
+    #[command(flatten)]
+    csv: Choices,
+}
+
+/// What an input holds.
+pub(super) enum Content {
+    Keys(Reading),
+    /// Entries of `topic`, one on each line, of which the first to append is on line `from`.
+    Lines {
+        topic: Vec<u8>,
+        from: u64,
+    },
+}
+
+impl Content {
+    /// The first line or entry that the user wants.
+    pub(super) fn from(&self) -> u64 {
+        match self {
+            Self::Keys(reading) => reading.from_line.or(reading.from_entry).unwrap_or(1),
+            Self::Lines { from, .. } => *from,
+        }
+    }
+}
+
+enum Reader {
+    Empty,
+    Table(Table),
+    Json(Entries),
+    Lines(Vec<u8>),
+}
+
+pub(super) struct Input {
+    pub(super) source: Source,
+    reader: Reader,
+    from: u64,
+}
+
+impl Input {
+    /// Reads as much of `source` as it takes to know its format.
+    pub(super) fn begin(mut source: Source, content: Content) -> Result<Self> {
+        source.begin()?;
+        let from = content.from();
+        let reader = match content {
+            Content::Keys(reading) => reader_of_keys(&mut source, &reading, from)?,
+            Content::Lines { topic, .. } => {
+                // Lines then have the numbers that `wc`, `sed` and `tail` give them.
+                source.ends_at_return = false;
+                Reader::Lines(topic)
+            }
+        };
+        if !matches!(reader, Reader::Json(_)) {
+            source.skip_to(from)?;
+        }
+        Ok(Self { source, reader, from })
+    }
+
+    pub(super) fn unit(&self) -> Unit {
+        if matches!(self.reader, Reader::Json(_)) { Unit::Entry } else { Unit::Line }
+    }
+
+    pub(super) fn next(&mut self) -> Result<Option<Record>> {
+        let source = &mut self.source;
+        let found = match &mut self.reader {
+            Reader::Empty => Ok(None),
+            Reader::Json(entries) => return entries.next(source, self.from),
+            Reader::Table(Table::Listed) => listed::next(source),
+            Reader::Table(Table::Csv(layout)) => layout.next(source),
+            Reader::Lines(topic) => line(source, topic),
+        };
+        found.map_err(|fault| source.bad(fault))
+    }
+}
+
+fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<Reader> {
+    let misuse =
+        |what: &str, why: &str, fix: &str| Err(Failure::new(ErrorCode::Usage).what(what).why(why).fix(fix));
+    let has_choices = reading.csv != Choices::default();
+    let format = match reading.format {
+        Some(Format::Json | Format::List) if has_choices => {
+            return misuse("an option does not fit --format", "it describes CSV", "leave it out");
+        }
+        None if has_choices => Some(Format::Csv),
+        None => json::begins(source).then_some(Format::Json),
+        given => given,
+    };
+    let table = match (format, reading.from_line, reading.from_entry) {
+        (Some(Format::Json), None, _) => return Ok(Reader::Json(Entries::default())),
+        (Some(Format::Json), ..) => {
+            return misuse(
+                "--from-line does not apply to JSON",
+                "one line may hold many entries",
+                "pass --from-entry",
+            );
+        }
+        (.., Some(_)) => {
+            return misuse("--from-entry applies only to JSON", "the input is not JSON", "pass --from-line");
+        }
+        (Some(Format::List), ..) => Some(Table::Listed),
+        _ => layout::find(source, &reading.csv, format.is_some(), from)?,
+    };
+    match table {
+        Some(Table::Listed) => {
+            source.notes.push("the text of kv list does not say when keys expire; its JSON does".to_owned())
+        }
+        None => source.notes.push(format!("warning: {} is empty", source.name)),
+        Some(Table::Csv(_)) => {}
+    }
+    Ok(table.map_or(Reader::Empty, Reader::Table))
+}
+
+/// Reads the next line as an entry of `topic`. It may be empty, and need not be text.
+fn line(source: &mut Source, topic: &[u8]) -> Result<Option<Record>, Fault> {
+    let Some(line) = source.line_at(0)? else { return Ok(None) };
+    let (span, value) = (Span::of(source.line), source.rest()[..line.end].to_vec());
+    if source.line == 1 && line.end == line.next && value.contains(&b'\r') {
+        let why = "the input has carriage returns but no line feed, so all of it would be one entry";
+        return Err(Fault::new(why, r"pipe it through: tr '\r' '\n'"));
+    }
+    source.consume(line.next, 1);
+    Ok(Some(Record { span, key: topic.to_vec(), value, expires_ms: None }))
+}

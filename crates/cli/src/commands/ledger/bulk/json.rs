@@ -1,0 +1,231 @@
+//! Reads entries such as `{"key": "a", "value": "1"}` from JSON of any size: from the documents of
+//! `kv list`, from arrays, or one after another. This module follows the outer brackets, and
+//! `serde_json` reads everything within them.
+
+use super::record::{Record, Span};
+use super::source::{Fault, Source, not_utf8};
+use crate::failure::Result;
+use serde_json::{Deserializer, Map, Value};
+
+const FORM: &str = r#"write each entry as kv list does: {"key": "colour", "value": "blue"}"#;
+/// How far [`begins`] looks.
+const FIRST_BYTES: usize = 4_096;
+
+/// Whether the input begins like JSON, and not like a row whose key begins with a bracket.
+pub(super) fn begins(source: &mut Source) -> bool {
+    loop {
+        let rest = source.rest();
+        let mut signs = rest.iter().take(FIRST_BYTES).filter(|byte| !byte.is_ascii_whitespace());
+        match (signs.next(), signs.next()) {
+            (Some(b'{'), Some(b'"' | b'}')) | (Some(b'['), Some(b'{' | b']')) => return true,
+            (None | Some(b'{' | b'['), None) if rest.len() < FIRST_BYTES => {}
+            _ => return false,
+        }
+        if !source.fill().unwrap_or(false) {
+            return false;
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Entries {
+    /// How many entries have been read.
+    count: u64,
+    /// The outermost object, while it is open.
+    object: Option<Object>,
+    /// While an array of entries is open: whether one of them has been read.
+    array: Option<bool>,
+}
+
+/// A list or a single entry. Only its fields tell which.
+#[derive(Default)]
+struct Object {
+    /// Those of its fields that matter.
+    fields: Map<String, Value>,
+    has_fields: bool,
+    is_list: bool,
+}
+
+impl Entries {
+    /// Reads the next entry whose number is at least `from`.
+    pub(super) fn next(&mut self, source: &mut Source, from: u64) -> Result<Option<Record>> {
+        loop {
+            let number = self.count + 1;
+            let found = self.entry(source).and_then(|entry| match entry {
+                Some(entry) if number >= from => record(number, entry).map(|record| Some(Some(record))),
+                other => Ok(other.map(|_| None)),
+            });
+            let place = || format!("entry {number} of {} (near line {})", source.name, source.line);
+            let Some(record) = found.map_err(|fault| fault.at(&place()))? else {
+                return if number < from {
+                    Err(source.too_short(from, self.count, "entry"))
+                } else {
+                    Ok(None)
+                };
+            };
+            self.count = number;
+            if record.is_some() {
+                return Ok(record);
+            }
+        }
+    }
+
+    fn entry(&mut self, source: &mut Source) -> Result<Option<Value>, Fault> {
+        loop {
+            if let Some(has_entries) = self.array {
+                if goes_on(source, has_entries, b']')? {
+                    self.array = Some(true);
+                    return value(source).map(Some);
+                }
+                self.array = None;
+            } else if let Some(mut object) = self.object.take() {
+                if goes_on(source, object.has_fields, b'}')? {
+                    self.field(source, &mut object)?;
+                    self.object = Some(object);
+                } else if !object.is_list {
+                    return Ok(Some(Value::Object(object.fields)));
+                } else {
+                    warn(source, &object.fields);
+                }
+            } else {
+                match sign(source)? {
+                    None | Some(0x1a) => return Ok(None),
+                    Some(b'[') => self.array = Some(false),
+                    Some(b'{') => self.object = Some(Object::default()),
+                    Some(_) => return Err(not_json("expected `{` or `[`")),
+                }
+                source.consume(1, 0);
+            }
+        }
+    }
+
+    fn field(&mut self, source: &mut Source, object: &mut Object) -> Result<(), Fault> {
+        object.has_fields = true;
+        let Value::String(name) = value(source)? else {
+            return Err(not_json("expected the name of a field"));
+        };
+        expect(source, b':')?;
+        if name == "entries" {
+            (object.is_list, self.array) = (true, Some(false));
+            return expect(source, b'[');
+        }
+        let value = value(source)?;
+        if ["key", "value", "expires", "more", "snapshot"].contains(&name.as_str()) {
+            object.fields.insert(name, value);
+        }
+        Ok(())
+    }
+}
+
+/// Passes on what a list says about its own gaps.
+fn warn(source: &mut Source, list: &Map<String, Value>) {
+    for (field, bad, text) in [
+        ("more", true, "warning: a list in the input was cut short by --limit"),
+        ("snapshot", false, "warning: a list in the input mixes the states of several blocks"),
+    ] {
+        if list.get(field) == Some(&Value::Bool(bad)) && !source.notes.iter().any(|note| note == text) {
+            source.notes.push(text.to_owned());
+        }
+    }
+}
+
+fn not_json(why: &str) -> Fault {
+    Fault::new(format!("it is not valid JSON: {why}"), "correct it; if the file is CSV, pass --format csv")
+}
+
+fn cut_off() -> Fault {
+    Fault::new("the input ends in the middle of the JSON", "the file is incomplete: export or copy it again")
+}
+
+/// Consumes white space, and returns the byte after it.
+fn sign(source: &mut Source) -> Result<Option<u8>, Fault> {
+    loop {
+        let rest = source.rest();
+        let after = rest.trim_ascii_start();
+        let found = after.first().copied();
+        advance(source, rest.len() - after.len());
+        if found.is_some() || !source.fill()? {
+            return Ok(found);
+        }
+    }
+}
+
+fn advance(source: &mut Source, bytes: usize) {
+    if bytes > 0 {
+        source.consume(bytes, memchr::memchr_iter(b'\n', &source.rest()[..bytes]).count() as u64);
+    }
+}
+
+fn expect(source: &mut Source, wanted: u8) -> Result<(), Fault> {
+    if sign(source)?.ok_or_else(cut_off)? != wanted {
+        return Err(not_json(&format!("expected `{}`", char::from(wanted))));
+    }
+    source.consume(1, 0);
+    Ok(())
+}
+
+/// Consumes the bracket `close`, or else the comma before a further item. Returns whether one follows.
+fn goes_on(source: &mut Source, has_items: bool, close: u8) -> Result<bool, Fault> {
+    if sign(source)? == Some(close) {
+        source.consume(1, 0);
+        return Ok(false);
+    }
+    if has_items { expect(source, b',').map(|()| true) } else { Ok(true) }
+}
+
+fn value(source: &mut Source) -> Result<Value, Fault> {
+    sign(source)?;
+    loop {
+        let rest = source.rest();
+        let mut values = Deserializer::from_slice(rest).into_iter::<Value>();
+        match values.next() {
+            // More digits may follow.
+            Some(Ok(Value::Number(_))) if values.byte_offset() == rest.len() => {}
+            Some(Ok(value)) => {
+                let length = values.byte_offset();
+                advance(source, length);
+                return Ok(value);
+            }
+            Some(Err(error)) if !error.is_eof() => {
+                let text = error.to_string();
+                let why = text.split(" at line ").next().unwrap_or_default();
+                let fault = match std::str::from_utf8(rest) {
+                    Err(bad) if why.contains("unicode") => not_utf8(rest[bad.valid_up_to()]),
+                    _ => not_json(why),
+                };
+                source.consume(0, error.line().saturating_sub(1) as u64);
+                return Err(fault);
+            }
+            _ => {}
+        }
+        if !source.fill()? {
+            return Err(cut_off());
+        }
+    }
+}
+
+fn record(number: u64, entry: Value) -> Result<Record, Fault> {
+    let Value::Object(mut fields) = entry else { return Err(Fault::new("it is not an object", FORM)) };
+    let mut bytes = |name: &str| match fields.remove(name) {
+        Some(Value::String(text)) => Ok(text.into_bytes()),
+        Some(other) => other["hex"].as_str().and_then(|digits| hex::decode(digits).ok()).ok_or_else(|| {
+            let fix = r#"write text, also a number, between quotes, and other bytes as {"hex": "ff00"}"#;
+            Fault::new(format!("its {name} is neither a string nor bytes in hex"), fix)
+        }),
+        None if name == "value" => {
+            Err(Fault::new("it has no value", format!("list without --keys-only, or {FORM}")))
+        }
+        None => Err(Fault::new("it has no field `key`", FORM)),
+    };
+    let (key, value) = (bytes("key")?, bytes("value")?);
+    let expires_ms = fields.get("expires").filter(|time| !time.is_null()).map(|time| {
+        let time = time.as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok());
+        time.map(jiff::Timestamp::as_millisecond).ok_or_else(|| {
+            Fault::new(
+                "its field `expires` is not a time",
+                r#"write a time such as "2030-01-31T12:00:00Z", or null"#,
+            )
+        })
+    });
+    Ok(Record { span: Span::of(number), key, value, expires_ms: expires_ms.transpose()? })
+}

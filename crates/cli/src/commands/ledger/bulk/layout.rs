@@ -1,0 +1,333 @@
+//! Finds out from the first rows of a table what separates its cells, whether it has a heading, and
+//! which columns hold keys and values. Asks for an option where that is in doubt.
+
+use super::csv::{Row, is_blank};
+use super::listed;
+use super::record::{Record, Span};
+use super::source::{Fault, Source};
+use crate::escape::quoted;
+use crate::failure::Result;
+use clap::Args;
+
+/// The separators that a file may use without announcing them.
+const SEPARATORS: [u8; 4] = *b"\t,;|";
+/// In how many rows the heading is looked for.
+const FIRST_ROWS: usize = 20;
+/// A first row of nothing but these words is hardly data.
+const HEADING_WORDS: &str =
+    "id name code setting property parameter field item label val data content text description amount price";
+const CHOOSE: &str = "choose two columns by heading or number: --key-column COLUMN --value-column COLUMN";
+
+/// What the user says about a CSV file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+#[command(next_help_heading = "CSV")]
+pub(super) struct Choices {
+    /// Column with the keys: its heading, or its number from 1. By default `key`, or the first of two
+    #[arg(long, value_name = "COLUMN", value_parser = column)]
+    key_column: Option<Column>,
+    /// Column with the values. By default `value`, or the second of two
+    #[arg(long, value_name = "COLUMN", value_parser = column)]
+    value_column: Option<Column>,
+    /// Character between the cells, or `tab`. By default it is detected
+    #[arg(long, visible_alias = "delimiter", value_name = "CHARACTER", value_parser = separator)]
+    separator: Option<u8>,
+    /// The first row is a heading, whatever it says, and all other rows are data
+    #[arg(long, alias = "header")]
+    heading: bool,
+    /// All rows are data
+    #[arg(long, alias = "no-header", conflicts_with = "heading")]
+    no_heading: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Column {
+    /// Counts from 0.
+    Number(usize),
+    Name(String),
+}
+
+fn column(text: &str) -> Result<Column, String> {
+    match text.parse::<usize>() {
+        Ok(0) => Err("the first column has the number 1".to_owned()),
+        Ok(number) => Ok(Column::Number(number - 1)),
+        Err(_) => Ok(Column::Name(text.trim().to_lowercase())),
+    }
+}
+
+fn separator(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"tab" | br"\t" => Ok(b'\t'),
+        [one] if !b"\"\r\n".contains(one) => Ok(*one),
+        _ => Err("give one ASCII character other than a quote, or `tab`".to_owned()),
+    }
+}
+
+impl Choices {
+    fn columns(&self) -> [(Option<&Column>, &'static str); 2] {
+        [(self.key_column.as_ref(), "key"), (self.value_column.as_ref(), "value")]
+    }
+
+    /// Whether `row` has the names that mark a heading.
+    fn is_heading(&self, row: &Row) -> bool {
+        let names = row.names();
+        let has = |wanted: &str| names.iter().any(|name| name == wanted);
+        let by_number = self.columns().map(|(chosen, _)| matches!(chosen, Some(Column::Number(_))));
+        self.columns().iter().all(|(chosen, default)| match chosen {
+            Some(Column::Name(name)) => has(name),
+            Some(Column::Number(_)) if by_number != [true; 2] => true,
+            _ => has(default),
+        })
+    }
+}
+
+/// The form of a table.
+pub(super) enum Table {
+    /// The text of `kv list`.
+    Listed,
+    Csv(Layout),
+}
+
+/// Where a CSV file has its keys and values.
+pub(super) struct Layout {
+    separator: u8,
+    key: usize,
+    value: usize,
+    /// The number of columns. A longer row probably has a separator within its value.
+    width: usize,
+    /// The cells in the columns of keys and values that would make a later row a heading.
+    heading: Option<[Vec<u8>; 2]>,
+    /// Whether a spreadsheet may have made this file from the text of `kv list`.
+    may_have_escapes: bool,
+}
+
+/// Reads the start of a table, and leaves `source` before its first row of data. Lines before `from`
+/// may be bad. Returns `None` if the table has no rows.
+pub(super) fn find(source: &mut Source, choices: &Choices, is_csv: bool, from: u64) -> Result<Option<Table>> {
+    let announced = announced(source);
+    let separators = choices.separator.or(announced).map_or(SEPARATORS.to_vec(), |one| vec![one]);
+    if !choices.no_heading
+        && let Some(row) = heading(source, choices, &separators, from)?
+    {
+        if !is_csv && source.rest()[..row.next].trim_ascii() == listed::HEADING {
+            return Ok(Some(Table::Listed));
+        }
+        let layout = Layout::of(&row, true, choices).map_err(|fault| source.bad(fault))?;
+        if [layout.key, layout.value]
+            .iter()
+            .filter_map(|at| row.cells.get(*at))
+            .any(|name| name.trim_ascii() != name)
+        {
+            source.notes.push("warning: the heading has spaces around its names; such spaces in other rows become part of keys and values".to_owned());
+        }
+        source.consume(row.next, row.lines);
+        let may_have_escapes = !is_csv && row.names().iter().any(|name| name == "revision");
+        return Ok(Some(Table::Csv(Layout { may_have_escapes, ..layout })));
+    }
+    let mut found = by_first_row(source, choices, &separators);
+    if found.is_err() && source.line < from && !choices.heading {
+        source.skip_to(from)?;
+        found = by_first_row(source, choices, &separators);
+    }
+    Ok(found.map_err(|fault| source.bad(fault))?.map(Table::Csv))
+}
+
+/// Consumes a first line such as `sep=;`, and returns its separator.
+fn announced(source: &mut Source) -> Option<u8> {
+    let line = source.line_at(0).ok()??;
+    let first = &source.rest()[..line.end];
+    let first = first.strip_prefix(b"\"").unwrap_or(first);
+    let (start, [separator, after @ ..]) = first.split_at_checked(4)? else { return None };
+    let separator = *separator;
+    if !start.eq_ignore_ascii_case(b"sep=") || !after.iter().all(|byte| [b'"', separator].contains(byte)) {
+        return None;
+    }
+    source.consume(line.next, 1);
+    Some(separator)
+}
+
+/// The row at `offset`, as each of `separators` splits it. Fails if it is no row with any of them.
+fn readings(source: &mut Source, offset: usize, separators: &[u8]) -> Result<Vec<Row>, Fault> {
+    let (mut rows, mut fault) = (Vec::new(), None);
+    for separator in separators {
+        match Row::at(source, offset, *separator) {
+            Ok(row) => rows.extend(row),
+            Err(found) => fault = Some(found),
+        }
+    }
+    fault.filter(|_| rows.is_empty()).map_or(Ok(rows), Err)
+}
+
+/// Looks for a heading in the first rows, and consumes the titles above it. Once a row may be data,
+/// does not wait for a pipe to bring more.
+fn heading(source: &mut Source, choices: &Choices, separators: &[u8], from: u64) -> Result<Option<Row>> {
+    let (mut offset, mut line, mut may_wait) = (0, source.line, true);
+    let (mut title, mut data) = (None, None);
+    for _ in 0..FIRST_ROWS {
+        if !may_wait && (choices.heading || !source.has_line_at(offset)) {
+            break;
+        }
+        let mut rows = readings(source, offset, separators).unwrap_or_default();
+        if let Some(found) = rows.iter().position(|row| choices.is_heading(row)) {
+            if let Some(data) = data {
+                let why = format!("it looks like data, but line {line} looks like the heading");
+                let fix = format!(
+                    "if all rows are data, pass --no-heading; to skip those above the heading, --from-line {line}"
+                );
+                return Err(Fault::new(why, fix).at(&format!("line {data} of {}", source.name)));
+            }
+            if title.is_some() {
+                source.notes.push(format!("line {line} is the heading; the lines above it are skipped"));
+            }
+            source.consume(offset, line - source.line);
+            let row = rows.swap_remove(found);
+            return Ok(Some(Row { next: row.next - offset, ..row }));
+        }
+        let filled = |row: &Row| row.cells.iter().filter(|cell| !is_blank(cell)).count();
+        let Some(row) = rows.iter().max_by_key(|row| filled(row)) else { break };
+        if line >= from && rows.iter().all(|row| filled(row) > 0) {
+            title = Some(line);
+            if filled(row) > 1 && !row.cells[0].starts_with(b"# ") {
+                (data, may_wait) = (data.or(title), false);
+            }
+        }
+        (offset, line) = (row.next, line + row.lines);
+    }
+    Ok(None)
+}
+
+/// The layout of a table in which no row has the names of a heading.
+fn by_first_row(source: &mut Source, choices: &Choices, separators: &[u8]) -> Result<Option<Layout>, Fault> {
+    let mut rows = loop {
+        let rows = readings(source, 0, separators)?;
+        match rows.iter().find(|row| row.width() == 0) {
+            Some(blank) => source.consume(blank.next, blank.lines),
+            None if rows.is_empty() => return Ok(None),
+            None => break rows,
+        }
+    };
+    if listed::is_terminal_heading(&rows[0].cells[0]) {
+        return Err(Fault::new(
+            "it is the table that kv list draws on a terminal, in which spaces are ambiguous",
+            "redirect the list instead of copying it: quorate -o json kv list > FILE",
+        ));
+    }
+    rows.retain(|row| row.cells.len() > 1);
+    // The first quote of a row most likely opens a cell, and so follows the separator.
+    let first_line = source.line_at(0)?.map_or(&[][..], |line| &source.rest()[..line.end]);
+    let before_quote = memchr::memchr(b'"', first_line).and_then(|at| first_line[..at].last());
+    if let Some(separator) = before_quote.filter(|byte| separators.contains(byte)).copied() {
+        rows = Vec::from_iter(Row::at(source, 0, separator)?);
+    }
+    // Text often has commas and semicolons, but hardly tabs. A bar counts only if nothing else does.
+    let row = match &rows[..] {
+        [] => {
+            // A faulty quote explains more than the one column that the other separators find.
+            separators.iter().try_for_each(|separator| Row::at(source, 0, *separator).map(drop))?;
+            let fix = "write a key and a value on each line, such as `colour,blue`, or pass --separator";
+            return Err(Fault::new("it has only one column", fix));
+        }
+        [first, second, ..] if first.separator == b',' && second.separator == b';' => {
+            let why = "both a comma and a semicolon could separate its cells";
+            return Err(Fault::new(why, "pass --separator , or --separator ';'"));
+        }
+        [first, ..] => first,
+    };
+    let layout = Layout::of(row, choices.heading, choices)?;
+    if choices.heading {
+        source.consume(row.next, row.lines);
+    } else if !choices.no_heading {
+        let names = row.names();
+        let is_word = |name: &String| name.is_empty() || HEADING_WORDS.split(' ').any(|word| word == name);
+        if names.iter().all(is_word) || names.iter().any(|name| name == "key" || name == "value") {
+            let why = "it may be a heading, but does not name both columns, `key` and `value`";
+            return Err(Fault::new(why, "pass --heading if it is a heading, or --no-heading if it is data"));
+        }
+        source.notes.push(format!("line {} counts as data; if it is a heading, pass --heading", source.line));
+    }
+    Ok(Some(layout))
+}
+
+impl Layout {
+    fn of(row: &Row, is_heading: bool, choices: &Choices) -> Result<Self, Fault> {
+        let names = row.names();
+        if names == ["key", "revision"] && choices.value_column.is_none() {
+            return Err(listed::no_values());
+        }
+        let find = |side: usize| {
+            let (chosen, default) = choices.columns()[side];
+            let wanted = match chosen {
+                Some(Column::Number(number)) if *number < names.len() => return Ok(*number),
+                Some(Column::Number(number)) => {
+                    return Err(Fault::new(format!("it has no column {}", number + 1), CHOOSE));
+                }
+                Some(Column::Name(name)) => name,
+                None => default,
+            };
+            let named: Vec<_> = (0..names.len()).filter(|at| is_heading && names[*at] == wanted).collect();
+            let why = match named[..] {
+                [only] => return Ok(only),
+                [] if chosen.is_none() && row.width() <= 2 => return Ok(side),
+                [] if listed::is_row(&row.cells) => {
+                    let fix = format!("if it is from kv list, pass --format list; otherwise {CHOOSE}");
+                    return Err(Fault::new("it has three columns, and there is no heading", fix));
+                }
+                [] => format!(
+                    "none of its {} columns has the heading {}",
+                    row.width(),
+                    quoted(wanted.as_bytes())
+                ),
+                _ => format!("several columns have the heading {}", quoted(wanted.as_bytes())),
+            };
+            Err(Fault::new(why, CHOOSE))
+        };
+        let (key, value) = (find(0)?, find(1)?);
+        if key == value && (choices.key_column.is_none() || choices.value_column.is_none()) {
+            return Err(Fault::new(format!("column {} would hold both keys and values", key + 1), CHOOSE));
+        }
+        let heading = match is_heading {
+            true => [key, value].map(|at| row.cells.get(at).cloned().unwrap_or_default()),
+            false => [b"key".to_vec(), b"value".to_vec()],
+        };
+        let is_chosen = choices.key_column.is_some() || choices.value_column.is_some();
+        let width = if is_chosen { row.cells.len() } else { row.width().max(2) };
+        let heading = Some(heading).filter(|_| !choices.heading && !choices.no_heading);
+        Ok(Self { separator: row.separator, key, value, width, heading, may_have_escapes: false })
+    }
+
+    /// Reads the next row that is not blank.
+    pub(super) fn next(&self, source: &mut Source) -> Result<Option<Record>, Fault> {
+        let mut row = loop {
+            match Row::at(source, 0, self.separator)? {
+                Some(row) if row.width() == 0 => source.consume(row.next, row.lines),
+                Some(row) => break row,
+                None => return Ok(None),
+            }
+        };
+        let (has, width) = (row.cells.len(), self.width);
+        if has <= self.key.max(self.value) || (has > width && row.width() > width) {
+            let separator = quoted(&[self.separator]);
+            let fix = match has < width {
+                true => format!("put {separator} between the cells, also before an empty value"),
+                false => format!("put a cell that contains {separator} between quotes"),
+            };
+            let cells = if has == 1 { "cell" } else { "cells" };
+            return Err(Fault::new(format!("it has {has} {cells}, but the table has {width} columns"), fix));
+        }
+        let (key, value) = (row.cells[self.key].clone(), std::mem::take(&mut row.cells[self.value]));
+        let is = |cell: &[u8], name| {
+            cell.strip_prefix("\u{feff}".as_bytes()).unwrap_or(cell).eq_ignore_ascii_case(name)
+        };
+        if self.heading.as_ref().is_some_and(|[of_key, of_value]| is(&key, of_key) && is(&value, of_value)) {
+            let fix = "remove the line; if it is data, say whether the first row is a heading: --heading or --no-heading";
+            return Err(Fault::new("it looks like a heading", fix));
+        }
+        if self.may_have_escapes && (listed::is_encoded(&key) || listed::is_encoded(&value)) {
+            let fix =
+                "import the text as kv list wrote it; or, to take the cells as they are, pass --format csv";
+            return Err(Fault::new("it may have an escape of kv list, but the file is CSV", fix));
+        }
+        let span = Span { first: source.line, last: source.line + row.lines - 1 };
+        source.consume(row.next, row.lines);
+        Ok(Some(Record { span, key, value, expires_ms: None }))
+    }
+}

@@ -1,0 +1,288 @@
+//! Reads a file or a pipe piece by piece. Holds only the record that is being read, and never waits
+//! for more input than that record needs.
+
+use crate::failure::{Failure, Result};
+use memchr::{memchr, memchr2};
+use quorate_types::limits;
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::time::Duration;
+
+/// The most bytes of one record. JSON may need six bytes for each byte of the largest value.
+pub(super) const MAX_RECORD_BYTES: usize = 8 * limits::MAX_TRANSACTION_BYTES as usize;
+const PIECE_BYTES: usize = 64 * 1024;
+/// Ctrl-C also ends the program that fills a pipe, perhaps in the middle of a line. So the end of a
+/// pipe counts only after this time, in which the command notices the signal.
+const SIGNAL_DELAY: Duration = Duration::from_millis(50);
+const SAVE_AS_UTF8: &str = "save the file with the encoding UTF-8; a spreadsheet calls that \"CSV UTF-8\"";
+
+/// What is wrong with a record.
+#[derive(Debug)]
+pub(super) struct Fault {
+    pub(super) why: String,
+    pub(super) fix: String,
+}
+
+impl Fault {
+    pub(super) fn new(why: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { why: why.into(), fix: fix.into() }
+    }
+
+    /// The failure of `place`, such as "line 7 of keys.csv".
+    pub(super) fn at(self, place: &str) -> Failure {
+        Failure::input(format!("{place} cannot be used"), self.why).fix(self.fix)
+    }
+}
+
+/// Fails unless `bytes` is text.
+pub(super) fn text(bytes: &[u8]) -> Result<&str, Fault> {
+    if memchr(0, bytes).is_some() {
+        return Err(Fault::new("it has a zero byte, so it is not text", "check that this is the right file"));
+    }
+    std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes[error.valid_up_to()]))
+}
+
+pub(super) fn not_utf8(byte: u8) -> Fault {
+    Fault::new(format!("it is not UTF-8 (byte 0x{byte:02x}), but perhaps Windows-1252"), SAVE_AS_UTF8)
+}
+
+/// Where a line ends in [`Source::rest`].
+#[derive(Clone, Copy)]
+pub(super) struct Line {
+    /// The end of its text.
+    pub(super) end: usize,
+    /// The start of the next line. It equals `end` if the input ends without a line break.
+    pub(super) next: usize,
+}
+
+/// The input, in UTF-8 if it was UTF-16, and without a byte-order mark.
+pub(super) struct Source {
+    pub(super) name: String,
+    pub(super) is_stdin: bool,
+    /// The size of the input, if it is a file.
+    pub(super) size: Option<u64>,
+    /// How many bytes of the input have been read.
+    pub(super) bytes_read: u64,
+    /// The number of the line in which [`Self::rest`] begins.
+    pub(super) line: u64,
+    /// Whether a carriage return alone ends a line.
+    pub(super) ends_at_return: bool,
+    /// What the user should know about how the input is read.
+    pub(super) notes: Vec<String>,
+    reader: Box<dyn Read + Send>,
+    piece: Vec<u8>,
+    buffer: Vec<u8>,
+    start: usize,
+    has_ended: bool,
+    utf16: Option<Utf16>,
+}
+
+impl Source {
+    /// Opens the file at `path`, or standard input if the path is `-`.
+    pub(super) fn open(path: &Path) -> Result<Self> {
+        let is_stdin = path == Path::new("-");
+        let (name, file) = match is_stdin {
+            true => {
+                (Path::new("standard input"), std::io::stdin().as_fd().try_clone_to_owned().map(File::from))
+            }
+            false => (path, File::open(path)),
+        };
+        let failed = |error| Failure::io(name, &error);
+        let file = file.map_err(failed)?;
+        let about = file.metadata().map_err(failed)?;
+        if about.is_dir() {
+            return Err(failed(ErrorKind::IsADirectory.into()));
+        }
+        let size = about.is_file().then_some(about.len());
+        Ok(Self { is_stdin, ..Self::new(name.display().to_string(), size, Box::new(file)) })
+    }
+
+    pub(super) fn new(name: String, size: Option<u64>, reader: Box<dyn Read + Send>) -> Self {
+        Self {
+            name,
+            is_stdin: false,
+            size,
+            bytes_read: 0,
+            line: 1,
+            ends_at_return: true,
+            notes: Vec::new(),
+            reader,
+            piece: vec![0; PIECE_BYTES],
+            buffer: Vec::new(),
+            start: 0,
+            has_ended: false,
+            utf16: None,
+        }
+    }
+
+    /// Learns the encoding from the first bytes. Call this before any other method.
+    pub(super) fn begin(&mut self) -> Result {
+        self.find_encoding().map_err(|fault| fault.at(&self.name))
+    }
+
+    fn find_encoding(&mut self) -> Result<(), Fault> {
+        while self.buffer.len() < 4 && !self.buffer.contains(&b'\n') && self.fill()? {}
+        let unit = match self.buffer[..] {
+            [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => {
+                let why = "it is a workbook, such as .xlsx, .xls or .ods, or an archive";
+                return Err(Fault::new(why, "save the sheet as \"CSV UTF-8\", or unpack the archive"));
+            }
+            [0x1f, 0x8b, ..] => {
+                return Err(Fault::new("it is compressed", "unpack it, or pipe it through gunzip"));
+            }
+            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+                return Err(Fault::new("it is UTF-32", SAVE_AS_UTF8));
+            }
+            [0xff, 0xfe, ..] | [1..=127, 0, 1..=255, 0, ..] => Some(u16::from_le_bytes as fn(_) -> _),
+            [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=255, ..] => Some(u16::from_be_bytes as fn(_) -> _),
+            _ => None,
+        };
+        if let Some(unit) = unit {
+            let first = std::mem::take(&mut self.buffer);
+            let utf16 = self.utf16.insert(Utf16 { unit, left: Vec::new(), is_damaged: false });
+            utf16.decode(&first, &mut self.buffer);
+        }
+        if self.buffer.starts_with("\u{feff}".as_bytes()) {
+            self.start = 3;
+        }
+        Ok(())
+    }
+
+    /// The bytes that have been read, but not consumed.
+    pub(super) fn rest(&self) -> &[u8] {
+        &self.buffer[self.start..]
+    }
+
+    /// Drops the first `bytes` of [`Self::rest`], which hold `lines` lines.
+    pub(super) fn consume(&mut self, bytes: usize, lines: u64) {
+        self.start += bytes;
+        self.line += lines;
+    }
+
+    /// Waits for more input. Returns false at the end.
+    pub(super) fn fill(&mut self) -> Result<bool, Fault> {
+        if self.utf16.as_ref().is_some_and(|utf16| utf16.is_damaged) {
+            return Err(Fault::new("it is damaged UTF-16", SAVE_AS_UTF8));
+        }
+        if self.has_ended {
+            return Ok(false);
+        }
+        if self.rest().len() > MAX_RECORD_BYTES {
+            return Err(Fault::new(
+                format!(
+                    "it is longer than {} MiB, and no transaction holds that much",
+                    MAX_RECORD_BYTES >> 20
+                ),
+                "check that this is the right file; keep large data elsewhere, and store their SHA-256 hash",
+            ));
+        }
+        self.buffer.drain(..std::mem::take(&mut self.start));
+        let count = loop {
+            match self.reader.read(&mut self.piece) {
+                Ok(count) => break count,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(Fault::new(error.to_string(), "check the file and its disk")),
+            }
+        };
+        self.bytes_read += count as u64;
+        self.has_ended = count == 0;
+        if self.has_ended && self.size.is_none() {
+            std::thread::sleep(SIGNAL_DELAY);
+        }
+        match &mut self.utf16 {
+            Some(utf16) if count == 0 => utf16.is_damaged = !utf16.left.is_empty(),
+            Some(utf16) => utf16.decode(&self.piece[..count], &mut self.buffer),
+            None => self.buffer.extend_from_slice(&self.piece[..count]),
+        }
+        Ok(true)
+    }
+
+    fn break_in(&self, bytes: &[u8]) -> Option<usize> {
+        if self.ends_at_return { memchr2(b'\n', b'\r', bytes) } else { memchr(b'\n', bytes) }
+    }
+
+    /// Whether the line at `offset` has arrived in full.
+    pub(super) fn has_line_at(&self, offset: usize) -> bool {
+        self.size.is_some() || self.break_in(&self.rest()[offset..]).is_some()
+    }
+
+    /// Finds the end of the line that begins at `offset`. Returns `None` at the end of the input.
+    pub(super) fn line_at(&mut self, offset: usize) -> Result<Option<Line>, Fault> {
+        let mut searched = offset;
+        loop {
+            let rest = self.rest();
+            let Some(found) = self.break_in(&rest[searched..]) else {
+                searched = rest.len();
+                if self.fill()? {
+                    continue;
+                }
+                return Ok((searched > offset).then_some(Line { end: searched, next: searched }));
+            };
+            let at = searched + found;
+            if rest[at] == b'\n' {
+                let end = at - usize::from(at > offset && rest[at - 1] == b'\r');
+                return Ok(Some(Line { end, next: at + 1 }));
+            }
+            while self.rest().len() == at + 1 && self.fill()? {}
+            let has_feed = self.rest().get(at + 1) == Some(&b'\n');
+            return Ok(Some(Line { end: at, next: at + 1 + usize::from(has_feed) }));
+        }
+    }
+
+    /// Drops all lines before `line`, however long they are and whatever they hold.
+    pub(super) fn skip_to(&mut self, line: u64) -> Result {
+        let mut is_within_line = false;
+        while self.line < line {
+            if self.break_in(self.rest()).is_none() {
+                is_within_line |= !self.rest().is_empty();
+                self.consume(self.rest().len(), 0);
+                if self.fill().map_err(|fault| self.bad(fault))? {
+                    continue;
+                }
+                if !is_within_line {
+                    return Err(self.too_short(line, self.line - 1, "line"));
+                }
+            }
+            let found = self.line_at(0).map_err(|fault| self.bad(fault))?;
+            self.consume(found.map_or(0, |found| found.next), 1);
+            is_within_line = false;
+        }
+        Ok(())
+    }
+
+    /// The failure of an input that ends at `last`, although the user wants to begin at `from`.
+    pub(super) fn too_short(&self, from: u64, last: u64, unit: &str) -> Failure {
+        Failure::input(format!("{} has no {unit} {from}", self.name), format!("it ends after {unit} {last}"))
+            .fix("give the same input as before, from its beginning")
+    }
+
+    /// The failure of the line that is being read.
+    pub(super) fn bad(&self, fault: Fault) -> Failure {
+        fault.at(&format!("line {} of {}", self.line, self.name))
+    }
+}
+
+/// Converts UTF-16 that arrives in pieces.
+struct Utf16 {
+    unit: fn([u8; 2]) -> u16,
+    /// The first bytes of a character whose last ones are in the next piece.
+    left: Vec<u8>,
+    is_damaged: bool,
+}
+
+impl Utf16 {
+    /// Appends the characters of `piece` to `out`, up to any damage.
+    fn decode(&mut self, piece: &[u8], out: &mut Vec<u8>) {
+        self.left.extend_from_slice(piece);
+        let mut units: Vec<u16> = self.left.as_chunks().0.iter().map(|pair| (self.unit)(*pair)).collect();
+        units.pop_if(|last| (0xd800..0xdc00).contains(last));
+        self.left.drain(..2 * units.len());
+        let text = String::from_utf16(&units).unwrap_or_else(|_| {
+            self.is_damaged = true;
+            char::decode_utf16(units).map_while(Result::ok).collect()
+        });
+        out.extend_from_slice(text.as_bytes());
+    }
+}

@@ -1,0 +1,234 @@
+use super::input::{Content, Input};
+use super::record::{Record, Unit};
+use super::report::resuming;
+use super::source::{MAX_RECORD_BYTES, Source};
+use crate::escape::shown;
+use crate::failure::Failure;
+use crate::output::bytes;
+use clap::Parser;
+use serde_json::json;
+use std::io::{Cursor, Read};
+
+#[derive(Parser)]
+struct Options {
+    #[command(flatten)]
+    reading: super::Reading,
+}
+
+fn keys(options: &str) -> Content {
+    Content::Keys(Options::parse_from(["import"].into_iter().chain(options.split_whitespace())).reading)
+}
+
+fn lines(from: u64) -> Content {
+    Content::Lines { topic: b"t".to_vec(), from }
+}
+
+/// Gives one byte at a time.
+struct Drip(Cursor<Vec<u8>>);
+
+impl Read for Drip {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        self.0.read(&mut buffer[..1])
+    }
+}
+
+/// A pipe that stays silent. A reader that waits for it would hold back what it has.
+struct Silent;
+
+impl Read for Silent {
+    fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
+        panic!("the reader waits for more input")
+    }
+}
+
+fn records(reader: impl Read + Send + 'static, content: Content) -> (Vec<Record>, Option<Failure>) {
+    let mut found = Vec::new();
+    let read = Input::begin(Source::new("f".to_owned(), Some(0), Box::new(reader)), content).and_then(
+        |mut input| {
+            while let Some(record) = input.next()? {
+                found.push(record);
+            }
+            Ok(())
+        },
+    );
+    (found, read.err())
+}
+
+/// The records as `position:key=value`, and then the failure. How the input is cut must not matter.
+fn read(input: impl AsRef<[u8]>, content: impl Fn() -> Content) -> String {
+    let told = |(records, failure): (Vec<Record>, Option<Failure>)| {
+        let one = |one: &Record| format!("{}:{}={}", one.span.first, shown(&one.key), shown(&one.value));
+        records
+            .iter()
+            .map(one)
+            .chain(failure.map(|failure| failure.sentence()))
+            .collect::<Vec<_>>()
+            .join(" | ")
+    };
+    let input = Cursor::new(input.as_ref().to_vec());
+    let whole = told(records(input.clone(), content()));
+    assert_eq!(told(records(Drip(input), content())), whole);
+    whole
+}
+
+fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    text.encode_utf16().flat_map(unit).collect()
+}
+
+#[test]
+fn csv_is_read_as_people_save_it() {
+    for (input, options, expected) in [
+        ("key,value\na,007\nb, x \n", "", "2:a=007 | 3:b= x "),
+        ("a,1\r\n\r\n,\r\nb,\r\n\u{1a}", "", "1:a=1 | 4:b="),
+        ("\u{feff}Value;Note;KEY\r1,5;;a\r2;x;b", "", "2:a=1,5 | 3:b=2"),
+        ("sep=|\na|1,2;3\n", "", "2:a=1,2;3"),
+        ("a\t{\"x\":1,\"y\":2}\n", "", r#"1:a={"x":1,"y":2}"#),
+        ("a,\"x;\t\"\"\r\ny\"\nb,2\n", "", r#"1:a="x;\t\"\r\ny" | 3:b=2"#),
+        ("a,\"x\nkey,value\n\"\n", "", r#"1:a="x\nkey,value\n""#),
+        ("Prices,,\n,,\n,key,value\n,a,1\n", "", "4:a=1"),
+        ("{user}:1,x\n[2],y\n", "", "1:{user}:1=x | 2:[2]=y"),
+        ("sku,name,count\nA,bolt,3\n", "--key-column SKU --value-column count", "2:A=3"),
+        ("A,bolt,3\n", "--key-column 3 --value-column 1", "1:3=A"),
+        ("name,price\nkey,value\n", "--heading", "2:key=value"),
+        ("key,value\n", "--no-heading", "1:key=value"),
+        ("a;1,5\n", "--separator ;", "1:a=1,5"),
+        ("value,key\n\"1\n\",a\n\"bad\n3,c\n", "--from-line 5", "5:c=3"),
+        ("bad\na,1\n", "--from-line 2", "2:a=1"),
+        ("a,1\nb,2", "--from-line 3", ""),
+        ("\n\n", "", ""),
+    ] {
+        assert_eq!(read(input, || keys(options)), expected, "{input:?}");
+    }
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        for mark in ["", "\u{feff}"] {
+            let input = utf16(&format!("{mark}key\tvalue\r\n\u{fc}\t\u{1f30d}\r\n"), unit);
+            assert_eq!(read(input, || keys("")), "2:\u{fc}=\u{1f30d}");
+        }
+    }
+}
+
+#[test]
+fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
+    let damaged = [utf16("\u{feff}a,1\nb,", u16::to_le_bytes), vec![0, 0xdc, b'\n', 0]].concat();
+    for (input, options, start, why) in [
+        (&b"a,1\nb,2,3\nc,4\n"[..], "", "1:a=1 | line 2 ", "3 cells, but the table has 2"),
+        (b"a,1\r\rb\r", "", "1:a=1 | line 3 ", "1 cell,"),
+        (b"a,1\nb,\"2\nc,3\n", "", "1:a=1 | line 2 ", "not closed"),
+        (b"a,1\nb,\"2\nc,\"3\"\n", "", "1:a=1 | line 2 ", "not closed"),
+        (b"a,\"1;2\n", "", "line 1 ", "not closed"),
+        (b"a,\"1\"x\n", "", "line 1 ", "text follows"),
+        (b"a,1\nb,Gr\xfc\xdfe\n", "", "1:a=1 | line 2 ", "Windows-1252"),
+        (&damaged, "", "1:a=1 | line 2 ", "UTF-16"),
+        (b"PK\x03\x04....", "", "f ", ".xlsx"),
+        (b"a;1,5\n", "", "line 1 ", "comma and a semicolon"),
+        (b"name,price\n", "", "line 1 ", "may be a heading"),
+        (b"a,b,c\n", "", "line 1 ", "none of its 3 columns"),
+        (b"key,value,value\n", "", "line 1 ", "several columns"),
+        (b"Prices, May\nkey,value\n", "", "line 1 ", "line 2 looks like the heading"),
+        (b"key,value\na,1\nkey,value\n", "", "2:a=1 | line 3 ", "like a heading"),
+        (b"a,1\n", "--from-line 3", "f has no line 3", "after line 1"),
+        (b"KEY\tREVISION\na\t1.0\n", "", "line 1 ", "no values"),
+        (b" KEY  REVISION  VALUE \n", "", "line 1 ", "terminal"),
+        (b"a\t1.0\tx\n", "", "line 1 ", "three columns"),
+        (b"KEY,REVISION,VALUE\na,1.0,0xff\n", "", "line 2 ", "escape"),
+        (b"a\t1.0\tx\nb\t1.0\tcut", "--format list", "1:a=x | line 2 ", "cut off"),
+        (b"a\t1.0\t0x41\n", "--format list", "line 1 ", "text or hex"),
+        (br#"{"entries":[{"key":"a","value":"1"},{"key":"b","#, "", "1:a=1 | entry 2 ", "ends in the middle"),
+        (br#"{"entries":[{"key":"a","value":"1"}]"#, "", "1:a=1 | entry 2 ", "ends in the middle"),
+        (b"[\n{\"key\":\n'a'}]", "", "entry 1 of f (near line 3)", "not valid JSON"),
+        (br#"[{"key":"a","value":7}]"#, "", "entry 1 ", "neither a string"),
+        (br#"{"entries":[{"key":"a"}]}"#, "", "entry 1 ", "no value"),
+        (br#"{"key":"a","value":"","expires":"soon"}"#, "", "entry 1 ", "not a time"),
+        (br#"{"colour":"blue"}"#, "", "entry 1 ", "no field `key`"),
+        (b"[]", "--from-line 2", "--from-line does not apply", "entries"),
+    ] {
+        let told = read(input, || keys(options));
+        assert!(told.starts_with(start) && told.contains(why), "{}: {told}", shown(input));
+    }
+}
+
+#[test]
+fn every_form_of_a_list_gives_back_its_bytes() {
+    let odd: [&[u8]; 12] = [
+        b" a ",
+        b"\xff\x00",
+        b"0xff00",
+        b"0xf",
+        b"0x",
+        b"\"paid\"",
+        br#""a\nb""#,
+        b"\"0x",
+        b"a\tb\r\n\0",
+        b"KEY",
+        b"\\",
+        "\u{202e}\u{feff}\u{1a}".as_bytes(),
+    ];
+    let pairs: Vec<_> = odd.into_iter().zip(odd.into_iter().skip(1).chain([&b""[..]])).collect();
+    let rows: String =
+        pairs.iter().map(|(key, value)| format!("{}\t7.0\t{}\n", shown(key), shown(value))).collect();
+    let entries: Vec<_> = pairs
+        .iter()
+        .map(|(key, value)| json!({ "expires": null, "key": bytes(key), "value": bytes(value) }))
+        .collect();
+    let list = json!({ "current": true, "entries": entries, "height": 1234, "next": { "hex": "ff" } });
+    let each_on_a_line = entries.iter().map(|entry| format!("{entry}\n")).collect();
+    let text = format!("KEY\tREVISION\tVALUE\n{rows}");
+    for form in [text, format!("{list:#}"), list.to_string(), json!(entries).to_string(), each_on_a_line] {
+        let (found, failure) = records(Drip(Cursor::new(form.repeat(2).into_bytes())), keys(""));
+        let found: Vec<_> = found.iter().map(|record| (&record.key[..], &record.value[..])).collect();
+        assert!(failure.is_none() && found == pairs.repeat(2), "{form}: {failure:?} {found:?}");
+    }
+    let input = r#"[{"key":1},{"key":"a","value":"","expires":"1970-01-01T00:00:01.500Z"}]"#;
+    let found = records(Cursor::new(input), keys("--from-entry 2")).0;
+    assert_eq!((found.len(), found[0].span.first, found[0].expires_ms), (1, 2, Some(1_500)));
+}
+
+#[test]
+fn every_line_is_an_entry() {
+    let input = b"\xef\xbb\xbf a \r\n\n\xff\nb\rc\nlast";
+    assert_eq!(read(input, || lines(1)), r#"1:t= a  | 2:t= | 3:t=0xff | 4:t="b\rc" | 5:t=last"#);
+    assert_eq!(read(input, || lines(5)), "5:t=last");
+    assert!(read("a\rb\r", || lines(1)).contains("carriage returns"));
+}
+
+#[test]
+fn a_record_does_not_wait_for_the_next() {
+    for (input, content) in [
+        ("a,1\n", keys("")),
+        ("key;value\r\na;1\r\n", keys("")),
+        ("KEY\tREVISION\tVALUE\na\t1.0\t1\n", keys("")),
+        (r#"{"key":"a","value":"1"}"#, keys("")),
+        ("1\n", lines(1)),
+    ] {
+        let source = Source::new("pipe".to_owned(), None, Box::new(Cursor::new(input).chain(Silent)));
+        assert_eq!(Input::begin(source, content).unwrap().next().unwrap().unwrap().value, b"1", "{input}");
+    }
+}
+
+#[test]
+fn an_endless_record_is_refused_after_a_few_mebibytes() {
+    for (start, byte, content, why) in [
+        ("a,1\nb,", b'x', keys(""), "longer than"),
+        ("a,1\nb,\"\n", b'x', keys(""), "not closed"),
+        (r#"[{"key":""#, b'x', keys(""), "longer than"),
+        ("", b'x', lines(1), "longer than"),
+    ] {
+        let long = std::io::repeat(byte).take(2 * MAX_RECORD_BYTES as u64);
+        let failure = records(Cursor::new(start).chain(long).chain(Silent), content).1.unwrap();
+        assert!(failure.sentence().contains(why), "{start}: {}", failure.sentence());
+    }
+    let long = std::io::repeat(b'x').take(2 * MAX_RECORD_BYTES as u64);
+    assert_eq!(records(long.chain(Cursor::new("\nnext")), lines(2)).0[0].value, b"next");
+}
+
+#[test]
+fn the_command_to_go_on_keeps_all_other_arguments() {
+    for (given, unit, expected) in [
+        ("q kv import it's.csv", Unit::Line, r"q kv import 'it'\''s.csv' --from-line 9"),
+        ("q kv import --from-line 3 f -e a:1", Unit::Line, "q kv import --from-line 9 f -e a:1"),
+        ("q kv import f --from-entry=3", Unit::Entry, "q kv import f --from-entry 9"),
+        ("q kv import -- --from-line", Unit::Entry, "q kv import --from-entry 9 -- --from-line"),
+    ] {
+        assert_eq!(resuming(&given.split(' ').map(Into::into).collect::<Vec<_>>(), unit, 9), expected);
+    }
+}
