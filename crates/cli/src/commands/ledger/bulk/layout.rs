@@ -20,21 +20,20 @@ const CHOOSE: &str = "choose two columns by heading or number: --key-column COLU
 
 /// What the user says about a CSV file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
-#[command(next_help_heading = "CSV")]
 pub(super) struct Choices {
-    /// Column with the keys: its heading, or its number from 1. By default `key`, or the first of two
+    /// CSV column with the keys: its heading, or its number from 1. By default `key`, or the first of two
     #[arg(long, value_name = "COLUMN", value_parser = column)]
     key_column: Option<Column>,
-    /// Column with the values. By default `value`, or the second of two
+    /// CSV column with the values. By default `value`, or the second of two
     #[arg(long, value_name = "COLUMN", value_parser = column)]
     value_column: Option<Column>,
-    /// Character between the cells, or `tab`. By default it is detected
+    /// Character between the cells of CSV, or `tab`. By default it is detected
     #[arg(long, visible_alias = "delimiter", value_name = "CHARACTER", value_parser = separator)]
     separator: Option<u8>,
-    /// The first row is a heading, whatever it says, and all other rows are data
+    /// The first row of CSV is a heading, whatever it says, and all other rows are data
     #[arg(long, alias = "header")]
     heading: bool,
-    /// All rows are data
+    /// All rows of CSV are data
     #[arg(long, alias = "no-header", conflicts_with = "heading")]
     no_heading: bool,
 }
