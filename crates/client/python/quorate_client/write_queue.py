@@ -32,13 +32,6 @@ class Write:
     deliver: Callable[[int, Written | WriteError], None]
     # The place of the call in the order of all calls.
     number: int = 0
-    # Whether the write must be the first of its transaction.
-    leads: bool = False
-
-    @property
-    def expires(self) -> bool:
-        """Whether this is a `put_for`, the only write with two operations."""
-        return self.operations > 1
 
 
 @dataclass(eq=False)
@@ -70,7 +63,6 @@ class WriteQueue:
         self._flying: set[Run] = set()
         self._touched: set[Subject] = set()
         self._most_operations = _MAX_OPERATIONS
-        self._knows_expiry = False
         self.doubts: list[Doubt] = []
         # No write with a number above `_stops_after` is sent, because of `obstacle`.
         self.obstacle: Obstacle | None = None
@@ -103,9 +95,7 @@ class WriteQueue:
                 break
             if writes:
                 is_full = operations + write.operations > self._most_operations or size + len(write.data) > self._room
-                # Under the first rules, an expiry makes its whole transaction malformed.
-                is_risk = not self._knows_expiry and write.expires != writes[0].expires
-                if is_full or is_risk or write.leads:
+                if is_full:
                     break
             writes.append(write)
             operations, size = operations + write.operations, size + len(write.data)
@@ -151,19 +141,14 @@ class WriteQueue:
             output = outputs[position] if position < len(outputs) else None
             index = output.index if isinstance(output, Appended) else None
             existed = output.existed if isinstance(output, Done) else None
-            self._knows_expiry |= write.expires
             self._finish(write, Written(height, index, existed, position, outcome))
             position += write.operations
 
     def _retry_without(self, culprit: Write, writes: list[Write], outcome: Failed) -> None:
         # If every write fails, transactions of the same length would send n writes n times.
         self._most_operations = max(sum(write.operations for write in writes) // 2, 1)
-        if outcome.reason == "limit-exceeded" and culprit is not writes[0]:
-            # The outputs of the writes before it may have used up the limit.
-            culprit.leads, again = True, list(writes)
-        else:
-            again = [write for write in writes if write is not culprit]
-            self._finish(culprit, WriteNotCommittedError(culprit.subject, outcome))
+        again = [write for write in writes if write is not culprit]
+        self._finish(culprit, WriteNotCommittedError(culprit.subject, outcome))
         # Writes of another failed transaction may have returned first.
         while self._waiting and self._waiting[0].number < writes[-1].number:
             again.append(self._waiting.popleft())

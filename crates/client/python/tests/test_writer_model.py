@@ -57,9 +57,9 @@ _GENESIS, _KEY = replace(example_genesis(), app="kv", max_transaction_bytes=4_09
 class Model(AsyncClient):
     """A client whose transactions go to a ledger in memory. A value that begins with `!` or `?` fails its transaction."""
 
-    def __init__(self, seed: int = 0, *, faults: float = 0.0, most_outputs: int = 1_024, has_expiry: bool = True) -> None:
+    def __init__(self, seed: int = 0, *, faults: float = 0.0) -> None:
         super().__init__([], Trust.of(_GENESIS), _KEY, Session())
-        self.random, self.faults, self.most_outputs, self.has_expiry = random.Random(seed), faults, most_outputs, has_expiry
+        self.random, self.faults = random.Random(seed), faults
         # A day ahead of the machine's clock, so that only the model moves the client's time.
         self.time_ms = int(time.time() + 86_400) * 1_000
         self.observe_ledger_time(self.time_ms)
@@ -127,12 +127,12 @@ class Model(AsyncClient):
         return outcome
 
     def apply(self, some: list[Operation], height: int) -> Result:
-        if not self.has_expiry and any(isinstance(one, Expire) for one in some):
+        if self.random.random() < self.faults / 10:
             return Result("failed", reason=_MALFORMED)
         for position, one in enumerate(some):
             if data_of(one).startswith(b"!"):
                 return Result("failed", reason=_APPLICATION, operation=position)
-            if data_of(one).startswith(b"?") or position >= self.most_outputs:
+            if data_of(one).startswith(b"?"):
                 return Result("failed", reason=_LIMIT, operation=position)
         output = u32(len(some))
         for one in some:
@@ -159,7 +159,6 @@ def subject_of(operation: Operation) -> tuple[str, bytes]:
 @dataclass
 class Call:
     operation: Operation
-    expires: bool
     pending: AsyncPendingWrite
 
 
@@ -173,12 +172,7 @@ async def result_of(pending: AsyncPendingWrite) -> Written | WriteError:
 async def check(seed: int) -> Counter[str]:
     """Runs one random history, and checks it. Returns what happened in it."""
     choose = random.Random(seed)
-    ledger = Model(
-        seed,
-        faults=choose.choice([0, 0.1, 0.4]),
-        most_outputs=choose.choice([2, 7, 1_024, 1_024]),
-        has_expiry=choose.random() < 0.8,
-    )
+    ledger = Model(seed, faults=choose.choice([0, 0.1, 0.4]))
     # Without time left, the client does not sign an expired transaction anew.
     ledger.timeout = choose.choice([0, float("inf")])
     stops, names, bad = choose.random() < 0.25, choose.choice([2, 10, 500]), choose.choice([0, 0.02, 0.3])
@@ -189,15 +183,15 @@ async def check(seed: int) -> Counter[str]:
         data = mark + b"%d" % number + b" " * choose.choice([0, 0, 0, 300, 3_000])
         try:
             if kind == "append":
-                calls.append(Call(Append(name, data), False, writer.append(name, data)))
+                calls.append(Call(Append(name, data), writer.append(name, data)))
             elif kind == "put_for":
-                calls.append(Call(Put(name, data), True, writer.put_for(name, data, 5)))
+                calls.append(Call(Put(name, data), writer.put_for(name, data, 5)))
             elif kind == "delete" and name not in deleted:
                 # A second delete of the key would look like the first one.
                 deleted.add(name)
-                calls.append(Call(Delete(name), False, writer.delete(name)))
+                calls.append(Call(Delete(name), writer.delete(name)))
             else:
-                calls.append(Call(Put(name, data), False, writer.put(name, data)))
+                calls.append(Call(Put(name, data), writer.put(name, data)))
         except NotSentError:
             assert stops
         for _ in range(choose.choice([0, 0, 0, 1, 10])):
@@ -225,7 +219,7 @@ async def check(seed: int) -> Counter[str]:
         assert some == [one for one in called[subject] if one in effects], "call order"
         assert not stops or some == called[subject][: len(some)], "nothing after a failure"
     for call, result in zip(calls, results, strict=True):
-        is_bad = data_of(call.operation)[:1] in (b"!", b"?") or (call.expires and not ledger.has_expiry)
+        is_bad = data_of(call.operation)[:1] in (b"!", b"?")
         if isinstance(result, Written):
             assert effects.get(call.operation) == (result.height, result.index, result.existed), "a true result"
             assert operations(result.receipt.transaction.transaction.payload)[result.position] == call.operation
@@ -233,7 +227,7 @@ async def check(seed: int) -> Counter[str]:
         assert result.may_still_commit or call.operation not in effects, "a true error"
         assert is_bad or stops or ledger.faults, "no failure without a reason"
         if isinstance(result, NotCommittedError) and isinstance(result.outcome, Failed):
-            assert is_bad, "no failure for a neighbour's reason"
+            assert is_bad or result.outcome.reason == "malformed", "no failure for a neighbour's reason"
         ledger.seen[type(getattr(result, "outcome", result)).__name__] += 1
     return ledger.seen
 
