@@ -32,7 +32,13 @@ pub(super) async fn settle(
         }
     }
     let outcome = if *refused { ledger.cancel(signed).await } else { ledger.resend(signed).await };
-    proof_time(outcome?).map(drop)
+    let outcome = outcome?;
+    // A receipt shows that the number is used. A proof of expiry must be late enough: if the clock
+    // was set back, a cancellation expires before the transaction that it should cancel.
+    if outcome.done().is_some() || outcome.ledger_time().is_some_and(|time| time > valid_until) {
+        return Ok(());
+    }
+    Err(NotCommitted::new(outcome).into())
 }
 
 /// The time of the block that proves `outcome`, or an error if no block does.
