@@ -18,3 +18,4 @@ mod recipes;
 mod scripts;
 mod watch;
 mod who;
+mod writer;

@@ -6,6 +6,8 @@
 mod commands;
 #[path = "lying_gateways/lies.rs"]
 mod lies;
+#[path = "lying_gateways/writer.rs"]
+mod writer;
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};

@@ -15,8 +15,10 @@ mod task;
 
 pub use results::{PendingWrite, WriteError, Written};
 
+use crate::checks::check_operations;
 use crate::client::Client;
 use crate::error::{ClientError, TRANSACTION};
+use ledger::Ledger;
 use queue::{Encoded, Queue, Write};
 use quorate_types::{Operation, Operations};
 use std::hash::{BuildHasher, RandomState};
@@ -38,12 +40,8 @@ impl Client {
     /// # Panics
     /// If called outside a Tokio runtime.
     pub fn writer(&self) -> Writer {
-        let (commands, receiver) = mpsc::unbounded_channel();
-        let (finishing, finished) = watch::channel(0);
-        let room = self.payload_room();
-        tokio::spawn(task::run(self.clone(), Queue::new(room, finishing), receiver));
-        let shared = Shared { client: self.clone(), room, hasher: RandomState::new(), handed: 0.into() };
-        Writer { shared: Arc::new(shared), commands, finished }
+        let most_bytes = self.trust().genesis().parameters.max_transaction_bytes as usize;
+        Writer::start(self.clone(), most_bytes, self.payload_room())
     }
 }
 
@@ -82,7 +80,8 @@ pub struct Writer {
 
 #[derive(Debug)]
 struct Shared {
-    client: Client,
+    /// The ledger's limit on a transaction.
+    most_bytes: usize,
     /// How many bytes of operations fit into one transaction.
     room: usize,
     hasher: RandomState,
@@ -98,6 +97,14 @@ enum Target<'a> {
 }
 
 impl Writer {
+    fn start(ledger: impl Ledger + 'static, most_bytes: usize, room: usize) -> Self {
+        let (commands, receiver) = mpsc::unbounded_channel();
+        let (finishing, finished) = watch::channel(0);
+        tokio::spawn(task::run(ledger, Queue::new(room, finishing), receiver));
+        let shared = Shared { most_bytes, room, hasher: RandomState::new(), handed: 0.into() };
+        Self { shared: Arc::new(shared), commands, finished }
+    }
+
     /// Makes this writer and its clones stop at the first write that does not commit. Later writes
     /// that were not sent yet then fail with [`WriteError::NotSent`]. A topic therefore gets no
     /// entry after a missing one. Later writes to other keys or topics may be in flight already.
@@ -163,12 +170,15 @@ impl Writer {
     }
 
     fn encode(&self, target: u64, operations: &Operations) -> Result<Encoded, WriteError> {
-        let Shared { client, room, .. } = &*self.shared;
-        let encoded = Encoded::new(target, operations.0.len(), client.payload_of(operations)?);
-        if let Some(excess @ 1..) = encoded.bytes().len().checked_sub(*room) {
-            let most = client.trust().genesis().parameters.max_transaction_bytes as usize;
+        let Shared { most_bytes: most, room, .. } = *self.shared;
+        check_operations(operations, most)?;
+        let encoded = Encoded::new(target, operations.0.len(), operations.to_payload());
+        if let Some(excess @ 1..) = encoded.bytes().len().checked_sub(room) {
             return Err(ClientError::TooLarge { what: TRANSACTION, size: most + excess, most }.into());
         }
         Ok(encoded)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,10 +5,11 @@ use quorate_client::lease::{Renewed, Taken};
 use quorate_client::{
     Approval, BlockCertificate, BoxStream, Client, ClientError, Digest, EndpointError, Error, Expiry,
     FailReason, Genesis, GenesisFileError, Handover, Header, HeldLease, KeyError, KeyValue, LeaseGuard,
-    LedgerId, LedgerTime, Members, Number, Operation, Operations, Outcome, ProvenState, PublicKey,
-    RaiseTarget, Receipt, ReplicaId, Seq, Session, SessionId, SignedTransaction, Signer, StateKey,
+    LedgerId, LedgerTime, Members, Number, Operation, Operations, Outcome, PendingWrite, ProvenState,
+    PublicKey, RaiseTarget, Receipt, ReplicaId, Seq, Session, SessionId, SignedTransaction, Signer, StateKey,
     StateLeaves, StateParts, StoredValue, TopicEntry, Transaction, TransactionId, TransactionResult,
-    TrustFileError, TrustRoot, VerifiedBlock, VerifiedReceipt, transaction_id, v1,
+    TrustFileError, TrustRoot, VerifiedBlock, VerifiedReceipt, WriteError, Writer, Written, transaction_id,
+    v1,
 };
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ struct Stored {
     keys: Vec<KeyValue>,
     entries: Vec<TopicEntry>,
     blocks: BoxStream<'static, Result<VerifiedBlock, ClientError>>,
+    writes: (Writer, PendingWrite, Result<Written, WriteError>),
     status: v1::Status,
     causes: (EndpointError, KeyError, GenesisFileError),
 }
@@ -60,6 +62,15 @@ async fn try_once(client: Client) -> Result<bool, Error> {
     let candidate = client.candidate("mine", Duration::from_secs(15), "a program")?;
     let Taken::Held(held) = candidate.take().await? else { return Ok(false) };
     Ok(matches!(candidate.renew(&held).await?, Renewed::Held(_)))
+}
+
+/// Checks that a write and a flush can move to another task, and outlive their writer.
+#[allow(dead_code)]
+async fn write_from_tasks(writer: Writer) -> Result<Seq, Box<dyn std::error::Error>> {
+    let (write, flush) = (tokio::spawn(writer.put("k", "v")), tokio::spawn(writer.flush()));
+    drop(writer);
+    flush.await??;
+    Ok(write.await??.height())
 }
 
 #[test]
