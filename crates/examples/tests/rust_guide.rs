@@ -126,6 +126,20 @@ async fn guide() -> Result {
     // Any process with this directory can find the transaction by its id, and send it.
     let stored = job.session().pending().and_then(|pending| pending.find(&id)).ok_or("not stored")?;
     println!("{}", job.submit(stored).await?);
+
+    let writer = client.writer();
+    for number in 0..2_000 {
+        writer.put(format!("item/{number}"), "in stock").queued().await;
+    }
+    writer.flush().await?;
+    let note = writer.append("imports", "2,000 items").await?;
+    println!("{note} as entry {:?}", note.index());
+
+    let (film, title) = (writer.put("film", vec![0; 300_000]), writer.put("title", "Metropolis"));
+    if let Err(error) = film.await {
+        println!("{error}; may still commit: {}", error.may_still_commit());
+    }
+    println!("{}", title.await?);
     Ok(())
 }
 
