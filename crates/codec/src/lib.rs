@@ -72,6 +72,18 @@ pub fn encode<T: bincode::Encode>(value: &T) -> Vec<u8> {
     bincode::encode_to_vec(value, WRITING).expect("encoding into memory must succeed")
 }
 
+/// The length of the bytes that [`encode`] would return.
+pub fn encoded_len<T: bincode::Encode>(value: &T) -> usize {
+    let mut counter = bincode::enc::write::SizeWriter::default();
+    bincode::encode_into_writer(value, &mut counter, WRITING).expect("counting must succeed");
+    counter.bytes_written
+}
+
+/// Like [`encode`], but appends the bytes to `out`.
+pub fn encode_into<T: bincode::Encode>(value: &T, out: &mut Vec<u8>) {
+    bincode::encode_into_std_write(value, out, WRITING).expect("encoding into memory must succeed");
+}
+
 /// Decodes a value that [`encode`] has encoded.
 ///
 /// # Errors

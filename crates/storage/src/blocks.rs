@@ -432,10 +432,9 @@ impl<D: Disk> BlockStore<D> {
                 _ => self.directory_dirty = true,
             }
         }
-        let payload = quorate_codec::encode(entry);
-        let mut frame = Vec::with_capacity(payload.len() + OVERHEAD);
-        let mark = Position::default();
-        FrameBinding::new(self.ledger, self.file).write(self.offset, mark, &payload, &mut frame);
+        let mut frame = Vec::with_capacity(quorate_codec::encoded_len(entry) + OVERHEAD);
+        let (binding, mark) = (FrameBinding::new(self.ledger, self.file), Position::default());
+        binding.write_with(self.offset, mark, &mut frame, |out| quorate_codec::encode_into(entry, out));
         self.disk.write_at(&name, self.offset as u64, &frame)?;
         let place = FrameLocation::new(self.file, self.offset, frame.len());
         self.offset += frame.len();

@@ -86,17 +86,29 @@ impl FrameBinding {
 
     /// Appends a frame to `out`. The frame is valid only at `offset` in the file.
     pub(crate) fn write(&self, offset: usize, mark: Position, payload: &[u8], out: &mut Vec<u8>) {
+        self.write_with(offset, mark, out, |out| out.extend_from_slice(payload));
+    }
+
+    /// Like [`FrameBinding::write`], but lets `append` produce the payload in its place.
+    pub(crate) fn write_with(
+        &self,
+        offset: usize,
+        mark: Position,
+        out: &mut Vec<u8>,
+        append: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let start = out.len();
+        out.extend_from_slice(&[0; 12]);
+        append(out);
+        let (head, payload) = out[start..].split_at_mut(12);
         let length = u32::try_from(payload.len()).expect("the payload of a frame must be below 4 GiB");
         assert!(
             length > 0 || mark > Position::default(),
             "a frame must differ from the zeros of a new segment"
         );
-        let mut head = Vec::with_capacity(12);
-        head.extend_from_slice(&length.to_be_bytes());
-        head.extend_from_slice(&mark.pack().to_be_bytes());
-        let checksum = self.checksum(offset, &head, payload);
-        out.extend_from_slice(&head);
-        out.extend_from_slice(payload);
+        head[..4].copy_from_slice(&length.to_be_bytes());
+        head[4..].copy_from_slice(&mark.pack().to_be_bytes());
+        let checksum = self.checksum(offset, head, payload);
         out.extend_from_slice(&checksum);
     }
 

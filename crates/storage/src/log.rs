@@ -16,8 +16,7 @@ mod segment;
 
 use crate::disk::Disk;
 use crate::frame::{FrameBinding, Position};
-use framing::{Framing, Salt};
-use quorate_codec::encode_record;
+use framing::{Framing, Payload, Salt};
 use quorate_pbft::Log;
 use quorate_types::{LedgerId, Record};
 use segment::{HEADER_BYTES, Header, name_of, number_of};
@@ -112,7 +111,7 @@ pub struct SegmentedLog<D> {
     /// The offset of the next frame.
     offset: usize,
     /// Appended records that are not written yet.
-    pending: Vec<Vec<u8>>,
+    pending: Vec<Payload>,
     pending_bytes: usize,
     /// The frames that the next `flush` writes, starting at `offset`.
     buffer: Vec<u8>,
@@ -248,7 +247,7 @@ impl<D: Disk> SegmentedLog<D> {
         Ok(())
     }
 
-    fn write_records(&mut self, payloads: Vec<Vec<u8>>) -> Result<(), LogError> {
+    fn write_records(&mut self, payloads: Vec<Payload>) -> Result<(), LogError> {
         let need = self.framing.size_of(&payloads);
         match self.tail {
             Tail::Absent => self.open_segment(Header::Begin { records: 0 }, need)?,
@@ -273,12 +272,13 @@ impl<D: Disk> SegmentedLog<D> {
         if payloads.is_empty() { Ok(()) } else { self.write_records(payloads) }
     }
 
-    fn push_frames(&mut self, payloads: &[Vec<u8>]) {
+    fn push_frames(&mut self, payloads: &[Payload]) {
         let binding = FrameBinding::new(self.ledger, self.segment);
         self.buffer.reserve(self.framing.size_of(payloads));
         for payload in payloads {
             self.buffer.extend_from_slice(self.framing.prefix());
-            binding.write(self.offset + self.buffer.len(), self.synced, payload, &mut self.buffer);
+            let offset = self.offset + self.buffer.len();
+            binding.write_with(offset, self.synced, &mut self.buffer, |out| payload.append_to(out));
         }
     }
 
@@ -306,13 +306,13 @@ impl<D: Disk> SegmentedLog<D> {
         if !self.unmarked {
             return Ok(());
         }
-        self.guarded(|log| log.write_records(vec![Vec::new()]))?;
+        self.guarded(|log| log.write_records(vec![Payload::default()]))?;
         self.unmarked = false;
         Ok(())
     }
 
     fn compact_to(&mut self, records: &[Record]) -> Result<(), LogError> {
-        let payloads: Vec<Vec<u8>> = records.iter().map(encode_record).collect();
+        let payloads: Vec<Payload> = records.iter().map(Payload::of).collect();
         let need = self.framing.size_of(&payloads);
         if matches!(self.tail, Tail::Absent) {
             // Recovery accepts an interrupted compaction only behind an older log.
@@ -357,8 +357,8 @@ impl<D: Disk> Log for SegmentedLog<D> {
 
     fn append(&mut self, record: &Record) -> Result<(), LogError> {
         self.guarded(|log| {
-            let payload = encode_record(record);
-            log.pending_bytes += payload.len();
+            let payload = Payload::of(record);
+            log.pending_bytes += payload.bytes;
             log.pending.push(payload);
             // Appended records can pile up in memory, because a record triggers no sync if no
             // outgoing message depends on it (D7). Limit how many bytes wait in memory, so that the

@@ -5,6 +5,7 @@
 //! with the log's *salt*: random bytes that never leave the log's files.
 
 use crate::frame::{self, Frame, FrameBinding, Position};
+use quorate_types::Record;
 use quorate_types::mutants::{Mutant, mutant};
 
 /// The size of the salt.
@@ -12,6 +13,27 @@ const SALT_BYTES: usize = 16;
 
 /// The secret that tells a log's own frames from a client's imitations.
 pub(super) type Salt = [u8; SALT_BYTES];
+
+/// The content of a frame that is not written yet. The record is encoded straight into its frame,
+/// which saves a copy of its batch. The default is the empty payload of a mark.
+#[derive(Debug, Default)]
+pub(super) struct Payload {
+    record: Option<Record>,
+    /// The length of the encoding.
+    pub(super) bytes: usize,
+}
+
+impl Payload {
+    pub(super) fn of(record: &Record) -> Self {
+        Self { record: Some(record.clone()), bytes: quorate_codec::encoded_len(record) }
+    }
+
+    pub(super) fn append_to(&self, out: &mut Vec<u8>) {
+        if let Some(record) = &self.record {
+            quorate_codec::encode_into(record, out);
+        }
+    }
+}
 
 /// The layout of the frames that follow a segment's header.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,8 +60,8 @@ impl Framing {
     }
 
     /// The size of the frames for `payloads`.
-    pub(super) fn size_of(&self, payloads: &[Vec<u8>]) -> usize {
-        payloads.iter().map(|payload| self.prefix().len() + frame::OVERHEAD + payload.len()).sum()
+    pub(super) fn size_of(&self, payloads: &[Payload]) -> usize {
+        payloads.iter().map(|payload| self.prefix().len() + frame::OVERHEAD + payload.bytes).sum()
     }
 }
 
