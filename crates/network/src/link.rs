@@ -145,9 +145,10 @@ async fn write(shared: &Shared, peer: ReplicaId, stream: Stream, mut send: SendS
     if let Err(error) = send.write_all(&[stream as u8]).await {
         return error.to_string();
     }
-    while let Some(gathered) = queue.gather().await {
-        shared.peers[peer.index()].bytes_out.fetch_add(gathered.len() as u64, Ordering::Relaxed);
-        if let Err(error) = send.write_chunk(gathered.into()).await {
+    while let Some(mut parts) = queue.gather().await {
+        let bytes: usize = parts.iter().map(Bytes::len).sum();
+        shared.peers[peer.index()].bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
+        if let Err(error) = send.write_all_chunks(&mut parts).await {
             return error.to_string();
         }
     }

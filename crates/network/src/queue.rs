@@ -11,6 +11,8 @@ use tokio::sync::Notify;
 const QUEUE_LIMITS: [(usize, usize); 3] = [(16_384, 16 << 20), (4_096, 64 << 20), (4_096, 256 << 20)];
 /// Once a write reaches this many bytes, no more frames are added to it.
 const WRITE_BYTES: usize = 64 * 1024;
+/// The queues of all peers share a frame of at least this size. Smaller ones are cheaper to copy.
+const SHARED_BYTES: usize = 16 * 1024;
 
 #[derive(Debug, Default)]
 struct Waiting {
@@ -73,8 +75,9 @@ impl SendQueue {
     }
 
     /// Waits for frames, and returns as many as fit into one write. Each frame is prefixed with its
-    /// length. Returns `None` once the queue is closed.
-    pub(crate) async fn gather(&self) -> Option<Vec<u8>> {
+    /// length. A large last frame is not copied, and comes as the second part. Returns `None` once
+    /// the queue is closed.
+    pub(crate) async fn gather(&self) -> Option<[Bytes; 2]> {
         loop {
             let notified = self.notify.notified();
             {
@@ -98,17 +101,20 @@ impl SendQueue {
     }
 }
 
-fn take(waiting: &mut Waiting) -> Vec<u8> {
+fn take(waiting: &mut Waiting) -> [Bytes; 2] {
     let mut gathered = Vec::new();
     while let Some(frame) = waiting.frames.pop_front() {
         waiting.bytes -= frame.len();
         waiting.taken += 1;
         let length = u32::try_from(frame.len()).expect("a frame must be below 4 GiB");
         gathered.extend_from_slice(&length.to_be_bytes());
+        if frame.len() >= SHARED_BYTES {
+            return [gathered.into(), frame];
+        }
         gathered.extend_from_slice(&frame);
         if gathered.len() >= WRITE_BYTES {
             break;
         }
     }
-    gathered
+    [gathered.into(), Bytes::new()]
 }
