@@ -7,7 +7,7 @@ use quorate_crypto::{MerklePath, SparsePath};
 use quorate_proof::{ProvenLeaf, ProvenState, ReadMark, Receipt};
 use quorate_types::{
     BlockCertificate, CertificateKind, Digest, Epoch, Handover, Header, LedgerId, LedgerTime, MemberSet,
-    Number, PublicKey, ReplicaId, Seq, SessionId, Signature, SignedTransaction, Transaction,
+    Number, PublicKey, ReplicaId, Seq, SessionId, Signature, SignedTransaction, Transaction, TransactionId,
     TransactionResult, limits,
 };
 
@@ -251,11 +251,16 @@ pub fn proven_state_from(wire: v1::ProvenState) -> Result<ProvenState, Malformed
 
 /// Converts a receipt to its gRPC message.
 pub fn receipt_to(receipt: &Receipt) -> v1::Receipt {
-    let id = quorate_crypto::transaction_id(&receipt.transaction.transaction);
+    receipt_with_id_to(receipt, &quorate_crypto::transaction_id(&receipt.transaction.transaction))
+}
+
+/// Like [`receipt_to`], for a caller that knows the `id` of the receipt's transaction. This saves
+/// hashing the payload.
+pub fn receipt_with_id_to(receipt: &Receipt, id: &TransactionId) -> v1::Receipt {
     v1::Receipt {
         tx: Some(transaction_to(&receipt.transaction)),
         tx_path: Some(path_to(&receipt.transaction_path)),
-        result: receipt.result.leaf_bytes(&id),
+        result: receipt.result.leaf_bytes(id),
         result_path: Some(path_to(&receipt.result_path)),
         header: Some(header_to(&receipt.header)),
         certificate: Some(certificate_to(&receipt.certificate)),

@@ -17,8 +17,8 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/ledger.binpb");
 
 pub use convert::{
     Malformed, certificate_from, certificate_to, handover_from, handover_to, header_from, header_to,
-    mark_from, proven_state_from, proven_state_to, receipt_from, receipt_to, transaction_from,
-    transaction_to,
+    mark_from, proven_state_from, proven_state_to, receipt_from, receipt_to, receipt_with_id_to,
+    transaction_from, transaction_to,
 };
 
 pub use certificates::{certificates, identity, private_key, refusal, usable};

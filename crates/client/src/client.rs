@@ -192,7 +192,9 @@ impl Client {
         let (session, number) = self.session.take()?;
         let signed = sign(Transaction { session, number, ..draft }, key);
         self.submitter.take(signed.transaction.nonce());
-        self.session.keep(transaction_id(&signed.transaction), &signed)?;
+        if self.session.pending().is_some() {
+            self.session.keep(transaction_id(&signed.transaction), &signed)?;
+        }
         Ok(signed)
     }
 

@@ -4,7 +4,7 @@ use crate::api::access_log;
 use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use crate::pipeline::channel::lock;
-use quorate_api::{receipt_to, v1};
+use quorate_api::{receipt_to, receipt_with_id_to, v1};
 use quorate_engine::{Answer, receipt};
 use quorate_proof::Receipt;
 use quorate_types::{ErrorCode, Seq, TransactionId};
@@ -27,7 +27,9 @@ pub(crate) fn unknown(txid: TransactionId, why: &str) -> v1::Outcome {
 
 pub(crate) fn answered(txid: TransactionId, answer: &Answer) -> v1::Outcome {
     let result = match answer {
-        Answer::Outcome(outcome) => v1::outcome::Result::Receipt(receipt_to(&receipt(outcome))),
+        Answer::Outcome(outcome) => {
+            v1::outcome::Result::Receipt(receipt_with_id_to(&receipt(outcome), &txid))
+        }
         Answer::Superseded(outcome) => v1::outcome::Result::Superseded(receipt_to(&receipt(outcome))),
         Answer::Refused(refusal) => return refused(txid, refusal.code, refusal.retry_after_ms),
     };
