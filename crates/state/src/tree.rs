@@ -212,7 +212,7 @@ impl Tree {
         self.compact(2 * rows)?;
         let (unsaved, most) = (self.unsaved_bytes(), self.pages.sizes.unsaved_bytes());
         self.pages.writes_early = unsaved > most / 8;
-        if unsaved > most { self.write() } else { Ok(()) }
+        if self.pages.make_room(unsaved) { Ok(()) } else { self.write() }
     }
 
     fn renew_reader(&mut self) -> io::Result<()> {
@@ -231,6 +231,8 @@ impl Tree {
     }
 
     fn write(&mut self) -> io::Result<()> {
+        // The written nodes move to the cache, which gets back what they had borrowed.
+        self.pages.make_room(0);
         self.pages.write(&mut self.merkle.link)?;
         self.pages.write(&mut self.keys)?;
         self.renew_reader()

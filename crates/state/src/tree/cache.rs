@@ -36,6 +36,16 @@ impl Cache {
         Self { sets: vec![Default::default()], pages: 0, hand: 0, bytes: 0, max_bytes }
     }
 
+    /// The memory that the cached pages take.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Changes the limit. If the pages exceed it, the next insertion evicts some.
+    pub(super) fn set_max_bytes(&mut self, max_bytes: usize) {
+        self.max_bytes = max_bytes;
+    }
+
     fn index_of(&self, address: u64) -> usize {
         let mix = |number: u64| (number ^ (number >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         (mix(mix(address)) >> 32) as usize % self.sets.len()

@@ -99,8 +99,9 @@ impl TreeSizes {
         rows.max(1).ilog2() / 3
     }
 
-    /// How much of `cache_bytes` is reserved for changed nodes. The reserve is at most 64 MiB, so
-    /// that writing these nodes to the log does not take too long.
+    /// How much of `cache_bytes` is reserved for changed nodes. They may borrow as much again: see
+    /// [`Pages::make_room`]. The reserve is at most 64 MiB, so that writing these nodes to the log
+    /// does not take too long.
     pub(super) fn unsaved_bytes(&self) -> usize {
         (self.cache_bytes / 3).min(64 << 20)
     }
@@ -168,6 +169,22 @@ impl Pages {
     /// The address after the last page appended, or zero if this process has appended none.
     pub(super) fn end(&self) -> u64 {
         self.backing.as_ref().map_or(0, |backing| backing.end.load(Ordering::Relaxed))
+    }
+
+    /// Whether changed nodes of `bytes` may stay in memory. Beyond their reserve, they borrow what the
+    /// cache does not use. Under many writes the cache is nearly empty, because a page leaves it when
+    /// its node changes.
+    pub(super) fn make_room(&self, bytes: usize) -> bool {
+        let Some(backing) = &self.backing else { return true };
+        let (all, reserve, mut cache) = (self.sizes.cache_bytes, self.sizes.unsaved_bytes(), backing.cache());
+        let fits = bytes <= all.saturating_sub(cache.bytes()).clamp(reserve, 2 * reserve);
+        cache.set_max_bytes(all - if fits { bytes.max(reserve) } else { reserve });
+        fits
+    }
+
+    #[cfg(test)]
+    pub(super) fn cached_bytes(&self) -> usize {
+        self.backing.as_ref().map_or(0, |backing| backing.cache().bytes())
     }
 
     /// See [`PageLog::release`].

@@ -184,10 +184,17 @@ fn the_log_shrinks_after_deletes() {
 #[test]
 fn unsaved_nodes_and_the_cache_stay_bounded() {
     let (log, mut tree, mut model) = filled(0, 0);
+    let (reserve, mut most) = (TINY.unsaved_bytes(), 0);
     for keys in (0..200).map(|number| number..number + 1).chain(std::iter::once(200..1_500)) {
         apply(&mut tree, &mut model, set(keys, Some(200)));
-        assert!(tree.unsaved_bytes() <= TINY.unsaved_bytes());
+        most = most.max(tree.unsaved_bytes());
+        if tree.unsaved_bytes() > reserve {
+            // Readers must not fill the memory that the changed nodes have borrowed.
+            check(&tree, &model);
+        }
+        assert!(tree.unsaved_bytes() + tree.pages.cached_bytes() <= TINY.cache_bytes);
     }
+    assert!((reserve + 1..=2 * reserve).contains(&most), "{most} bytes were unsaved");
     let tree = tree.saved().unwrap();
     check(&tree, &model);
     tree.get(&key(1)).unwrap();
