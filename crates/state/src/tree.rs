@@ -195,7 +195,7 @@ impl Tree {
             .map(|change| (change.key, change.value.map(|value| copied_value(change.key, value))))
             .collect();
         for some in listed.chunks(CHANGES_PER_STEP) {
-            self.keys = keys::changed(&self.pages, &self.keys, some)?;
+            keys::apply(&self.pages, &mut self.keys, some)?;
             self.tidy(some.len())?;
         }
         Ok(())

@@ -64,7 +64,8 @@ impl TreeBuilder {
     fn write_run(&mut self) -> io::Result<()> {
         self.unsorted.sort_unstable();
         let mut pages = self.tree.pages.clone();
-        let mut run = keys::changed(&pages, &Link::default(), &as_changes(&self.unsorted))?;
+        let mut run = Link::default();
+        keys::apply(&pages, &mut run, &as_changes(&self.unsorted))?;
         pages.write(&mut run)?;
         pages.read_from(run.oldest)?;
         self.runs.push(keys::Cursor::new(&pages, &run, &[], &[]));
@@ -89,7 +90,7 @@ impl TreeBuilder {
             sorted.push(entry);
             heads.extend(runs[at].next().transpose()?.map(|entry| Reverse((entry, at))));
             if sorted.len() == CHANGES_PER_STEP || heads.is_empty() {
-                tree.keys = keys::changed(&tree.pages, &tree.keys, &as_changes(&sorted))?;
+                keys::apply(&tree.pages, &mut tree.keys, &as_changes(&sorted))?;
                 tree.tidy(0)?;
                 sorted.clear();
             }

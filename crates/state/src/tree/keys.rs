@@ -11,45 +11,111 @@ use std::sync::Arc;
 /// A key and the value to store for it in the B-tree. `None` removes the key.
 pub(super) type Change<'a> = (&'a [u8], Option<&'a [u8]>);
 
+/// A search in a row first compares only one key in so many.
+const SEARCH_STRIDE: usize = 8;
+
 fn misplaced() -> io::Error {
     damaged("a page does not belong to the list of keys")
 }
 
-/// Applies `changes` to the B-tree and returns its new root. The changes must be sorted by key.
-pub(super) fn changed(pages: &Pages, root: &Link, changes: &[Change<'_>]) -> io::Result<Link> {
-    let mut level = changed_level(pages, root, changes)?;
+/// Applies `changes`, which must be sorted by key, to the B-tree at `root`. Changes branches in
+/// place, unless a snapshot shares them. The tree is unusable after an error.
+pub(super) fn apply(pages: &Pages, root: &mut Link, changes: &[Change<'_>]) -> io::Result<()> {
+    let Some(mut level) = apply_below(pages, root, changes)? else { return Ok(()) };
     while level.len() > 1 {
         level = branches(pages, &level);
     }
-    Ok(level.pop().map(|(_, link)| link).unwrap_or_default())
+    *root = level.pop().map(|(_, link)| link).unwrap_or_default();
+    Ok(())
 }
 
-/// Applies `changes` to the node at `link`, and returns the nodes that replace it. There are
-/// several if the node splits, and none if it becomes empty.
-fn changed_level(pages: &Pages, link: &Link, mut changes: &[Change<'_>]) -> io::Result<Vec<Bounded>> {
-    let children = match pages.take(link)? {
-        Node::Empty => return Ok(rows(pages, &[], changes)),
-        Node::Row(row) => return Ok(rows(pages, &row, changes)),
-        Node::Branch(children) => children,
+/// Applies `changes` to the node at `link`. Returns the nodes that must replace it, if it has split
+/// or become empty.
+fn apply_below(pages: &Pages, link: &mut Link, changes: &[Change<'_>]) -> io::Result<Option<Vec<Bounded>>> {
+    let node = pages.edit(link)?;
+    let replacements = match node {
+        Node::Empty => apply_to_row(pages, node, &[], changes),
+        Node::Row(row) => {
+            let row = row.clone();
+            apply_to_row(pages, node, &row, changes)
+        }
+        Node::Branch(children) => apply_to_children(pages, Arc::make_mut(children), changes)?,
         Node::Fork(_) => return Err(misplaced()),
     };
-    let mut level = Vec::with_capacity(children.len() + 1);
-    for (at, (bound, child)) in children.iter().enumerate() {
-        let is_own = |(key, _): &&Change<'_>| children.get(at + 1).is_none_or(|(next, _)| **key < **next);
-        let (own, later) = changes.split_at(changes.iter().take_while(is_own).count());
-        changes = later;
-        if own.is_empty() {
-            level.push((bound.clone(), child.clone()));
-            continue;
-        }
-        let mut replaced = changed_level(pages, child, own)?.into_iter();
-        // One or more new nodes may replace the child. The first of them must keep the child's
-        // lower bound, because the bound that `changed_level` returns for it may be higher than
-        // some of its keys.
-        level.extend(replaced.next().map(|(_, first)| (bound.clone(), first)));
-        level.extend(replaced);
+    link.sum_up();
+    Ok(replacements)
+}
+
+fn apply_to_children(
+    pages: &Pages,
+    children: &mut [Bounded],
+    mut changes: &[Change<'_>],
+) -> io::Result<Option<Vec<Bounded>>> {
+    let (mut replaced, mut next) = (Vec::new(), 1);
+    while let Some((first, _)) = changes.first() {
+        let at = next - 1 + children[next..].partition_point(|(bound, _)| **bound <= **first);
+        let is_own = |(key, _): &Change<'_>| children.get(at + 1).is_none_or(|(bound, _)| **key < **bound);
+        let (own, later) = changes.split_at(changes.partition_point(is_own));
+        replaced.extend(apply_below(pages, &mut children[at].1, own)?.map(|nodes| (at, nodes)));
+        (changes, next) = (later, at + 1);
     }
-    Ok(branches(pages, &level))
+    if replaced.is_empty() {
+        return Ok(None);
+    }
+    let (mut level, mut kept) = (Vec::with_capacity(children.len() + replaced.len()), 0);
+    for (at, nodes) in replaced {
+        level.extend_from_slice(&children[kept..at]);
+        // One or more new nodes may replace the child. The first of them must keep the child's
+        // lower bound, because the bound that `apply_below` returns for it may be higher than some
+        // of its keys.
+        let mut nodes = nodes.into_iter();
+        level.extend(nodes.next().map(|(_, first)| (children[at].0.clone(), first)));
+        level.extend(nodes);
+        kept = at + 1;
+    }
+    level.extend_from_slice(&children[kept..]);
+    Ok(Some(branches(pages, &level)))
+}
+
+/// Applies `changes` to `node`, which holds `row`. Copies the unchanged entries as they are encoded.
+fn apply_to_row(
+    pages: &Pages,
+    node: &mut Node,
+    mut row: &[u8],
+    changes: &[Change<'_>],
+) -> Option<Vec<Bounded>> {
+    row::with_buffer(|changed| {
+        for (key, value) in changes {
+            // Stepping over an entry is much cheaper than comparing its key.
+            let from = skip_below(skip_below(row, key, SEARCH_STRIDE), key, 1);
+            changed.extend_from_slice(&row[..row.len() - from.len()]);
+            row = from;
+            if row::take_entry(&mut row).is_none_or(|(other, _)| other != *key) {
+                row = from;
+            }
+            if let Some(value) = value {
+                row::put_field(changed, key);
+                row::put_field(changed, value);
+            }
+        }
+        changed.extend_from_slice(row);
+        if changed.is_empty() || changed.len() > pages.sizes.row_bytes {
+            return Some(rows(pages, changed));
+        }
+        *node = Node::Row(changed[..].into());
+        None
+    })
+}
+
+/// Skips `stride` entries of `row` at a time, as long as all their keys are less than `key`.
+fn skip_below<'a>(mut row: &'a [u8], key: &[u8], stride: usize) -> &'a [u8] {
+    loop {
+        let mut rest = row;
+        match std::iter::from_fn(|| row::take_entry(&mut rest)).nth(stride - 1) {
+            Some((last, _)) if last < key => row = rest,
+            _ => return row,
+        }
+    }
 }
 
 /// Divides `total` evenly into as few shares as possible, none larger than `most`. Returns the size
@@ -63,16 +129,9 @@ fn branches(pages: &Pages, level: &[Bounded]) -> Vec<Bounded> {
     groups.map(|group| (group[0].0.clone(), Link::to(Node::Branch(group.into())))).collect()
 }
 
-/// Applies `changes` to `row`, a leaf page of the B-tree. Returns the leaf pages that replace it.
-fn rows(pages: &Pages, row: &[u8], changes: &[Change<'_>]) -> Vec<Bounded> {
-    let mut entries = Vec::with_capacity(changes.len() + row.len() / 16);
-    let mut old = row::entries(row).peekable();
-    for (key, value) in changes {
-        entries.extend(std::iter::from_fn(|| old.next_if(|entry| entry.0 < *key)));
-        old.next_if(|entry| entry.0 == *key);
-        entries.extend(value.map(|value| (*key, value)));
-    }
-    entries.extend(old);
+/// Divides `row` into leaf pages of the B-tree.
+fn rows(pages: &Pages, row: &[u8]) -> Vec<Bounded> {
+    let entries: Vec<_> = row::entries(row).collect();
     let share = even_share(entries.iter().copied().map(row::size).sum(), pages.sizes.row_bytes);
     let (mut rows, mut first, mut bytes) = (Vec::new(), 0, 0);
     for (at, entry) in entries.iter().enumerate() {

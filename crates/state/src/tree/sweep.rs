@@ -122,7 +122,7 @@ impl Tree {
         batch.sort();
         for some in batch.chunks(CHANGES_PER_STEP) {
             let changes: Vec<keys::Change<'_>> = some.iter().map(|key| (&**key, None)).collect();
-            self.keys = keys::changed(&self.pages, &self.keys, &changes)?;
+            keys::apply(&self.pages, &mut self.keys, &changes)?;
             self.tidy(some.len())?;
         }
         Ok(())
