@@ -15,6 +15,9 @@ use std::time::Duration;
 /// most `gather_requests / FEW_DIVISOR` requests. Under light load, the primary does not wait for
 /// more requests. It proposes as soon as all its earlier proposals have committed (N1).
 const FEW_DIVISOR: usize = 64;
+/// A batch of at least this many bytes is no light load, however few its requests are. Clients that
+/// join their writes send few, large requests.
+const LARGE_BATCH_BYTES: usize = 64 * 1024;
 /// If fewer than `expected / STRAGGLER_DIVISOR` requests are waiting, the primary treats them as
 /// stragglers: late arrivals that are too few to justify a block of their own.
 const STRAGGLER_DIVISOR: usize = 8;
@@ -29,6 +32,8 @@ pub(crate) struct BatchTimer {
     since: Option<(Monotonic, usize)>,
     /// The number of requests in the primary's last proposal.
     last: usize,
+    /// Whether the last proposal had at least [`LARGE_BATCH_BYTES`].
+    was_large: bool,
     /// When the primary made its last proposal.
     last_at: Monotonic,
     /// Whether some waiting requests did not fit into the last proposal. Requests that exceed their
@@ -107,6 +112,8 @@ impl<S: Signer> Replica<S> {
                 return;
             }
             self.batch_timer.proposed(seq, transactions.len(), now.monotonic);
+            let bytes: usize = transactions.iter().map(|hashed| hashed.signed().size()).sum();
+            self.batch_timer.was_large = bytes >= LARGE_BATCH_BYTES;
             self.batch_timer.was_full = self.pool.count_within_share() > 0;
             self.propose_batch(HashedBatch::of(LedgerTime(now.wall.0), transactions), out);
             self.timers.cancel(Timer::Gather);
@@ -147,7 +154,9 @@ impl<S: Signer> Replica<S> {
     }
 
     fn expects_many(&self) -> bool {
-        self.batch_timer.expected() > self.config.tuning.gather_requests / FEW_DIVISOR
+        let few =
+            if self.batch_timer.was_large { 1 } else { self.config.tuning.gather_requests / FEW_DIVISOR };
+        self.batch_timer.expected() > few
     }
 
     /// Decides whether the primary keeps collecting requests for its next batch. It does so as long

@@ -1,6 +1,8 @@
 use crate::Tuning;
 use crate::testing::{Cluster, members, transaction};
-use quorate_types::Parameters;
+use quorate_crypto::Signer;
+use quorate_test_signer::TestSigner;
+use quorate_types::{Parameters, SignedTransaction};
 use std::time::Duration;
 
 const CLIENTS: u8 = 20;
@@ -109,4 +111,30 @@ fn n1_a_single_client_is_soon_served_at_once_again() {
     let before = proposed(&cluster);
     send(&mut cluster, 0..1, 5);
     assert_eq!(proposed(&cluster), before + 1);
+}
+
+#[test]
+fn n1_a_few_large_requests_share_a_block_but_a_single_one_does_not_wait() {
+    let send = |cluster: &mut Cluster, number| {
+        let mut transaction = transaction(0, number).transaction;
+        transaction.payload = vec![0; super::LARGE_BATCH_BYTES];
+        let signature = TestSigner(transaction.sender).sign(&transaction.signed_bytes());
+        cluster.request(0, SignedTransaction { transaction, signature });
+    };
+    let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
+    cluster.deliver_all();
+    for number in 0..3 {
+        send(&mut cluster, number);
+        assert_eq!(proposed(&cluster), number + 1, "no time has passed");
+        cluster.deliver_all();
+    }
+    (3..6).for_each(|number| send(&mut cluster, number));
+    until_proposal(&mut cluster);
+    cluster.deliver_all();
+    let before = proposed(&cluster);
+    (6..8).for_each(|number| send(&mut cluster, number));
+    assert_eq!(proposed(&cluster), before, "the third request is still expected");
+    send(&mut cluster, 8);
+    cluster.deliver_all();
+    assert_eq!((proposed(&cluster), cluster.status(0).pool_requests), (before + 1, 0));
 }
