@@ -114,6 +114,49 @@ fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
 }
 
 #[test]
+fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
+    let place = Place::beside_others(233);
+    let net = place.testnet(&ALONE);
+    // Each key occurs twice. The file is several times what the command reads ahead.
+    let value = |row: usize| format!("{row:04000}");
+    let rows: String = (0..4_000).map(|row| format!("k/{:04},{}\n", row % 2_000, value(row))).collect();
+    let interrupted = |prefix: &str, end: &str| {
+        write(&net, "keys.csv", format!("key,value\n{}{end}", rows.replace("k/", prefix)));
+        let child = start(&net, "--timeout 60s kv import keys.csv");
+        until("some keys are written", || {
+            !column(&net, &["kv", "list", "--prefix", prefix, "--limit", "1"], "key").is_empty()
+        });
+        signal(&child, "-INT");
+        stopped(&place, child, 130)
+    };
+    let has_last_values = |prefix| {
+        let values = column(&net, &["kv", "list", "--prefix", prefix], "value");
+        values.into_iter().eq((2_000..4_000).map(|row| json!(value(row))))
+    };
+
+    let (summary, error) = interrupted("a/", "");
+    assert!(summary["unit"] == "part" && summary["resume_from"].as_u64() > Some(1), "{summary}");
+    follow(&net, &error, "go on", "");
+    assert!(has_last_values("a/"));
+
+    // Mending the bad line could add keys to parts that are done, so no part may be skipped.
+    let (summary, _) = interrupted("b/", "bad,\"open\n");
+    assert_eq!(summary["resume_from"], 1, "{summary}");
+    let (summary, error) = stopped(&place, start(&net, "--timeout 60s kv import keys.csv"), 1);
+    assert_eq!([&summary["count"], &summary["resume_from"]], [4_000, 4_002]);
+    assert_eq!(error["what"], "line 4002 of keys.csv cannot be used");
+    assert!(has_last_values("b/"));
+
+    let without_folder = |options: &[&str]| {
+        let mut command =
+            net.command(&[&["kv", "import", "keys.csv", "--from-line", "4001"], options].concat());
+        String::from_utf8(command.env("TMPDIR", "missing").output().unwrap().stderr).unwrap()
+    };
+    assert!(without_folder(&[]).contains("set TMPDIR to a folder with room for the file"));
+    assert!(without_folder(&["--keep-order"]).contains("written: 1 key, up to line 4001"));
+}
+
+#[test]
 fn lines_are_appended_once_and_in_order_whatever_stops_the_command() {
     let place = Place::beside_others(217);
     let net = place.testnet(&ALONE);

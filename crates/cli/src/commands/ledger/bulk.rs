@@ -7,9 +7,11 @@ mod input;
 mod json;
 mod layout;
 mod listed;
+mod reader;
 mod record;
 mod report;
 mod source;
+mod spool;
 #[cfg(test)]
 mod tests;
 
@@ -19,14 +21,17 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::duration;
 use clap::{Args, value_parser};
-use feed::Job;
 use input::{Content, Reading};
 use quorate_types::rules;
+use reader::{Job, Order};
 pub(super) use report::DOCUMENTS;
 use report::Report;
 use source::Source;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// A file of this size is sorted before it is imported. A smaller one fills only a block or two.
+const SORTED_FROM_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Import {
@@ -41,6 +46,16 @@ pub(crate) struct Import {
     /// Check the input up to its first fault, and write nothing. Needs no running ledger
     #[arg(long)]
     dry_run: bool,
+    /// Write the keys in the order of the file, and need no temporary copy
+    ///
+    /// By default, the command first sorts a file of 1 MiB or more into 256 parts, in a temporary
+    /// file. The replicas then have about half the work.
+    #[arg(long)]
+    keep_order: bool,
+    /// Skip the keys of the parts before part N, to go on with an import that has stopped early
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=spool::PARTS))]
+    #[arg(conflicts_with_all = ["keep_order", "dry_run"])]
+    from_part: Option<u64>,
     #[command(flatten)]
     reading: Reading,
 }
@@ -69,8 +84,14 @@ pub(super) async fn import(context: &Context, asked: Import) -> Result {
         let allowed = "a key can last from 1 ms to ten years";
         return Err(Failure::input("--ttl is out of range", allowed).fix("give another time"));
     }
-    let content = Content::Keys(asked.reading);
-    run(context, &asked.file, content, asked.ttl, (!asked.dry_run).then_some(asked.valid_for)).await
+    let source = Source::open(&asked.file)?;
+    let is_large = source.size.is_some_and(|size| size >= SORTED_FROM_BYTES);
+    let order = match asked.from_part {
+        None if asked.keep_order || asked.dry_run || !is_large => Order::OfInput,
+        from => Order::Parts { from: from.unwrap_or(1) },
+    };
+    let job = Job { source, content: Content::Keys(asked.reading), ttl: asked.ttl, order };
+    run(context, job, (!asked.dry_run).then_some(asked.valid_for)).await
 }
 
 pub(super) async fn append(
@@ -85,20 +106,13 @@ pub(super) async fn append(
         return Err(quorate_client::ClientError::TooLarge { what, size, most }.into());
     }
     let content = Content::Lines { topic, from: asked.from_line.unwrap_or(1) };
-    run(context, file, content, None, (!asked.dry_run).then_some(valid_for)).await
+    let job = Job { source: Source::open(file)?, content, ttl: None, order: Order::OfInput };
+    run(context, job, (!asked.dry_run).then_some(valid_for)).await
 }
 
-/// Writes the records of `file`. Without `valid_for`, only checks them.
-async fn run(
-    context: &Context,
-    file: &Path,
-    content: Content,
-    ttl: Option<Duration>,
-    valid_for: Option<Duration>,
-) -> Result {
-    let source = Source::open(file)?;
-    let mut report = Report::new(&source, &content, valid_for.is_none());
-    let job = Job { source, content, ttl };
+/// Writes the records of `job`. Without `valid_for`, only checks them.
+async fn run(context: &Context, job: Job, valid_for: Option<Duration>) -> Result {
+    let mut report = Report::new(&job.source, &job.content, valid_for.is_none());
     let Some(valid_for) = valid_for else {
         feed::check(context, job, &mut report).await;
         return report.finish(context, None).await;

@@ -3,151 +3,23 @@
 //! A thread of its own reads the input, because a read cannot be interrupted. The command can thus
 //! end while a pipe is silent.
 
-use super::input::{Content, Input};
-use super::record::{Record, Span, Unit};
+use super::reader::{Checked, Event, Job, Rules};
+use super::record::{Record, Span};
 use super::report::{Report, Stop};
-use super::source::{Fault, Source};
-use crate::clock::wall_ms;
+use super::source::Source;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Progress;
-use quorate_client::{Client, Operation, Operations, PendingWrite, Writer};
-use quorate_types::{ErrorCode, Signature, Transaction, limits, operation, rules};
-use std::time::Duration;
+use quorate_client::{Client, PendingWrite, Writer};
+use quorate_types::{ErrorCode, limits};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// How far the reader may be ahead of the outcomes. This bounds the memory, and the wait after Ctrl-C.
-const AHEAD_RECORDS: usize = 8 * limits::MAX_OPERATIONS;
+const AHEAD_RECORDS: usize = 16 * limits::MAX_OPERATIONS;
 const AHEAD_BYTES: usize = 8 * limits::MAX_TRANSACTION_BYTES as usize;
 /// While outcomes come without a pause, the progress is drawn once for so many.
 const DRAW_EVERY: u64 = 512;
-
-pub(super) struct Job {
-    pub(super) source: Source,
-    pub(super) content: Content,
-    /// How long a key lasts for which the input names no time.
-    pub(super) ttl: Option<Duration>,
-}
-
-/// What the reader tells the command.
-enum Event<W> {
-    Begun(Unit),
-    Note(String),
-    /// A record was passed on. `bytes_read` is the position in the input.
-    Write {
-        span: Span,
-        write: W,
-        bytes_read: u64,
-    },
-    /// A key was left out, because its time has passed.
-    Expired,
-    Ended(Result),
-}
-
-/// A record that is within the ledger's limits.
-struct Checked {
-    record: Record,
-    lasts: Option<Duration>,
-}
-
-/// Checks each record before the writer gets it, so that nothing after a bad one is written.
-struct Rules {
-    is_topic: bool,
-    ttl: Option<Duration>,
-    max_transaction_bytes: u32,
-    clock_ahead_ms: i64,
-}
-
-impl Rules {
-    /// Returns `None` for a key that has expired.
-    fn check(&self, record: Record) -> Result<Option<Checked>, Fault> {
-        let length = record.key.len();
-        if length == 0 {
-            return Err(Fault::new("its key is empty", "give it a key, or remove it"));
-        }
-        if length > rules::newest().max_key_bytes {
-            let why =
-                format!("its key has {length} bytes; at most {} are allowed", rules::newest().max_key_bytes);
-            return Err(Fault::new(why, "shorten the key"));
-        }
-        let left_ms = |at: i64| i128::from(at) - i128::from(wall_ms()) - i128::from(self.clock_ahead_ms);
-        let lasts = match record.expires_ms.map(|at| u64::try_from(left_ms(at))) {
-            None => self.ttl,
-            Some(Err(_) | Ok(0)) => return Ok(None),
-            Some(Ok(left)) if rules::newest().expire_ms.contains(&left) => Some(Duration::from_millis(left)),
-            Some(Ok(_)) => {
-                return Err(Fault::new("it expires in more than ten years", "give an earlier time, or null"));
-            }
-        };
-        // Measuring takes time, and a record of half the limit fits with any framing.
-        let (size, most) = (record.value.len(), self.max_transaction_bytes as usize);
-        if 2 * (2 * length + size + Transaction::FIXED_BYTES) > most {
-            let room = most.saturating_sub(self.framing(&record.key, lasts.is_some()));
-            if size > room {
-                let why = format!("it holds {size} bytes, but a transaction has room for {room}");
-                return Err(Fault::new(why, "keep the data elsewhere, and store their SHA-256 hash"));
-            }
-        }
-        Ok(Some(Checked { record, lasts }))
-    }
-
-    /// The size of a transaction that writes an empty value to `key`.
-    fn framing(&self, key: &[u8], expires: bool) -> usize {
-        let mut operations = vec![match self.is_topic {
-            true => Operation::Append { topic: key.to_vec(), entry: Vec::new() },
-            false => Operation::Put { key: key.to_vec(), value: Vec::new() },
-        }];
-        operations.extend(expires.then(|| Operation::Expire { key: key.to_vec(), lasts_ms: 1 }));
-        Transaction::FIXED_BYTES
-            + operation::APP.len()
-            + Operations(operations).to_payload().len()
-            + Signature::LEN
-    }
-
-    /// Reads the input, and tells each event until `tell` returns false.
-    async fn read(&self, job: Job, mut tell: impl AsyncFnMut(Event<Checked>) -> bool) {
-        let mut input = match Input::begin(job.source, job.content) {
-            Ok(input) => input,
-            Err(failure) => {
-                tell(Event::Ended(Err(failure))).await;
-                return;
-            }
-        };
-        let mut event = Event::Begun(input.unit());
-        let mut told = 0;
-        loop {
-            while let Some(note) = input.source.notes.get(told) {
-                tell(Event::Note(note.clone())).await;
-                told += 1;
-            }
-            let is_last = matches!(event, Event::Ended(_));
-            if !tell(event).await || is_last {
-                return;
-            }
-            event = self.next(&mut input).unwrap_or_else(|failure| Event::Ended(Err(failure)));
-        }
-    }
-
-    fn next(&self, input: &mut Input) -> Result<Event<Checked>> {
-        let Some(record) = input.next()? else { return Ok(Event::Ended(Ok(()))) };
-        let (span, bytes_read) = (record.span, input.source.bytes_read);
-        match self.check(record) {
-            Ok(Some(write)) => Ok(Event::Write { span, write, bytes_read }),
-            Ok(None) => Ok(Event::Expired),
-            Err(fault) => {
-                Err(fault.at(&format!("{} {} of {}", input.unit().name(), span.first, input.source.name)))
-            }
-        }
-    }
-}
-
-impl Job {
-    fn rules(&self, max_transaction_bytes: u32, clock_ahead_ms: i64) -> Rules {
-        let is_topic = matches!(self.content, Content::Lines { .. });
-        Rules { is_topic, ttl: self.ttl, max_transaction_bytes, clock_ahead_ms }
-    }
-}
 
 /// Enters the events into the report, and shows the progress.
 struct Listener<'a> {
@@ -173,6 +45,9 @@ impl<'a> Listener<'a> {
             Event::Begun(unit) => self.report.unit = unit,
             Event::Note(text) => self.note(&text),
             Event::Expired => self.report.expired += 1,
+            Event::Sorting(bytes_read) => self.draw(bytes_read, true),
+            Event::PartsBegin { from, is_whole } => self.report.begin_parts(from, is_whole),
+            Event::PartsEnd(last) => self.report.end_parts(last),
             Event::Ended(Ok(())) => self.report.is_read = true,
             Event::Ended(Err(failure)) => self.report.stop_for(Stop::Input(failure)),
         }
@@ -242,6 +117,9 @@ async fn hand_over(rules: Rules, job: Job, writer: Writer, events: mpsc::Sender<
             Event::Begun(unit) => Event::Begun(unit),
             Event::Note(text) => Event::Note(text),
             Event::Expired => Event::Expired,
+            Event::Sorting(bytes_read) => Event::Sorting(bytes_read),
+            Event::PartsBegin { from, is_whole } => Event::PartsBegin { from, is_whole },
+            Event::PartsEnd(last) => Event::PartsEnd(last),
             Event::Ended(end) => Event::Ended(end),
         });
         true

@@ -5,6 +5,8 @@
 pub(super) enum Unit {
     Line,
     Entry,
+    /// A part of an input that was sorted.
+    Part,
 }
 
 impl Unit {
@@ -12,6 +14,7 @@ impl Unit {
         match self {
             Self::Line => "line",
             Self::Entry => "entry",
+            Self::Part => "part",
         }
     }
 
@@ -19,7 +22,7 @@ impl Unit {
     pub(super) fn range(self, Span { first, last }: Span) -> String {
         match self {
             _ if first == last => format!("{} {first}", self.name()),
-            Self::Line => format!("lines {first} to {last}"),
+            Self::Line | Self::Part => format!("{}s {first} to {last}", self.name()),
             Self::Entry => format!("entries {first} to {last}"),
         }
     }

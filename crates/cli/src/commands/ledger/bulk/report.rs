@@ -43,6 +43,15 @@ struct Doubt {
     id: Option<TransactionId>,
 }
 
+/// What a report puts aside while it counts parts.
+struct Parts {
+    unit: Unit,
+    next: u64,
+    /// Whether the parts hold the input to its end. If not, the user will mend the input, which adds
+    /// keys to the parts that are done.
+    is_whole: bool,
+}
+
 pub(super) struct Report {
     pub(super) unit: Unit,
     /// How many records are written; in a dry run, checked.
@@ -59,6 +68,8 @@ pub(super) struct Report {
     /// Whether a record has not been written. Transactions overlap, so some later keys may have been.
     has_gap: bool,
     after_gap: u64,
+    parts: Option<Parts>,
+    was_sorted: bool,
     heights: Option<Span>,
     indices: Option<Span>,
     last_id: Option<TransactionId>,
@@ -83,6 +94,8 @@ impl Report {
             next: content.from(),
             has_gap: false,
             after_gap: 0,
+            parts: None,
+            was_sorted: false,
             heights: None,
             indices: None,
             last_id: None,
@@ -101,9 +114,24 @@ impl Report {
 
     pub(super) fn count(&mut self, span: Span) {
         self.written += 1;
-        match self.has_gap {
-            true => self.after_gap += 1,
-            false => self.next = span.last + 1,
+        match &self.parts {
+            _ if self.has_gap => self.after_gap += 1,
+            None => self.next = span.last + 1,
+            // The part may have further keys.
+            Some(Parts { is_whole: true, .. }) => self.next = span.first,
+            Some(_) => {}
+        }
+    }
+
+    pub(super) fn begin_parts(&mut self, from: u64, is_whole: bool) {
+        self.parts = Some(Parts { unit: self.unit, next: self.next, is_whole });
+        (self.unit, self.next, self.was_sorted) = (Unit::Part, from, true);
+    }
+
+    /// If all parts are written, so is the input up to the line or entry `last`.
+    pub(super) fn end_parts(&mut self, last: Option<u64>) {
+        if let Some(Parts { unit, next, .. }) = self.parts.take_if(|_| !self.has_gap) {
+            (self.unit, self.next) = (unit, last.map_or(next, |last| last + 1));
         }
     }
 
@@ -220,6 +248,9 @@ impl Report {
     fn progress(&self) -> String {
         let mut text = match self.written - self.after_gap {
             0 => "written: nothing".to_owned(),
+            count if self.parts.is_some() => {
+                format!("written: {}, from all over the input", self.counted(count))
+            }
             count => {
                 format!("written: {}, up to {} {}", self.counted(count), self.unit.name(), self.next - 1)
             }
@@ -238,7 +269,7 @@ impl Report {
 
     /// The advice on how to go on. `arguments` is this command's own command line.
     fn ways_on(&self, arguments: Vec<OsString>, is_refused: bool) -> Vec<String> {
-        let from = |next| resuming(&arguments, self.unit, next);
+        let from = |next| resuming(&arguments, self.unit, next, self.was_sorted);
         let go_on = if self.is_pipe { "go on, with the same input from its beginning" } else { "go on" };
         let mut ways = Vec::new();
         for Doubt { span, id } in &self.doubts {
@@ -309,16 +340,21 @@ fn transaction_of(error: &WriteError) -> Option<TransactionId> {
     }
 }
 
-/// The command line `arguments`, changed so that it begins at the line or entry `next`.
-pub(super) fn resuming(arguments: &[OsString], unit: Unit, next: u64) -> String {
+/// The command line `arguments`, changed so that it begins at the line, entry or part `next`.
+pub(super) fn resuming(arguments: &[OsString], unit: Unit, next: u64, was_sorted: bool) -> String {
     let end = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
     let word = |argument: &OsString| shell_word(argument.as_bytes());
     let (mut words, mut before, mut is_placed) = (Vec::new(), arguments[..end].iter(), false);
     while let Some(argument) = before.next() {
         let mut parts = argument.as_bytes().splitn(2, |byte| *byte == b'=');
         match parts.next() {
+            // Either a later part takes its place, or the rest begins at a bad line, and all its
+            // parts are still to do.
+            Some(b"--from-part") if was_sorted => {
+                parts.next().map(drop).or_else(|| before.next().map(drop));
+            }
             // The option keeps its name, since the command may have stopped before it knew the format.
-            Some(name @ (b"--from-line" | b"--from-entry")) => {
+            Some(name @ (b"--from-line" | b"--from-entry")) if unit != Unit::Part => {
                 parts.next().map(drop).or_else(|| before.next().map(drop));
                 words.push(format!("{} {next}", shell_word(name)));
                 is_placed = true;
@@ -334,7 +370,8 @@ pub(super) fn resuming(arguments: &[OsString], unit: Unit, next: u64) -> String 
 }
 
 /// `count` is the number of keys or lines that were written, or checked in a dry run. If the command
-/// has stopped early, `resume_from` is the first line or entry that is not known to be written.
+/// has stopped early, `resume_from` is the first line, entry or part that is not known to be
+/// written. `unit` says which.
 const BULK: Fields = &[
     ("complete", "boolean"),
     ("dry_run", "boolean"),

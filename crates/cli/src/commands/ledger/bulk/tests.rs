@@ -229,6 +229,10 @@ fn the_command_to_go_on_keeps_all_other_arguments() {
         ("q kv import f --from-entry=3", Unit::Entry, "q kv import f --from-entry 9"),
         ("q kv import -- --from-line", Unit::Entry, "q kv import --from-entry 9 -- --from-line"),
     ] {
-        assert_eq!(resuming(&given.split(' ').map(Into::into).collect::<Vec<_>>(), unit, 9), expected);
+        assert_eq!(resuming(&given.split(' ').map(Into::into).collect::<Vec<_>>(), unit, 9, false), expected);
     }
+    let given: Vec<_> = "q f --from-line 3 --from-part=5".split(' ').map(Into::into).collect();
+    assert_eq!(resuming(&given, Unit::Part, 9, true), "q f --from-line 3 --from-part 9");
+    assert_eq!(resuming(&given, Unit::Line, 9, true), "q f --from-line 9");
+    assert_eq!(resuming(&given, Unit::Line, 3, false), "q f --from-line 3 --from-part=5");
 }
