@@ -55,9 +55,10 @@ impl<'p> Case<'p> {
 
     async fn measure(&self, plan: &Plan) -> Result<Sample, String> {
         let pids: Vec<u32> = self.net.pids()?.into_iter().flatten().collect();
-        let write = |client: usize, _| {
-            let (key, value) = self.contents.random_entry();
-            put(self.signers[client % self.signers.len()].clone(), key, value)
+        let (contents, signers) = (self.contents, self.signers.clone());
+        let write = move |client: usize, _| {
+            let (key, value) = contents.random_entry();
+            put(signers[client % signers.len()].clone(), key, value)
         };
         let sample = load(plan.clients, Duration::from_secs(plan.seconds), &pids, write).await?;
         // Wait for lagging members. Otherwise they would use CPU time while the next testnet is

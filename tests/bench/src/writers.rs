@@ -5,6 +5,7 @@ use crate::net::Net;
 use crate::processes::cpu_seconds;
 use quorate_client::{Client, Outcome, Session};
 use quorate_crypto::Ed25519Signer;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -38,13 +39,13 @@ pub(crate) async fn put(client: Client, key: Vec<u8>, value: Vec<u8>) -> Result<
     }
 }
 
-/// Runs `clients` clients, each of which sends one write at a time. `write` is called with the
+/// Runs `clients` clients, each a task that sends one write at a time. `write` is called with the
 /// client's index and the write's sequence number.
 pub(crate) async fn load<F>(
     clients: usize,
     duration: Duration,
     nodes: &[u32],
-    write: impl Fn(usize, u64) -> F,
+    write: impl Fn(usize, u64) -> F + Send + Sync + 'static,
 ) -> Result<Sample, String>
 where
     F: Future<Output = Result<(), String>> + Send + 'static,
@@ -52,35 +53,33 @@ where
     let cpu = || nodes.iter().map(|pid| cpu_seconds(*pid)).sum::<Result<f64, String>>();
     let from = Instant::now() + WARM_UP;
     let until = from + duration;
-    let (mut writes, mut numbers, mut latencies) = (JoinSet::new(), vec![0; clients], Vec::new());
-    let timed = |client: usize, work: F| async move {
-        let start = Instant::now();
-        work.await.map(|()| (client, start))
-    };
+    let (write, mut tasks) = (Arc::new(write), JoinSet::new());
     for client in 0..clients {
-        writes.spawn(timed(client, write(client, 0)));
+        let write = write.clone();
+        tasks.spawn(async move {
+            let (mut latencies, mut start, mut number) = (Vec::new(), Instant::now(), 0);
+            while start < until {
+                write(client, number).await?;
+                let now = Instant::now();
+                if (from..until).contains(&now) {
+                    latencies.push(1_000.0 * (now - start).as_secs_f64());
+                }
+                (start, number) = (now, number + 1);
+            }
+            Ok::<_, String>(latencies)
+        });
     }
-    let (mut cpu_before, mut cpu_after) = (None, None);
-    while let Some(done) = writes.join_next().await {
-        let (client, start) = done.map_err(|why| why.to_string())??;
-        let now = Instant::now();
-        if now >= from && cpu_before.is_none() {
-            cpu_before = Some(cpu()?);
-        }
-        if now >= until && cpu_after.is_none() {
-            cpu_after = Some(cpu()?);
-        }
-        if (from..until).contains(&now) {
-            latencies.push(1_000.0 * (now - start).as_secs_f64());
-        }
-        if now < until {
-            numbers[client] += 1;
-            writes.spawn(timed(client, write(client, numbers[client])));
-        }
+    tokio::time::sleep_until(from.into()).await;
+    let before = cpu()?;
+    tokio::time::sleep_until(until.into()).await;
+    let (used, mut latencies) = (cpu()? - before, Vec::new());
+    while let Some(done) = tasks.join_next().await {
+        latencies.extend(done.map_err(|why| why.to_string())??);
+    }
+    if latencies.is_empty() {
+        return Err("no write finished in time".to_owned());
     }
     let count = latencies.len() as f64;
-    let used =
-        cpu_after.zip(cpu_before).map(|(after, before)| after - before).ok_or("no write finished in time")?;
     latencies.sort_by(f64::total_cmp);
     let at = |percent: usize| latencies.get(percent * latencies.len() / 100).copied().unwrap_or(f64::NAN);
     Ok(Sample {

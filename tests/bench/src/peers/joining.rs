@@ -97,6 +97,16 @@ impl Joiner {
                         let Ok((answer, keys, callers)) = done else { return };
                         queue.answered(&keys);
                         callers.into_iter().for_each(|caller: Caller| _ = caller.send(answer.clone()));
+                        // Like the writer, let the answered callers run, since most put again at once.
+                        let (mut missing, mut empty_turns) = (keys.len(), 0);
+                        while missing > 0 && empty_turns < 2 {
+                            tokio::task::yield_now().await;
+                            empty_turns += 1;
+                            while let Ok((put, caller)) = calls.try_recv() {
+                                queue.push(put, caller);
+                                (missing, empty_turns) = (missing.saturating_sub(1), 0);
+                            }
+                        }
                     }
                 }
             }

@@ -71,7 +71,7 @@ impl System {
             Kind::Etcd => {
                 let etcd = Etcd::start(program)?;
                 let channels = etcd.connect(clients).await?;
-                let write = |client: usize, number| {
+                let write = move |client: usize, number| {
                     etcd::put(
                         channels[client % channels.len()].clone(),
                         key(client, number),
@@ -88,13 +88,14 @@ impl System {
                 let rule =
                     Rule { depth: setting, enough, max_puts: etcd::MAX_TXN_OPS, max_bytes: MAX_TXN_BYTES };
                 let joiner = Joiner::start(rule, move |puts| etcd::put_all(leader.clone(), puts));
-                let write = |client, number| joiner.clone().put(key(client, number), vec![b'x'; size]);
+                let write = move |client, number| joiner.clone().put(key(client, number), vec![b'x'; size]);
                 load(clients, duration, &etcd.pids(), write).await
             }
             Kind::Cometbft => {
                 let cometbft = Cometbft::start(program, setting)?;
                 let store = cometbft.connect().await?;
-                let write = |client, number| store.clone().put(key(client, number), unique(number, size));
+                let own = store.clone();
+                let write = move |client, number| own.clone().put(key(client, number), unique(number, size));
                 let sample = load(clients, duration, &cometbft.pids(), write).await?;
                 cometbft.verify(&store).await?;
                 Ok(sample)
@@ -113,16 +114,15 @@ impl System {
         let pids: Vec<u32> = net.pids()?.into_iter().flatten().collect();
         let signers = signing(net).await?;
         if !self.kind.joins() {
-            let write = |client: usize, number| {
+            let write = move |client: usize, number| {
                 put(signers[client % signers.len()].clone(), key(client, number), vec![b'x'; case.size])
             };
             return load(case.clients, duration, &pids, write).await;
         }
         let writer = signers[0].writer();
-        let write = |client, number| {
-            let (writer, key, value) = (writer.clone(), key(client, number), vec![b'x'; case.size]);
-            // A write starts at the call of `put`, so the call must be inside the timed future.
-            async move { writer.put(key, value).await.map(drop).map_err(|why| why.to_string()) }
+        let write = move |client, number| {
+            let write = writer.put(key(client, number), vec![b'x'; case.size]);
+            async move { write.await.map(drop).map_err(|why| why.to_string()) }
         };
         load(case.clients, duration, &pids, write).await
     }
