@@ -19,8 +19,11 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 
-/// The most transactions in flight. Four of the largest ones fill a block.
-const MAX_IN_FLIGHT: usize = 4;
+/// The most transactions in flight.
+const MAX_IN_FLIGHT: usize = 32;
+/// The most bytes of operations in flight. That fills a block, and is what a request pool holds for
+/// one sender while others are active.
+const MAX_BYTES_IN_FLIGHT: usize = limits::MAX_BATCH_BYTES as usize;
 /// The size of the count of operations with which a payload begins.
 const COUNT_BYTES: usize = 4;
 
@@ -61,6 +64,7 @@ struct Entry {
 struct Flight {
     entries: Vec<Entry>,
     targets: HashSet<u64>,
+    bytes: usize,
 }
 
 pub(super) struct Queue {
@@ -131,10 +135,21 @@ impl Queue {
         self.finished.send_if_modified(|finished| std::mem::replace(finished, bytes) != bytes);
     }
 
-    /// Takes the writes for a transaction, if one should leave. Returns the name of its flight and
-    /// its payload.
-    pub(super) fn next_transaction(&mut self) -> Option<(u64, Vec<u8>)> {
-        if !self.doubts.is_empty() || !self.has_gathered_enough() {
+    /// Takes the writes that should leave now. Returns the name of each flight, and its payload.
+    ///
+    /// An idle writer sends at once. A later transaction costs a further block, so it waits until it
+    /// is full. It then takes the remaining writes along into that block.
+    pub(super) fn departures(&mut self) -> Vec<(u64, Vec<u8>)> {
+        let is_full = self.waiting.len() >= self.most_writes || self.waiting_bytes >= self.room;
+        let is_due = self.doubts.is_empty() && (self.flights.is_empty() || is_full);
+        std::iter::from_fn(|| if is_due { self.next_transaction() } else { None }).collect()
+    }
+
+    fn next_transaction(&mut self) -> Option<(u64, Vec<u8>)> {
+        let in_flight: usize = self.flights.values().map(|flight| flight.bytes).sum();
+        if self.flights.len() == MAX_IN_FLIGHT
+            || in_flight + self.waiting_bytes.min(self.room) > MAX_BYTES_IN_FLIGHT
+        {
             return None;
         }
         let (mut operations, mut bytes) = (0, 0);
@@ -158,15 +173,13 @@ impl Queue {
         payload.reserve_exact(bytes);
         entries.iter().for_each(|entry| payload.extend_from_slice(entry.encoded.bytes()));
         let targets = entries.iter().map(|entry| entry.encoded.target).collect();
-        self.flights.insert(first, Flight { entries, targets });
+        self.flights.insert(first, Flight { entries, targets, bytes });
         Some((first, payload))
     }
 
-    /// An idle writer sends at once. A further transaction probably costs a further block, so it
-    /// must be at least half full.
-    fn has_gathered_enough(&self) -> bool {
-        let is_half_full = 2 * self.waiting.len() >= self.most_writes || 2 * self.waiting_bytes >= self.room;
-        self.flights.is_empty() || (self.flights.len() < MAX_IN_FLIGHT && is_half_full)
+    /// How many writes a flight carries.
+    pub(super) fn writes_in(&self, flight: u64) -> usize {
+        self.flights.get(&flight).map_or(0, |flight| flight.entries.len())
     }
 
     pub(super) fn on_outcome(&mut self, flight: u64, sent: Result<Sent, ClientError>) {

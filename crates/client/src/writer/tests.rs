@@ -70,6 +70,38 @@ fn an_idle_writer_sends_at_once_and_a_busy_one_gathers() {
 }
 
 #[tokio::test]
+async fn callers_that_write_again_at_once_stay_in_one_transaction() {
+    let (model, writer) = Model::start(0, 0, ROOM);
+    let caller = |key: usize| {
+        let writer = writer.clone();
+        tokio::spawn(async move {
+            for _ in 0..5 {
+                writer.put(key.to_string(), "v").await.unwrap();
+            }
+        })
+    };
+    // The first transaction is in flight while all other callers begin.
+    model.hold(true);
+    let mut callers = vec![caller(0)];
+    until("the first write leaves", || model.state().sent == [1]).await;
+    callers.extend((1..200).map(caller));
+    let handed = || writer.shared.handed.load(Ordering::Relaxed);
+    until("all callers wait", || handed() >= 200 * WRITE_OVERHEAD_BYTES).await;
+    model.hold(false);
+    ends(futures_util::future::try_join_all(callers)).await.unwrap();
+    assert_eq!(model.state().sent, [1, 200, 200, 200, 200, 199]);
+}
+
+#[tokio::test]
+async fn at_most_a_block_is_in_flight() {
+    let (model, writer) = Model::start(0, 0, ROOM);
+    model.hold(true);
+    (0..100).for_each(|key| drop(writer.put(key.to_string(), vec![0; 100_000])));
+    until("transactions leave", || !model.state().sent.is_empty()).await;
+    assert_eq!(model.state().sent, [2; 4]);
+}
+
+#[tokio::test]
 async fn a_full_queue_makes_callers_wait() {
     for bytes in [0, 100_000] {
         let (model, writer) = Model::start(0, 0, ROOM);
