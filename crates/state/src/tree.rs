@@ -211,7 +211,8 @@ impl Tree {
         self.renew_reader()?;
         self.compact(2 * rows)?;
         let (unsaved, most) = (self.unsaved_bytes(), self.pages.sizes.unsaved_bytes());
-        self.pages.writes_early = unsaved > most / 8;
+        // A small state fits into memory whole, and its rows would soon be read back.
+        self.pages.writes_early = unsaved > most / 8 && self.bytes() > most as u64 / 2;
         if self.pages.make_room(unsaved) { Ok(()) } else { self.write() }
     }
 
