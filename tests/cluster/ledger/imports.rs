@@ -2,6 +2,8 @@
 
 use crate::support::harness::{Net, Place, signal, until};
 use crate::tools::commands::check;
+use quorate_crypto::sparse::key_hash;
+use quorate_types::StateKey;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::{Child, Stdio};
@@ -117,16 +119,24 @@ fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
 fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
     let place = Place::beside_others(233);
     let net = place.testnet(&ALONE);
-    // Each key occurs twice. The file is several times what the command reads ahead.
+    // Each key occurs twice, and part 1 has none. The input is several times what the command reads ahead.
     let value = |row: usize| format!("{row:04000}");
-    let rows: String = (0..4_000).map(|row| format!("k/{:04},{}\n", row % 2_000, value(row))).collect();
-    let interrupted = |prefix: &str, end: &str| {
-        write(&net, "keys.csv", format!("key,value\n{}{end}", rows.replace("k/", prefix)));
-        let child = start(&net, "--timeout 60s kv import keys.csv");
-        until("some keys are written", || {
-            !column(&net, &["kv", "list", "--prefix", prefix, "--limit", "1"], "key").is_empty()
-        });
+    let input = |prefix: &str, end: &str| {
+        let keys = (0..).map(|number| format!("{prefix}{number:04}"));
+        let keys = keys.filter(|key| key_hash(&StateKey::Kv(key.as_bytes()).to_bytes()).0[0] > 0).take(2_000);
+        let rows = keys.cycle().zip(0..4_000).map(|(key, row)| format!("{key},{}\n", value(row)));
+        format!("key,value\n{}{end}", String::from_iter(rows))
+    };
+    // The replica is frozen from before the first transaction until after the signal, so that the
+    // import cannot end first. Only a pipe can hold the command back, and only --from-part sorts one.
+    let interrupted = |input: &str| {
+        let mut child = start(&net, "--timeout 60s kv import - --from-part 1");
+        send(&child, input);
+        net.succeed(&["testnet", "pause", "0"]);
+        drop(child.stdin.take());
+        until("a transaction is on its way", || has_pending(&place));
         signal(&child, "-INT");
+        net.succeed(&["testnet", "resume", "0"]);
         stopped(&place, child, 130)
     };
     let has_last_values = |prefix| {
@@ -134,14 +144,17 @@ fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
         values.into_iter().eq((2_000..4_000).map(|row| json!(value(row))))
     };
 
-    let (summary, error) = interrupted("a/", "");
+    let whole = input("a/", "");
+    let (summary, error) = interrupted(&whole);
     assert!(summary["unit"] == "part" && summary["resume_from"].as_u64() > Some(1), "{summary}");
-    follow(&net, &error, "go on", "");
+    follow(&net, &error, "go on", &whole);
     assert!(has_last_values("a/"));
 
     // Mending the bad line could add keys to parts that are done, so no part may be skipped.
-    let (summary, _) = interrupted("b/", "bad,\"open\n");
-    assert_eq!(summary["resume_from"], 1, "{summary}");
+    let bad = input("b/", "bad,\"open\n");
+    let (summary, _) = interrupted(&bad);
+    assert!(summary["count"] != 0 && summary["resume_from"] == 1, "{summary}");
+    write(&net, "keys.csv", bad);
     let (summary, error) = stopped(&place, start(&net, "--timeout 60s kv import keys.csv"), 1);
     assert_eq!([&summary["count"], &summary["resume_from"]], [4_000, 4_002]);
     assert_eq!(error["what"], "line 4002 of keys.csv cannot be used");
@@ -188,9 +201,7 @@ fn lines_are_appended_once_and_in_order_whatever_stops_the_command() {
     send(&child, "one\n");
     until("the first line is written", || entries(&net, "log") == ["one"]);
     // The replica has a transaction's block before the command has its receipt.
-    let pending =
-        || walk(&place.path("home")).iter().any(|path| path.extension().is_some_and(|end| end == "tx"));
-    until("the command has its receipt", || !pending() || child.try_wait().unwrap().is_some());
+    until("the command has its receipt", || !has_pending(&place) || child.try_wait().unwrap().is_some());
     net.succeed(&["testnet", "pause", "0"]);
     if child.try_wait().unwrap().is_none() {
         // On a very busy machine, the first line is the one in doubt, and the command may end just now.
@@ -206,7 +217,12 @@ fn lines_are_appended_once_and_in_order_whatever_stops_the_command() {
     );
     follow(&net, &error, "if it has committed", "one\ntwo\nthree\n");
     assert_eq!(entries(&net, "log"), ["one", "two", "three"]);
-    assert!(!pending());
+    assert!(!has_pending(&place));
+}
+
+/// Whether a command has recorded a transaction whose outcome it does not know.
+fn has_pending(place: &Place) -> bool {
+    walk(&place.path("home")).iter().any(|path| path.extension().is_some_and(|end| end == "tx"))
 }
 
 /// All files below `directory`.
