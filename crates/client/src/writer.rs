@@ -8,6 +8,7 @@
 //! sure that one without a known outcome cannot overtake later writes.
 
 mod ledger;
+mod patience;
 mod queue;
 mod results;
 mod settle;
@@ -19,6 +20,7 @@ use crate::checks::check_operations;
 use crate::client::Client;
 use crate::error::{ClientError, TRANSACTION};
 use ledger::Ledger;
+use patience::Patient;
 use queue::{Encoded, Queue, Write};
 use quorate_types::{Operation, Operations};
 use std::hash::{BuildHasher, RandomState};
@@ -41,7 +43,7 @@ impl Client {
     /// If called outside a Tokio runtime.
     pub fn writer(&self) -> Writer {
         let most_bytes = self.trust().genesis().parameters.max_transaction_bytes as usize;
-        Writer::start(self.clone(), most_bytes, self.payload_room())
+        Writer::start(Patient::new(self.clone()), most_bytes, self.payload_room())
     }
 }
 
@@ -53,7 +55,8 @@ impl Client {
 ///
 /// A write takes its place in the queue when you call the method, not when you await the result.
 /// Writes to one key or topic take effect in the order of these calls, each at most once. The
-/// client's timeout applies to each transaction, and begins when that transaction is sent.
+/// client's timeout applies to each transaction, and begins when that transaction is sent. It
+/// begins anew, up to five times, if other transactions of the writer were executed meanwhile.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {

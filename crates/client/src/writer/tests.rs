@@ -93,6 +93,28 @@ async fn callers_that_write_again_at_once_stay_in_one_transaction() {
 }
 
 #[tokio::test]
+async fn a_transaction_outlasts_its_timeout_only_while_others_are_executed() {
+    let put = |key: &str| Operations(vec![Operation::Put { key: key.into(), value: vec![] }]).to_payload();
+    let cases = [(true, Fate::Answered, true), (true, Fate::Refused, false), (false, Fate::Answered, false)];
+    for (has_other, second_try, commits) in cases {
+        let (model, _writer) = Model::start(0, 0, ROOM);
+        let (patient, payload) = (Patient::new(model.clone()), put("slow"));
+        model.hold(true);
+        let mut slow = pin!(patient.execute(&payload));
+        assert!(ready(&mut slow).is_none());
+        model.hold(false);
+        if has_other {
+            patient.execute(&put("other")).await.unwrap().1.committed().unwrap();
+        }
+        model.state().script.extend([Fate::AnswerLost, second_try]);
+        let (_, outcome) = slow.await.unwrap();
+        assert_eq!(outcome.done().is_some(), commits, "{outcome}");
+        assert_eq!(matches!(outcome, crate::Outcome::Unknown { .. }), !commits, "{outcome}");
+        assert_eq!(model.state().effects.len(), 1 + usize::from(has_other));
+    }
+}
+
+#[tokio::test]
 async fn at_most_a_block_is_in_flight() {
     let (model, writer) = Model::start(0, 0, ROOM);
     model.hold(true);
