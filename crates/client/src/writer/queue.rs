@@ -163,9 +163,11 @@ impl Queue {
             }
             fits
         });
-        let count = run.count();
+        let count = self.without_split_target(run.count());
         let entries: Vec<Entry> = self.waiting.drain(..count).collect();
         let first = entries.first()?.number;
+        let operations = entries.iter().map(|entry| entry.encoded.operations).sum();
+        let bytes = entries.iter().map(|entry| entry.encoded.bytes().len()).sum();
         self.waiting_bytes -= bytes;
         let mut payload = Writer::untagged();
         payload.count(operations);
@@ -175,6 +177,15 @@ impl Queue {
         let targets = entries.iter().map(|entry| entry.encoded.target).collect();
         self.flights.insert(first, Flight { entries, targets, bytes });
         Some((first, payload))
+    }
+
+    /// Shortens a run of `count` writes by less than half, if it would end amid the writes to one key.
+    /// The rest of those would have to wait for this run, and all later writes with them.
+    fn without_split_target(&self, count: usize) -> usize {
+        let Some(next) = self.waiting.get(count) else { return count };
+        let run = self.waiting.range(..count).rev();
+        let same = run.take_while(|entry| entry.encoded.target == next.encoded.target).count();
+        if 2 * same < count { count - same } else { count }
     }
 
     /// How many writes a flight carries.

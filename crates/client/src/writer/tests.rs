@@ -115,6 +115,15 @@ async fn a_transaction_outlasts_its_timeout_only_while_others_are_executed() {
 }
 
 #[tokio::test]
+async fn repeated_keys_do_not_hold_back_the_next_transaction() {
+    let (model, writer) = Model::start(0, 0, ROOM);
+    model.hold(true);
+    (0..3_000).for_each(|number| drop(writer.put((number / 3).to_string(), "v")));
+    until("transactions leave", || !model.state().sent.is_empty()).await;
+    assert_eq!(model.state().sent, [1_023, 1_023, 954]);
+}
+
+#[tokio::test]
 async fn at_most_a_block_is_in_flight() {
     let (model, writer) = Model::start(0, 0, ROOM);
     model.hold(true);
