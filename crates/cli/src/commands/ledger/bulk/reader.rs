@@ -120,10 +120,11 @@ impl Rules {
     pub(super) async fn read(&self, job: Job, mut tell: impl AsyncFnMut(Event<Checked>) -> bool) {
         let Order::Parts { from } = job.order else { return self.read_in_order(job, tell).await };
         if let Err(error) = self.read_by_parts(job, from, &mut tell).await {
+            let instead = if from > 1 { " in place of --from-part" } else { "" };
             let failure = Failure::new(ErrorCode::Io)
                 .what(format!("cannot keep a sorted copy of the input in {}", std::env::temp_dir().display()))
                 .why(error.to_string())
-                .fix("set TMPDIR to a folder with room for the file, or pass --keep-order");
+                .fix(format!("set TMPDIR to a folder with room for the file, or pass --keep-order{instead}"));
             tell(Event::Ended(Err(failure))).await;
         }
     }

@@ -36,11 +36,28 @@ impl Stop {
     }
 }
 
+/// The text names at most so many transactions in doubt. The JSON names all.
+const MOST_NAMED: usize = 3;
+
 /// Records that may still be written.
+#[derive(Clone, Copy)]
 struct Doubt {
     span: Span,
     /// Their transaction, unless the command has not waited to learn it.
     id: Option<TransactionId>,
+}
+
+/// The doubts to tell in words. Many become one, since nobody would look up each transaction.
+fn told(doubts: &[Doubt]) -> Vec<Doubt> {
+    if doubts.len() <= MOST_NAMED {
+        return doubts.to_vec();
+    }
+    let mut all = None;
+    doubts
+        .iter()
+        .flat_map(|doubt| [doubt.span.first, doubt.span.last])
+        .for_each(|at| Span::include(&mut all, at));
+    Vec::from_iter(all.map(|span| Doubt { span, id: None }))
 }
 
 /// What a report puts aside while it counts parts.
@@ -261,7 +278,7 @@ impl Report {
         if self.after_gap > 0 {
             text += &format!("; also {} further on", self.counted(self.after_gap));
         }
-        for doubt in &self.doubts {
+        for doubt in told(&self.doubts) {
             text += &format!("\nin doubt: {}", self.unit.range(doubt.span));
         }
         text
@@ -271,8 +288,8 @@ impl Report {
     fn ways_on(&self, arguments: Vec<OsString>, is_refused: bool) -> Vec<String> {
         let from = |next| resuming(&arguments, self.unit, next, self.was_sorted);
         let go_on = if self.is_pipe { "go on, with the same input from its beginning" } else { "go on" };
-        let mut ways = Vec::new();
-        for Doubt { span, id } in &self.doubts {
+        let (mut ways, doubts) = (Vec::new(), told(&self.doubts));
+        for Doubt { span, id } in &doubts {
             let range = self.unit.range(*span);
             ways.push(match (id, &self.topic) {
                 (Some(id), _) => format!(
@@ -287,14 +304,14 @@ impl Report {
                 ),
             });
         }
-        if let Some(Doubt { id: Some(id), .. }) = self.doubts.first().filter(|_| is_refused) {
+        if let Some(Doubt { id: Some(id), .. }) = doubts.first().filter(|_| is_refused) {
             ways.push(format!(
                 "that wait ends only once the cause of the refusal is gone; or rule the transaction out: \
                  quorate tx cancel {id}"
             ));
         }
         // Writing a key again does no harm, but appending a line again does.
-        match (&self.topic, &self.doubts[..]) {
+        match (&self.topic, &doubts[..]) {
             (None, _) | (_, []) => ways.push(format!("{go_on}: {}", from(self.next))),
             (_, [Doubt { span, id: Some(_) }]) => {
                 ways.push(format!("if it has committed, {go_on}: {}", from(span.last + 1)));
@@ -388,3 +405,23 @@ pub(crate) const DOCUMENTS: &[Document] = &[
     ("kv.import", BULK, &[("expired", "integer")]),
     ("topic.append-lines", BULK, &[("topic", "bytes"), ("first_index", "any"), ("last_index", "any")]),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_transactions_in_doubt_get_one_piece_of_advice() {
+        let source = Source::new("keys.csv".to_owned(), Some(0), Box::new(std::io::empty()));
+        let mut report = Report::new(&source, &Content::Lines { topic: Vec::new(), from: 1 }, false);
+        report.topic = None;
+        for number in 1..=20 {
+            let id = format!("{number:064}").parse().unwrap();
+            report.doubt(Span { first: 10 * number, last: 10 * number + 5 }, Some(id));
+            let advice = report.ways_on(vec!["quorate".into()], false);
+            assert_eq!(advice.len() as u64, if number <= 3 { number + 1 } else { 2 });
+        }
+        assert_eq!(report.progress(), "written: nothing\nin doubt: lines 10 to 205");
+        assert_eq!(report.document(false)["in_doubt"].as_array().unwrap().len(), 20);
+    }
+}

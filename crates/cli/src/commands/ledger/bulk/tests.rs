@@ -234,5 +234,5 @@ fn the_command_to_go_on_keeps_all_other_arguments() {
     let given: Vec<_> = "q f --from-line 3 --from-part=5".split(' ').map(Into::into).collect();
     assert_eq!(resuming(&given, Unit::Part, 9, true), "q f --from-line 3 --from-part 9");
     assert_eq!(resuming(&given, Unit::Line, 9, true), "q f --from-line 9");
-    assert_eq!(resuming(&given, Unit::Line, 3, false), "q f --from-line 3 --from-part=5");
+    assert_eq!(resuming(&given, Unit::Line, 3, false), "q f --from-line 3 '--from-part=5'");
 }
