@@ -214,7 +214,7 @@ class AsyncClient(Registry):
 
     def _own_key(self) -> Key:
         if self._key is None:
-            raise ClientError("no key was given to sign with")
+            raise ClientError("no key was given to sign with; create the client with key=, the path of a key file")
         return self._key
 
     def _is_too_large(self, transaction: Transaction) -> bool:
