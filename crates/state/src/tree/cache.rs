@@ -37,13 +37,17 @@ impl Cache {
     }
 
     /// The memory that the cached pages take.
+    #[cfg(test)]
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Changes the limit. If the pages exceed it, the next insertion evicts some.
+    /// Changes the limit, and evicts pages until they fit.
     pub(super) fn set_max_bytes(&mut self, max_bytes: usize) {
         self.max_bytes = max_bytes;
+        while self.bytes > max_bytes {
+            self.advance_hand();
+        }
     }
 
     fn index_of(&self, address: u64) -> usize {

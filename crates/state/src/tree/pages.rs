@@ -171,14 +171,13 @@ impl Pages {
         self.backing.as_ref().map_or(0, |backing| backing.end.load(Ordering::Relaxed))
     }
 
-    /// Whether changed nodes of `bytes` may stay in memory. Beyond their reserve, they borrow what the
-    /// cache does not use. Under many writes the cache is nearly empty, because a page leaves it when
-    /// its node changes.
+    /// Whether changed nodes of `bytes` may stay in memory. Beyond their reserve, they borrow from the
+    /// cache. They serve reads as well as cached pages do, and are likely to change again.
     pub(super) fn make_room(&self, bytes: usize) -> bool {
         let Some(backing) = &self.backing else { return true };
-        let (all, reserve, mut cache) = (self.sizes.cache_bytes, self.sizes.unsaved_bytes(), backing.cache());
-        let fits = bytes <= all.saturating_sub(cache.bytes()).clamp(reserve, 2 * reserve);
-        cache.set_max_bytes(all - if fits { bytes.max(reserve) } else { reserve });
+        let reserve = self.sizes.unsaved_bytes();
+        let fits = bytes <= 2 * reserve;
+        backing.cache().set_max_bytes(self.sizes.cache_bytes - if fits { bytes.max(reserve) } else { reserve });
         fits
     }
 
