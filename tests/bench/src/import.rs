@@ -3,7 +3,7 @@
 
 use crate::at_least_one;
 use crate::net::Net;
-use crate::processes::{Running, peak};
+use crate::processes::{Running, watch};
 use crate::table::spread;
 use clap::{Args, value_parser};
 use std::fmt::Write as _;
@@ -15,9 +15,12 @@ use std::process::Stdio;
 const VALUE_BYTES: usize = 100;
 /// Ten times the keys may take twelve times as long.
 const TIME_MARGIN: f64 = 1.2;
-/// The peak of a longer run is a little higher by chance. At 900,000 more keys, this margin still
-/// shows a leak of 10 bytes for each.
-const MEMORY_MARGIN_MIB: f64 = 8.0;
+/// The allocator's share of the memory varies by about 20 MiB, and a longer run meets higher peaks.
+/// So growth is the median memory in the last quarter of a run, less that in the second. With a
+/// million keys, this margin shows a leak of 17 bytes for each.
+const GROWTH_MARGIN_MIB: f64 = 8.0;
+/// How much higher the peak of a longer run may be.
+const PEAK_MARGIN: f64 = 1.5;
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
@@ -29,10 +32,18 @@ pub(crate) struct Plan {
     runs: usize,
 }
 
-/// The seconds and the peak MiB of each import of `keys` keys.
+/// The seconds, the peak MiB and the growth in MiB of one import.
+type Sample = [f64; 3];
+
 struct Case {
     keys: u64,
-    samples: Vec<(f64, f64)>,
+    samples: Vec<Sample>,
+}
+
+impl Case {
+    fn spread(&self, field: usize) -> (f64, f64, f64) {
+        spread(self.samples.iter().map(|sample| sample[field]).collect())
+    }
 }
 
 /// Neighbouring rows get keys that are far apart, as in a file that is not sorted.
@@ -70,18 +81,23 @@ fn check(net: &Net<'_>, keys: u64) -> Result<(), String> {
     lines.next().map_or(Ok(()), |line| Err(format!("the list has a further line: {line:?}")))
 }
 
-fn measure(program: &Path, keys: u64) -> Result<(f64, f64), String> {
+fn measure(program: &Path, keys: u64) -> Result<Sample, String> {
     let net = Net::new(program, 4)?;
     write_file(&net.place.path().join("keys.csv"), keys).map_err(|why| why.to_string())?;
     net.run(&["testnet", "up", ".", "--detach"])?;
     // The first write waits for the replicas to connect, which would flatter the ratio.
     net.run(&["--timeout", "60s", "topic", "append", "ready", "yes"])?;
     let mut import = net.command(&["--timeout", "60s", "kv", "import", "keys.csv"]);
-    let sample = peak(import.stdout(Stdio::null()).spawn().map_err(|why| why.to_string())?)?;
+    let (import, mut memory) =
+        (import.stdout(Stdio::null()).spawn().map_err(|why| why.to_string())?, Vec::new());
+    let (seconds, peak) = watch(import, |mib| memory.push(mib))?;
+    let quarters = memory.chunks(memory.len().div_ceil(4).max(1)).skip(1);
+    let medians: Vec<f64> = quarters.map(|quarter| spread(quarter.to_vec()).0).collect();
+    let growth = medians.last().zip(medians.first()).map_or(0.0, |(last, second)| last - second);
     net.settle(&[0, 1, 2, 3])?;
     check(&net, keys)?;
     net.verify_ledgers(&[0, 1, 2, 3])?;
-    Ok(sample)
+    Ok([seconds, peak, growth])
 }
 
 /// Returns the table of medians, and the bounds that they break.
@@ -92,35 +108,34 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
     let mut cases: Vec<_> = plan.keys.iter().map(|keys| Case { keys: *keys, samples: Vec::new() }).collect();
     for run in 1..=plan.runs {
         for case in &mut cases {
-            let (seconds, mib) = measure(program, case.keys)?;
+            let sample @ [seconds, mib, _] = measure(program, case.keys)?;
             eprintln!("{run}/{} {} keys: {seconds:.2} s  {mib:.1} MiB", plan.runs, case.keys);
-            case.samples.push((seconds, mib));
+            case.samples.push(sample);
         }
     }
     Ok(judge(&cases))
 }
 
 fn judge(cases: &[Case]) -> (String, Vec<String>) {
-    let seconds_of = |case: &Case| spread(case.samples.iter().map(|sample| sample.0).collect());
-    let mib_of = |case: &Case| spread(case.samples.iter().map(|sample| sample.1).collect()).0;
-    let mut text = String::from("| keys | seconds (least–most) | keys/s | the command's peak, MiB |");
-    text += " times the keys | times the time | times the memory |\n|---|---|---|---|---|---|---|\n";
+    let mut text = String::from("| keys | seconds (least–most) | times the first row | keys/s |");
+    text += " the command's peak, MiB | its growth, MiB |\n|---|---|---|---|---|---|\n";
     let mut broken = Vec::new();
     for case in cases {
-        let (first, keys, (seconds, least, most), mib) =
-            (&cases[0], case.keys, seconds_of(case), mib_of(case));
-        let (more, longer) = (keys as f64 / first.keys as f64, seconds / seconds_of(first).0);
+        let (first, keys, (seconds, least, most)) = (&cases[0], case.keys, case.spread(0));
+        let (more, longer) = (keys as f64 / first.keys as f64, seconds / first.spread(0).0);
+        let (peak, growth) = (case.spread(1).0, case.spread(2).0);
+        // The first run may end before its buffers are full.
+        let shown = if more > 1.0 { format!("{growth:+.0}") } else { "–".to_owned() };
+        let rate = keys as f64 / seconds;
         let _ = writeln!(
             text,
-            "| {keys} | {seconds:.2} ({least:.2}–{most:.2}) | {:.0} | {mib:.1} | {more:.1} | {longer:.1} | {:.2} |",
-            keys as f64 / seconds,
-            mib / mib_of(first),
+            "| {keys} | {seconds:.2} ({least:.2}–{most:.2}) | {longer:.1} | {rate:.0} | {peak:.0} | {shown} |"
         );
         if more > 1.0 && longer > TIME_MARGIN * more {
             broken.push(format!("{more:.1} times the keys take {longer:.1} times as long"));
         }
-        if more > 1.0 && mib > mib_of(first) + MEMORY_MARGIN_MIB {
-            broken.push(format!("the memory grows from {:.1} to {mib:.1} MiB", mib_of(first)));
+        if more > 1.0 && (growth > GROWTH_MARGIN_MIB || peak > PEAK_MARGIN * first.spread(1).0) {
+            broken.push(format!("the memory grows by {growth:.0} MiB, to a peak of {peak:.0} MiB"));
         }
     }
     (text, broken)
@@ -132,12 +147,11 @@ mod tests {
 
     #[test]
     fn too_much_time_or_memory_breaks_a_bound() {
-        let broken = |sample| {
-            judge(&[Case { keys: 10, samples: vec![(1.0, 30.0)] }, Case { keys: 100, samples: vec![sample] }])
-                .1
-        };
-        assert_eq!(broken((11.9, 33.0)), [""; 0]);
-        assert_eq!(broken((12.1, 30.0)), ["10.0 times the keys take 12.1 times as long"]);
-        assert_eq!(broken((10.0, 39.0)), ["the memory grows from 30.0 to 39.0 MiB"]);
+        let first = || Case { keys: 10, samples: vec![[1.0, 30.0, 20.0]] };
+        let broken = |sample| judge(&[first(), Case { keys: 100, samples: vec![sample] }]).1;
+        assert_eq!(broken([11.9, 40.0, 2.0]), [""; 0]);
+        assert_eq!(broken([12.1, 30.0, 0.0]), ["10.0 times the keys take 12.1 times as long"]);
+        assert_eq!(broken([10.0, 39.0, 9.0]), ["the memory grows by 9 MiB, to a peak of 39 MiB"]);
+        assert_eq!(broken([10.0, 46.0, 0.0]), ["the memory grows by 0 MiB, to a peak of 46 MiB"]);
     }
 }

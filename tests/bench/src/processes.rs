@@ -124,12 +124,18 @@ pub(crate) fn files(directory: &Path, ending: &str) -> Vec<(u64, PathBuf)> {
 /// # Errors
 /// If the process fails.
 pub(crate) fn peak(child: Child) -> Result<(f64, f64), String> {
+    watch(child, |_| {})
+}
+
+/// Like [`peak`], and shows the child's resident memory in MiB to `see` every few milliseconds.
+pub(crate) fn watch(child: Child, mut see: impl FnMut(f64)) -> Result<(f64, f64), String> {
     const INTERVAL: Duration = Duration::from_millis(2);
     let (mut child, start, mut peak) = (Running(child), Instant::now(), 0.0);
     loop {
         // Once the process has ended, its status has no `VmHWM` line, so `peak` keeps its last
         // value.
         peak = peak_mib(child.0.id()).unwrap_or(peak);
+        status_mib(child.0.id(), "VmRSS:").into_iter().for_each(&mut see);
         match child.0.try_wait().map_err(|why| why.to_string())? {
             None => std::thread::sleep(INTERVAL),
             Some(status) if status.success() => return Ok((start.elapsed().as_secs_f64(), peak)),

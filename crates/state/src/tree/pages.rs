@@ -177,7 +177,9 @@ impl Pages {
         let Some(backing) = &self.backing else { return true };
         let reserve = self.sizes.unsaved_bytes();
         let fits = bytes <= 2 * reserve;
-        backing.cache().set_max_bytes(self.sizes.cache_bytes - if fits { bytes.max(reserve) } else { reserve });
+        backing
+            .cache()
+            .set_max_bytes(self.sizes.cache_bytes - if fits { bytes.max(reserve) } else { reserve });
         fits
     }
 

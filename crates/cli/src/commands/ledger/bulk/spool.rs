@@ -16,7 +16,7 @@ use std::os::unix::fs::FileExt;
 /// The number of parts. They count from 1.
 pub(super) const PARTS: u64 = 256;
 /// A part's records go to the file once they take this many bytes.
-const CHUNK_BYTES: usize = 16 * 1024;
+const CHUNK_BYTES: usize = 8 * 1024;
 /// A chunk begins with the offset and the length of the next chunk of its part.
 const LINK_BYTES: usize = 16;
 /// A part is sorted in pieces of this many bytes. Two blocks then seldom change the same page.
@@ -70,7 +70,9 @@ impl Spool {
         if part.unwritten.len() < CHUNK_BYTES {
             return Ok(());
         }
-        let chunk = [&[0; LINK_BYTES][..], &std::mem::take(&mut part.unwritten)].concat();
+        let chunk = [&[0; LINK_BYTES][..], &part.unwritten].concat();
+        part.unwritten.clear();
+        part.unwritten.shrink_to(2 * CHUNK_BYTES);
         self.file.write_all_at(&chunk, self.length)?;
         let link = (u128::from(self.length) << 64 | chunk.len() as u128).to_be_bytes();
         match part.last.replace(self.length) {
