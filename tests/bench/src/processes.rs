@@ -135,7 +135,7 @@ pub(crate) fn watch(child: Child, mut see: impl FnMut(f64)) -> Result<(f64, f64)
         // Once the process has ended, its status has no `VmHWM` line, so `peak` keeps its last
         // value.
         peak = peak_mib(child.0.id()).unwrap_or(peak);
-        status_mib(child.0.id(), "VmRSS:").into_iter().for_each(&mut see);
+        resident_mib(child.0.id()).into_iter().for_each(&mut see);
         match child.0.try_wait().map_err(|why| why.to_string())? {
             None => std::thread::sleep(INTERVAL),
             Some(status) if status.success() => return Ok((start.elapsed().as_secs_f64(), peak)),

@@ -31,7 +31,7 @@ pub(crate) enum Command {
     /// Submit, look up, cancel and benchmark transactions
     #[command(subcommand, alias = "txs")]
     Tx(Tx),
-    /// Read, write and watch keys and their values
+    /// Read, write, import and watch keys and their values
     #[command(subcommand)]
     Kv(Kv),
     /// Append to, read and watch replicated logs

@@ -102,7 +102,7 @@ pub(crate) enum Kv {
     /// after it. Whenever the command stops early, it says what is written and how to go on.
     #[command(after_help = "Examples:\n  quorate kv import prices.csv\n  quorate kv import stock.csv \
                             --key-column sku --value-column count\n  quorate -o json kv list > keys.json\n  \
-                            quorate kv import keys.json --genesis other.toml")]
+                            quorate kv import keys.json --genesis other.toml --key other.pem")]
     Import(Import),
     /// Print changes of keys as they are committed
     ///

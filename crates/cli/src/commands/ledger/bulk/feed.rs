@@ -46,7 +46,10 @@ impl<'a> Listener<'a> {
             Event::Note(text) => self.note(&text),
             Event::Expired => self.report.expired += 1,
             Event::Sorting(bytes_read) => self.draw(bytes_read, true),
-            Event::PartsBegin { from, is_whole } => self.report.begin_parts(from, is_whole),
+            Event::PartsBegin { from, is_whole } => {
+                self.note("the keys are sorted; writing them");
+                self.report.begin_parts(from, is_whole);
+            }
             Event::PartsEnd(last) => self.report.end_parts(last),
             Event::Ended(Ok(())) => self.report.is_read = true,
             Event::Ended(Err(failure)) => self.report.stop_for(Stop::Input(failure)),

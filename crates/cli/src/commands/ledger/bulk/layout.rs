@@ -231,6 +231,11 @@ fn by_first_row(source: &mut Source, choices: &Choices, separators: &[u8]) -> Re
         }
         [first, ..] => first,
     };
+    // Only a heading can have the names that the user has given, so look there for the missing one.
+    let has_names = choices.columns().iter().any(|(chosen, _)| matches!(chosen, Some(Column::Name(_))));
+    if has_names && !choices.no_heading {
+        Layout::of(row, true, choices)?;
+    }
     let layout = Layout::of(row, choices.heading, choices)?;
     if choices.heading {
         source.consume(row.next, row.lines);
@@ -271,9 +276,10 @@ impl Layout {
                     return Err(Fault::new("it has three columns, and there is no heading", fix));
                 }
                 [] => format!(
-                    "none of its {} columns has the heading {}",
+                    "none of its {} columns has the heading {}; it reads {}",
                     row.width(),
-                    quoted(wanted.as_bytes())
+                    quoted(wanted.as_bytes()),
+                    quoted(names.join(", ").chars().take(200).collect::<String>().as_bytes())
                 ),
                 _ => format!("several columns have the heading {}", quoted(wanted.as_bytes())),
             };

@@ -195,6 +195,8 @@ impl Report {
             output.note(format!("left out {} whose time has passed", self.counted(self.expired)));
         }
         let is_complete = self.is_read && !self.has_gap;
+        // If the first record is at fault, the same command would only fail again.
+        let is_futile = self.written == 0 && !self.has_gap && matches!(self.stop, Some(Stop::Input(_)));
         let failure = match self.stop.take() {
             None if is_complete => {
                 output.data(&self.document(true), || self.summary());
@@ -216,7 +218,7 @@ impl Report {
         } else if !self.is_dry {
             output.loud().note(self.progress());
         }
-        if self.is_dry || (failure.code == ErrorCode::Usage && self.written == 0) {
+        if self.is_dry || is_futile || failure.code == ErrorCode::BadKey {
             return Err(failure);
         }
         let is_refused = failure.code != ErrorCode::Unknown;
