@@ -124,6 +124,7 @@ fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
         (b"name,price\n", "", "line 1 ", "may be a heading"),
         (b"a,b,c\n", "", "line 1 ", "none of its 3 columns"),
         (b"key,value,value\n", "", "line 1 ", "several columns"),
+        (b"SKU;Name;Price\n", "--key-column SKU --value-column Preis", "line 1 ", "\"preis\"; it reads"),
         (b"Prices, May\nkey,value\n", "", "line 1 ", "line 2 looks like the heading"),
         (b"key,value\na,1\nkey,value\n", "", "2:a=1 | line 3 ", "like a heading"),
         (b"a,1\n", "--from-line 3", "f has no line 3", "after line 1"),
