@@ -25,16 +25,25 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Raises a testnet's rules to the newest version that all members support. Tries again after a
-/// failure, because another process may be raising the rules too.
+/// failure, because another process may be raising the rules too. Failures count only while the
+/// version stays the same, or this process would give up amid the other one's steps.
 async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]) -> Result {
     const RAISE_LIMIT: Duration = Duration::from_secs(60);
     const MAX_FAILURES: usize = 5;
+    const CATCH_UP_PAUSE: Duration = Duration::from_millis(250);
     let (trust, mut failures) = (client.trust(), 0);
     for (application, report) in reports(&trust, &statuses(client).await) {
         let (mut active, newest) =
             (report.active, known_by_all(&report, usize::from(trust.members().count())));
         while active < newest {
             let standing = Standing::read(client).await?;
+            let found = standing.report(&application)?.active;
+            if found > active {
+                (active, failures) = (found, 0);
+            } else if failures > 0 && active > report.active {
+                // All members have taken a step, so one that refuses is only behind.
+                tokio::time::sleep(CATCH_UP_PAUSE).await;
+            }
             let Some(plan) = standing.plan(&application, None, RAISE_LIMIT)? else { break };
             let mut steps = unapproved(&plan);
             operators.iter().for_each(|operator| approve(&mut steps, &trust.ledger(), operator));
