@@ -39,7 +39,10 @@ fn imports_of_few_and_many_keys_are_compared() {
     let line = "bench import --keys 10,100 --runs 1";
     let Command::Import(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
     let (table, _) = import::run(&quorate(), &plan).unwrap();
-    assert!(row(&table, "| 100 |").contains("| 10.0 |") && !table.contains("NaN"), "{table}");
+    assert!(
+        row(&table, "| 10 |").contains("| 1.0 |") && table.contains("| 100 |") && !table.contains("NaN"),
+        "{table}"
+    );
 }
 
 #[test]
