@@ -27,15 +27,16 @@ mod world;
 
 use quorate_crypto::{HashedBatch, null_batch_digest};
 use quorate_ledger::StoredState;
-use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
 use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq};
+use std::io;
 use std::panic::catch_unwind;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use world::{World, id, small};
 
@@ -236,6 +237,36 @@ fn killed_commits_keep_the_old_pages() -> bool {
     })
 }
 
+/// D4: a bit that flips inside a stored value makes a read fail. Random damage seldom detects the
+/// mutant, because most flips also break the page's structure, or hit a page that is never read.
+fn damaged_pages_give_no_values() -> bool {
+    #[derive(Clone, Default)]
+    struct Log(Arc<Mutex<Vec<u8>>>);
+    impl PageLog for Log {
+        fn append(&self, page: &[u8]) -> io::Result<u64> {
+            let mut bytes = self.0.lock().unwrap();
+            bytes.extend_from_slice(page);
+            Ok((bytes.len() - page.len()) as u64)
+        }
+        fn reader(&self, _: u64) -> io::Result<Arc<dyn PageReader>> {
+            Ok(Arc::new(self.clone()))
+        }
+    }
+    impl PageReader for Log {
+        fn read(&self, address: u64, page: &mut [u8]) -> io::Result<()> {
+            page.copy_from_slice(&self.0.lock().unwrap()[address.try_into().unwrap()..][..page.len()]);
+            Ok(())
+        }
+    }
+    let (log, value) = (Log::default(), *b"a stored value");
+    let tree = Tree::empty_in(Arc::new(log.clone()), TreeSizes { cache_bytes: 0, ..TreeSizes::TINY });
+    let tree = tree.changed(&[(vec![1], Some(Arc::from(value)))].into()).unwrap().saved().unwrap();
+    assert_eq!(tree.get(&[1]).unwrap().as_deref(), Some(&value[..]));
+    let at = log.0.lock().unwrap().windows(value.len()).position(|bytes| bytes == value).unwrap();
+    log.0.lock().unwrap()[at] ^= 1;
+    tree.get(&[1]).is_err()
+}
+
 type Test = fn() -> bool;
 
 /// Pairs each mutant with the test that detects it. `NullBatchIsEmptyBatch` does not change how a
@@ -292,7 +323,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::KeepOtherKeys, removed_clients_stay_out),
     (Mutant::KeepRemovedRequests, removals_change_no_view),
     (Mutant::EndKeysWithoutBlock, replaced_keys_end),
-    (Mutant::TrustPages, || catch_unwind(|| state_store::damage_is_repaired(None)).is_ok()),
+    (Mutant::TrustPages, damaged_pages_give_no_values),
     (Mutant::ForgetOldPages, crashes_damage_no_state),
     (Mutant::CommitUnsyncedPages, crashes_damage_no_state),
     (Mutant::RemovePagesEarly, killed_commits_keep_the_old_pages),
