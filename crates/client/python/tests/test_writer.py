@@ -165,7 +165,7 @@ def test_bad_input_fails_alone_and_at_the_call(net: Net, client: Client) -> None
                 call()
         writes += [writer.put("large", bytes(fits)), writer.put("after", "v")]
     assert [one.result().existed for one in writes] == [False] * 3
-    with Client(**arguments(net, key=None)) as reader, pytest.raises(ClientError, match="no key.*key="):
+    with Client(**arguments(net, key=None)) as reader, pytest.raises(ClientError, match=r"no key.*key="):
         reader.writer()
 
 
