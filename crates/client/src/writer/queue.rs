@@ -154,21 +154,17 @@ impl Queue {
         }
         let (mut operations, mut bytes) = (0, 0);
         let run = self.waiting.iter().take(self.most_writes).take_while(|Entry { encoded, .. }| {
-            let fits = operations + encoded.operations <= limits::MAX_OPERATIONS
-                && bytes + encoded.bytes().len() <= self.room
-                && !self.flights.values().any(|flight| flight.targets.contains(&encoded.target));
-            if fits {
-                operations += encoded.operations;
-                bytes += encoded.bytes().len();
-            }
-            fits
+            operations += encoded.operations;
+            bytes += encoded.bytes().len();
+            operations <= limits::MAX_OPERATIONS
+                && bytes <= self.room
+                && !self.flights.values().any(|flight| flight.targets.contains(&encoded.target))
         });
         let count = self.without_split_target(run.count());
-        let entries: Vec<Entry> = self.waiting.drain(..count).collect();
+        let entries = self.take_waiting(0..count);
         let first = entries.first()?.number;
         let operations = entries.iter().map(|entry| entry.encoded.operations).sum();
         let bytes = entries.iter().map(|entry| entry.encoded.bytes().len()).sum();
-        self.waiting_bytes -= bytes;
         let mut payload = Writer::untagged();
         payload.count(operations);
         let mut payload = payload.finish();
