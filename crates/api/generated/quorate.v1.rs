@@ -631,6 +631,40 @@ pub struct BlockTransaction {
     pub result: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHeadersRequest {
+    /// The height of the first header. 0 asks for the newest `limit` certified blocks. If the node has
+    /// no blocks as old as this height, the call fails with `OUT_OF_RANGE`.
+    #[prost(uint64, tag = "1")]
+    pub from_height: u64,
+    /// The most headers to return, up to 256. 0 or a higher number means 256.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Headers {
+    /// Consecutive headers in ascending order, none above `certified`. A header without a certificate
+    /// is proven by a later one, which may be on the next page (M8).
+    #[prost(message, repeated, tag = "1")]
+    pub headers: ::prost::alloc::vec::Vec<CertifiedHeader>,
+    /// The height of the highest block whose certificate this node has stored.
+    #[prost(uint64, tag = "2")]
+    pub certified: u64,
+    /// The height of the first block that this node has, or will have. It is at least 1.
+    #[prost(uint64, tag = "3")]
+    pub oldest: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CertifiedHeader {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<Header>,
+    /// The block's own certificate, if it has one.
+    #[prost(message, optional, tag = "2")]
+    pub certificate: ::core::option::Option<Certificate>,
+    /// About the size of the answer of GetBlock for this block, with outputs. It has no proof.
+    #[prost(uint64, tag = "3")]
+    pub block_bytes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetStateRequest {
     #[prost(oneof = "get_state_request::What", tags = "1, 2")]
     pub what: ::core::option::Option<get_state_request::What>,
@@ -1238,6 +1272,100 @@ pub struct LinkState {
     #[prost(uint64, optional, tag = "3")]
     pub heard_ms: ::core::option::Option<u64>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetActivityRequest {
+    /// Asks for the events with a higher index than this.
+    #[prost(uint64, tag = "1")]
+    pub after: u64,
+    /// Asks for the votes of this slot, which is the height of its block. 0 asks for no votes.
+    #[prost(uint64, tag = "2")]
+    pub slot: u64,
+}
+/// All times in this message are microseconds on the node's monotonic clock. Times of different
+/// nodes or runs cannot be compared.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Activity {
+    /// A random number that differs after a restart, when the indexes of events begin at 1 again. It
+    /// stays the same when the members change.
+    #[prost(uint64, tag = "1")]
+    pub run: u64,
+    /// The time of this answer.
+    #[prost(uint64, tag = "2")]
+    pub now_us: u64,
+    /// In the order of their indexes.
+    #[prost(message, repeated, tag = "3")]
+    pub events: ::prost::alloc::vec::Vec<ViewEvent>,
+    /// The PRE-PREPARE, PREPAREs, COMMITs, ATTESTs and CHECKPOINTs of the slot, own and received, in
+    /// order of time. There is at most one of each kind from each member. A later view's vote replaces
+    /// an earlier one until the slot is executed. The node drops votes that it no longer needs without
+    /// verifying or recording them, so a missing vote is no sign of a fault. Votes that arrive inside
+    /// a certificate are not listed either.
+    #[prost(message, repeated, tag = "4")]
+    pub votes: ::prost::alloc::vec::Vec<SeenStatement>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SeenStatement {
+    /// The index of the signer, in the epoch that the statement names.
+    #[prost(uint32, tag = "1")]
+    pub member: u32,
+    /// The signed bytes: see docs/reference/formats.md#statements.
+    #[prost(bytes = "vec", tag = "2")]
+    pub statement: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    /// When the node sent its own statement, or had verified that of a peer.
+    #[prost(uint64, tag = "4")]
+    pub at_us: u64,
+}
+/// A step of a view change, or another change in how a replica takes part. A message that arrives
+/// or leaves several times is one event. The node keeps one event for each view, kind and member: if
+/// a member withdraws a suspicion and suspects again, the new event replaces the old one. Messages
+/// of peers are recorded only for views close to this replica's own.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ViewEvent {
+    /// Counts the events of a run, from 1. A replaced event leaves a gap.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub at_us: u64,
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+    /// For a suspicion, the suspected view. For a signed message, the view that it names. Otherwise
+    /// the view of this replica.
+    #[prost(uint64, tag = "4")]
+    pub view: u64,
+    /// Messages, own and received:
+    /// - `suspicion`: the member wants to leave the view
+    /// - `view-change` and `new-view`
+    /// - `pre-prepare`: the first proposal that this replica sees in a view above 0
+    ///
+    /// What this replica does or finds:
+    /// - `view-active`: it begins to vote in the view, also at its start
+    /// - `suspicion-withdrawn`, `catching-up`, `state-installed`, `caught-up`
+    /// - `evidence`: `member` has provably misbehaved
+    /// - `diverged`, `two-results`, `contradiction`, `views-exhausted`, `amnesia`: the faults that its
+    ///    log reports under the same names
+    ///
+    /// Later versions may add kinds.
+    #[prost(string, tag = "5")]
+    pub kind: ::prost::alloc::string::String,
+    /// The index of the member that suspected or signed, or of this replica.
+    #[prost(uint32, tag = "6")]
+    pub member: u32,
+    /// For a suspicion, the reason as in `SuspicionOf`. For this replica's own `view-change`, why it
+    /// left its view: suspicion, peer, abdication or timeout.
+    #[prost(string, tag = "7")]
+    pub reason: ::prost::alloc::string::String,
+    /// The signed bytes and the signature of a `view-change`, `new-view` or `pre-prepare`.
+    #[prost(bytes = "vec", tag = "8")]
+    pub statement: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "9")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    /// When this replica had last heard from the primary of the last view in which it was active.
+    /// Absent if it was that primary itself, or had heard nothing.
+    #[prost(uint64, optional, tag = "10")]
+    pub primary_heard_us: ::core::option::Option<u64>,
+}
 /// Parameters of the genesis. docs/reference/configuration.md explains them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Limits {
@@ -1555,6 +1683,29 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "GetBlock"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the headers of up to 256 consecutive blocks with their certificates, but without their
+        /// transactions. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        pub async fn get_headers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetHeadersRequest>,
+        ) -> std::result::Result<tonic::Response<super::Headers>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/GetHeaders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "GetHeaders"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Streams all blocks from a height on, in order, and then each new block. The node sends a block
         /// as soon as it has the certificate of this block or of a later one. If the node has already
         /// pruned the block that it must send next, the stream ends with `OUT_OF_RANGE`. When the members
@@ -1627,6 +1778,30 @@ pub mod ledger_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "GetWaits"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns what this node has seen of the protocol: its last 256 view events, and the votes for one
+        /// of the last 256 executed slots, or for a slot in progress. The node keeps them in memory only.
+        /// Earlier versions of the node answer with `UNIMPLEMENTED`.
+        pub async fn get_activity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetActivityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Activity>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/GetActivity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "GetActivity"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the handovers of epochs that have ended. Each handover proves who the members of the
@@ -1952,6 +2127,12 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetBlockRequest>,
         ) -> std::result::Result<tonic::Response<super::Block>, tonic::Status>;
+        /// Returns the headers of up to 256 consecutive blocks with their certificates, but without their
+        /// transactions. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        async fn get_headers(
+            &self,
+            request: tonic::Request<super::GetHeadersRequest>,
+        ) -> std::result::Result<tonic::Response<super::Headers>, tonic::Status>;
         /// Server streaming response type for the Subscribe method.
         type SubscribeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Block, tonic::Status>,
@@ -1978,6 +2159,13 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetWaitsRequest>,
         ) -> std::result::Result<tonic::Response<super::Waits>, tonic::Status>;
+        /// Returns what this node has seen of the protocol: its last 256 view events, and the votes for one
+        /// of the last 256 executed slots, or for a slot in progress. The node keeps them in memory only.
+        /// Earlier versions of the node answer with `UNIMPLEMENTED`.
+        async fn get_activity(
+            &self,
+            request: tonic::Request<super::GetActivityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Activity>, tonic::Status>;
         /// Returns the handovers of epochs that have ended. Each handover proves who the members of the
         /// next epoch are. With the handovers, a client can follow every membership change since the
         /// genesis.
@@ -2477,6 +2665,49 @@ pub mod ledger_server {
                     };
                     Box::pin(fut)
                 }
+                "/quorate.v1.Ledger/GetHeaders" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHeadersSvc<T: Ledger>(pub Arc<T>);
+                    impl<T: Ledger> tonic::server::UnaryService<super::GetHeadersRequest>
+                    for GetHeadersSvc<T> {
+                        type Response = super::Headers;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetHeadersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::get_headers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHeadersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/quorate.v1.Ledger/Subscribe" => {
                     #[allow(non_camel_case_types)]
                     struct SubscribeSvc<T: Ledger>(pub Arc<T>);
@@ -2594,6 +2825,51 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetWaitsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/GetActivity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetActivitySvc<T: Ledger>(pub Arc<T>);
+                    impl<
+                        T: Ledger,
+                    > tonic::server::UnaryService<super::GetActivityRequest>
+                    for GetActivitySvc<T> {
+                        type Response = super::Activity;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetActivityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::get_activity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetActivitySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -14,6 +14,7 @@ pub(crate) mod chain;
 pub(crate) mod connections;
 pub(crate) mod delivery;
 pub(crate) mod expiring;
+pub(crate) mod headers;
 pub(crate) mod health;
 pub(crate) mod http;
 pub(crate) mod lists;

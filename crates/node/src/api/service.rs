@@ -152,6 +152,13 @@ impl Ledger for Service {
         self.slowly(|service| service.block(request.into_inner())).await.map(Response::new)
     }
 
+    async fn get_headers(
+        &self,
+        request: Request<v1::GetHeadersRequest>,
+    ) -> Result<Response<v1::Headers>, Status> {
+        self.slowly(|service| service.headers(request.into_inner())).await.map(Response::new)
+    }
+
     /// The blocks take the place of this stream: see [`Encoded`].
     type SubscribeStream = tokio_stream::Empty<Result<v1::Block, Status>>;
 
@@ -173,6 +180,13 @@ impl Ledger for Service {
 
     async fn get_waits(&self, _request: Request<v1::GetWaitsRequest>) -> Result<Response<v1::Waits>, Status> {
         self.waits().await.map(Response::new)
+    }
+
+    async fn get_activity(
+        &self,
+        _request: Request<v1::GetActivityRequest>,
+    ) -> Result<Response<v1::Activity>, Status> {
+        Err(Status::unimplemented("this node does not record its activity"))
     }
 
     async fn get_handovers(

@@ -10,7 +10,7 @@ use crate::disk::Disk;
 use bincode::Decode;
 use quorate_codec::{DecodeError, decode};
 use quorate_crypto::{HashedBatch, header_hash};
-use quorate_types::{Batch, Block, BlockCertificate, Header, Seq};
+use quorate_types::{Batch, Block, BlockCertificate, Digest, Header, Seq};
 use std::io;
 use std::sync::Arc;
 
@@ -62,6 +62,26 @@ impl<D: Disk> BlockStore<D> {
         Ok(self.block(height)?.and_then(|stored| stored.block.batch))
     }
 
+    /// Returns what [`BlockStore::header`] returns. It reads only the beginning of the block if the
+    /// header there has the hash `hash`.
+    ///
+    /// # Errors
+    /// If the disk fails or the header is damaged.
+    pub fn header_by_hash(&self, height: Seq, hash: Digest) -> io::Result<Option<Header>> {
+        match self.beginning(height).filter(|header| header_hash(header) == hash) {
+            Some(header) => Ok(Some(header)),
+            None => self.header(height),
+        }
+    }
+
+    /// How many bytes the block at `height` and its results take in their file, if it is stored.
+    ///
+    /// # Errors
+    /// If the disk fails or the block's location is damaged.
+    pub fn stored_bytes(&self, height: Seq) -> io::Result<Option<usize>> {
+        Ok(self.locate(height)?.map(|kept| kept.block.length()))
+    }
+
     /// Returns what [`BlockStore::header`] and [`BlockStore::proof`] return, if both exist.
     ///
     /// # Errors
@@ -72,11 +92,7 @@ impl<D: Disk> BlockStore<D> {
         let Some(certificate) = self.certificate(last)? else { return Ok(None) };
         let (mut headers, mut hash) = (Vec::new(), certificate.header);
         for at in (height.get()..=last.get()).rev().map(Seq::new) {
-            let header = match self.beginning(at).filter(|header| header_hash(header) == hash) {
-                Some(header) => Some(header),
-                None => self.header(at)?,
-            };
-            let Some(header) = header else { return Ok(None) };
+            let Some(header) = self.header_by_hash(at, hash)? else { return Ok(None) };
             hash = header.parent;
             headers.push(header);
         }
