@@ -1,0 +1,78 @@
+// The members of an epoch.
+
+import { concatAll, utf8 } from "./bytes.js";
+import { Reader, optional, short, tag, u16, u32, u64 } from "./layout.js";
+import { sha256 } from "./sha256.js";
+
+/**
+ * No signature covers the addresses `peer` and `api`, so they are only hints.
+ * @typedef {object} Member
+ * @property {string} name
+ * @property {Uint8Array} vote
+ * @property {Uint8Array} transport
+ * @property {Uint8Array | null} store
+ * @property {string} peer
+ * @property {string} api
+ */
+
+export const MAX_MEMBERS = 100;
+
+/**
+ * The size of a quorum. Two quorums share a correct member.
+ * @param {number} members
+ * @param {number} faults
+ */
+export const strongQuorum = (members, faults) => Math.floor((members + faults) / 2) + 1;
+
+/**
+ * The most faulty members that a ledger of this size can tolerate.
+ * @param {number} members
+ */
+export const mostFaults = (members) => Math.floor((members - 1) / 3);
+
+/** @param {Member} member */
+const identity = ({ name, vote, transport, store }) => [short(utf8(name)), vote, transport, optional(store)];
+
+export class MemberSet {
+  /**
+   * @param {bigint} after The height of the last block before the epoch.
+   * @param {number} faults
+   * @param {readonly Member[]} members
+   */
+  constructor(after, faults, members) {
+    this.after = after;
+    this.faults = faults;
+    this.members = members;
+    this.quorum = strongQuorum(members.length, faults);
+  }
+
+  /** @param {Uint8Array} leaf */
+  static fromLeaf(leaf) {
+    return Reader.whole(leaf, (reader) => {
+      const member = () => ({
+        name: reader.text(),
+        vote: reader.fixed(32),
+        transport: reader.fixed(32),
+        store: reader.optional(() => reader.fixed(16)),
+        peer: reader.text(),
+        api: reader.text(),
+      });
+      return new MemberSet(reader.u64(), reader.u16(), reader.list(MAX_MEMBERS, member));
+    });
+  }
+
+  leaf() {
+    const seats = this.members.flatMap((one) => [...identity(one), short(utf8(one.peer)), short(utf8(one.api))]);
+    return concatAll([u64(this.after), u16(this.faults), u32(this.members.length), ...seats]);
+  }
+
+  /**
+   * The hash by which a header names these members.
+   * @param {Uint8Array} ledger
+   * @param {bigint} epoch
+   */
+  hash(ledger, epoch) {
+    const head = [tag("members"), ledger, u64(epoch), u16(this.faults), u16(this.members.length)];
+    return sha256(...head, ...this.members.flatMap(identity));
+  }
+}

@@ -1,0 +1,152 @@
+// The results of transactions, and the outputs of the application `kv`.
+
+import { LayoutError, meaning } from "../errors.js";
+import { concat, fromUtf8, hex, quoted } from "./bytes.js";
+import { Reader, long, u8, u32 } from "./layout.js";
+import { readLease } from "./leaves.js";
+import { MAX_OPERATIONS } from "./operations.js";
+
+/**
+ * @typedef {{kind: "done", existed: boolean}
+ *   | {kind: "absent"}
+ *   | {kind: "value", height: bigint, index: number, value: Uint8Array}
+ *   | {kind: "appended", index: bigint}
+ *   | {kind: "free"}
+ *   | ({kind: "lease"} & import("./leaves.js").Lease)} Output
+ */
+
+/** The name and the error code of each reason for a failure, from reason 1 on. */
+const FAILURES = [
+  ["malformed", "Q0414"],
+  ["cas-mismatch", "Q0412"],
+  ["key-exists", "Q0413"],
+  ["limit-exceeded", "Q0415"],
+  ["refused-by-the-application", "Q0417"],
+  ["lease-held", "Q0418"],
+  ["lease-lost", "Q0419"],
+];
+/** The error code of each reason for a void inclusion, from reason 1 on. */
+const VOID_CODES = ["Q0402", "Q0405", "Q0406", "Q0408", "Q0409", "Q0408", "Q0410"];
+/** Why the application `members` refuses a change. The output is a position in this list, counted from 1. */
+const REFUSALS = [
+  "the sender is not an operator",
+  "there is no such proposal, or it expired",
+  "only the operator that proposed the change can withdraw it",
+  "this operator has already approved the proposal",
+  "another change takes effect at the next checkpoint: try again after that checkpoint",
+  "too many proposals wait for approvals",
+  "the proposal changes nothing",
+  "no member has this name",
+  "the name is taken, empty or too long, or has control characters",
+  "a key or data directory is in use, or was used before",
+  "this number of members cannot tolerate this number of faults",
+  "the change tolerates no faulty member, which the genesis does not allow",
+  "an address is too long or has control characters",
+  "the READY of the joining member is missing, belongs to another member, or is too old",
+  "the member has recovered too often: try again in an hour, or let an operator change its keys",
+  "no client has this key",
+  "the key also belongs to an operator: remove the operator first",
+  "fewer operators would be left than must approve a change",
+  "the ledger would have too many operators",
+  "a client can replace its key only once an hour: try again later",
+  "another key has replaced this one: sign with the client's newest key",
+  "the signature of the new key does not verify",
+  "too many proposals of this operator wait for approvals: withdraw one of them first",
+  "the longest view timeout must be 1 s to 10 min, and at least twice the first timeout",
+  "no client has a lease with this name",
+  "a new key is malformed or weak: its owner must make another one",
+];
+
+/** The result of a transaction in a block. `void` is no outcome: the block includes it, but did not execute it. */
+export class Result {
+  /**
+   * @param {"committed" | "failed" | "void"} kind
+   * @param {Uint8Array} output
+   * @param {number} reason Why it failed or is void: see docs/reference/formats.md#results.
+   * @param {number} operation The index of the operation that failed.
+   */
+  constructor(kind, output = new Uint8Array(), reason = 0, operation = 0) {
+    this.kind = kind;
+    this.output = output;
+    this.reason = reason;
+    this.operation = operation;
+  }
+
+  /**
+   * Reads a leaf of a block's tree of results.
+   * @param {Uint8Array} leaf
+   */
+  static fromLeaf(leaf) {
+    return Reader.whole(leaf, (reader) => ({ txid: reader.fixed(32), result: readResult(reader) }));
+  }
+
+  /** @param {Uint8Array} txid */
+  leaf(txid) {
+    if (this.kind === "committed") return concat(txid, u8(0), long(this.output));
+    if (this.kind === "void") return concat(txid, u8(2), u8(this.reason));
+    return concat(txid, u8(1), u8(this.reason), u32(this.operation), long(this.output));
+  }
+
+  /** The error code, which `quorate explain` explains. Null if the transaction committed. */
+  get code() {
+    if (this.kind === "committed") return null;
+    return this.kind === "void" ? VOID_CODES[this.reason - 1] : FAILURES[this.reason - 1][1];
+  }
+
+  /** Why the transaction failed, such as `cas-mismatch`. Null if it did not. */
+  get failure() {
+    return this.kind === "failed" ? FAILURES[this.reason - 1][0] : null;
+  }
+}
+
+/** @param {Reader} reader */
+function readResult(reader) {
+  const type = reader.u8();
+  if (type === 0) return new Result("committed", reader.long());
+  if (type > 2) throw new LayoutError("a result is of an unknown kind");
+  const reason = reader.u8();
+  if (reason < 1 || reason > (type === 1 ? FAILURES : VOID_CODES).length)
+    throw new LayoutError("a result has an unknown reason");
+  if (type === 2) return new Result("void", undefined, reason);
+  const operation = reader.u32();
+  return new Result("failed", reader.long(), reason, operation);
+}
+
+/** @type {((reader: Reader) => Output)[]} By type byte. */
+const OUTPUTS = [
+  (reader) => ({ kind: "done", existed: reader.flag() }),
+  () => ({ kind: "absent" }),
+  (reader) => ({ kind: "value", height: reader.u64(), index: reader.u32(), value: reader.long() }),
+  (reader) => ({ kind: "appended", index: reader.u64() }),
+  () => ({ kind: "free" }),
+  (reader) => ({ kind: "lease", ...readLease(reader) }),
+];
+
+/**
+ * Decodes the output of a `kv` transaction: one item for each operation if it committed, and at most one if it failed.
+ * @param {Uint8Array} bytes
+ * @returns {Output[]}
+ */
+export function decodeOutputs(bytes) {
+  if (!bytes.length) return [];
+  return Reader.whole(bytes, (reader) =>
+    reader.list(MAX_OPERATIONS, () => {
+      const read = OUTPUTS[reader.u8()];
+      if (!read) throw new LayoutError("an output is of an unknown kind");
+      return read(reader);
+    }),
+  );
+}
+
+/**
+ * Says why a transaction did not commit, with the error code. Null if it committed.
+ * @param {Result} result
+ * @param {string} app The transaction's application.
+ */
+export function describeFailure({ code, output }, app) {
+  if (code === null) return null;
+  if (code !== "Q0417" || !output.length) return meaning(code);
+  if (app === "members")
+    return `the ledger refuses the change (${code}): ${REFUSALS[output[0] - 1] ?? `reason ${output[0]}`}`;
+  return `${meaning(code)}: ${quoted(fromUtf8(output) ?? hex(output.subarray(0, 64)))}`;
+}

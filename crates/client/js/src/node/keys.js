@@ -1,0 +1,45 @@
+// Key files in Node.js, which may be encrypted. WebCrypto has no scrypt, so browsers cannot open those.
+
+import { createPrivateKey } from "node:crypto";
+import { createReadStream } from "node:fs";
+import { buffer } from "node:stream/consumers";
+import { KeyFileError } from "../errors.js";
+import { findKeyDocument, keyFromDocument } from "../format/keys.js";
+import { MAX_TEXT_BYTES } from "../format/text-file.js";
+
+/**
+ * @param {Uint8Array} document
+ * @param {string | undefined} passphrase
+ */
+function decrypt(document, passphrase) {
+  if (typeof passphrase !== "string") throw new KeyFileError("the key is encrypted: pass { passphrase }");
+  let cause;
+  // OpenSSL takes a byte-order mark in a passphrase file for a part of the passphrase.
+  for (const attempt of [passphrase, `\ufeff${passphrase}`]) {
+    try {
+      const key = createPrivateKey({ key: Buffer.from(document), format: "der", type: "pkcs8", passphrase: attempt });
+      return key.export({ format: "der", type: "pkcs8" });
+    } catch (error) {
+      cause ??= error;
+    }
+  }
+  throw new KeyFileError("the key cannot be decrypted: the passphrase is wrong, or the file is damaged", { cause });
+}
+
+/**
+ * Reads a PKCS#8 PEM file, as `quorate key new` and OpenSSL write it. An encrypted one needs its `passphrase`.
+ * @param {string | URL} path
+ * @param {{passphrase?: string}} [options]
+ */
+export async function readKey(path, { passphrase } = {}) {
+  if (String(path).includes("-----BEGIN ")) {
+    throw new KeyFileError("readKey takes the path of a key file; for its contents, call loadKey");
+  }
+  const contents = await buffer(createReadStream(path, { end: MAX_TEXT_BYTES }));
+  try {
+    const { isEncrypted, document } = findKeyDocument(contents);
+    return await keyFromDocument(isEncrypted ? decrypt(document, passphrase) : document);
+  } catch (error) {
+    throw error instanceof KeyFileError ? new KeyFileError(`${path}: ${error.message}`, { cause: error.cause }) : error;
+  }
+}
