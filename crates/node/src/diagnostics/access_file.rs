@@ -109,18 +109,24 @@ fn run(mut writer: Writer, lines: &Receiver<String>, lost: &AtomicU64, refusals:
     let mut is_failing = false;
     loop {
         let omitted = refusals.lock().unwrap_or_else(PoisonError::into_inner).count(Instant::now());
-        let first = match omitted.map_or_else(|| lines.recv_timeout(MOVED_CHECK), Ok) {
-            Ok(first) => first,
+        let mut next = match lines.recv_timeout(if omitted.is_some() { Duration::ZERO } else { MOVED_CHECK })
+        {
+            Ok(first) => Some(first),
+            Err(_) if omitted.is_some() => None,
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => return,
         };
         let (mut text, mut count) = (String::new(), 0);
-        let mut next = Some(first);
         while let Some(line) = next {
             text.push_str(&line);
             text.push('\n');
             count += 1;
             next = if text.len() < MAX_WRITE_BYTES { lines.try_recv().ok() } else { None };
+        }
+        // The count follows the lines that were queued before it.
+        if let Some(omitted) = omitted {
+            text = text + &omitted + "\n";
+            count += 1;
         }
         // If lines were lost, insert an extra line that reports how many.
         let missing = lost.swap(0, Ordering::Relaxed);
