@@ -1,5 +1,6 @@
 //! Tests replicas that crash, fall behind, or have bad disks or clocks.
 
+mod activity;
 pub(crate) mod clocks;
 mod disks;
 pub(crate) mod endurance;

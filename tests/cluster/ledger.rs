@@ -3,6 +3,7 @@
 mod grpc;
 mod guides;
 mod habits;
+mod headers;
 pub(crate) mod http;
 mod http_answers;
 pub(crate) mod imitations;
@@ -17,5 +18,6 @@ mod reads;
 mod recipes;
 mod scripts;
 mod watch;
+mod web;
 mod who;
 mod writer;

@@ -5,6 +5,7 @@
 
 pub(crate) mod access;
 pub(crate) mod access_log;
+pub(crate) mod activity;
 pub(crate) mod admitted;
 pub(crate) mod auth;
 pub(crate) mod blocks;
@@ -37,3 +38,4 @@ pub(crate) mod tls;
 pub(crate) mod tls_setup;
 pub(crate) mod topics;
 pub(crate) mod waiting;
+pub(crate) mod web;

@@ -4,8 +4,10 @@
 //! Parameters that replicas must agree on are in the genesis rather than in the configuration.
 
 mod names;
+mod origin;
 
 pub use names::{nearest, variables};
+pub use origin::Origin;
 use quorate_ledger::tree::TreeSizes;
 use quorate_types::text_file::{self, TextFileError};
 use serde::Deserialize;
@@ -78,6 +80,8 @@ pub struct ApiSection {
     /// The size in MiB at which the node rotates the access log: it renames the file and begins a
     /// new one.
     pub access_log_mib: NonZeroU16,
+    /// The web pages that may call this node with gRPC-web. By default, it takes no gRPC-web.
+    pub origins: Vec<Origin>,
 }
 
 impl ApiSection {
@@ -104,6 +108,7 @@ impl Default for ApiSection {
             client_rate: None,
             access_log: None,
             access_log_mib,
+            origins: Vec::new(),
         }
     }
 }
@@ -399,7 +404,7 @@ fn override_key(
     let wrong = |why: String| ConfigError::Environment(name.to_owned(), why);
     let kebab = |part: &str| part.to_lowercase().replace('_', "-");
     let section = kebab(section);
-    let mut first_error = None;
+    let mut errors = Vec::new();
     for value in values(text) {
         let mut changed = table.clone();
         let keys = changed.entry(&section).or_insert_with(|| toml::Value::Table(toml::Table::new()));
@@ -410,10 +415,12 @@ fn override_key(
                 *table = changed;
                 return Ok(());
             }
-            Err(error) => _ = first_error.get_or_insert(error.message().to_owned()),
+            Err(error) => errors.push(error.message().to_owned()),
         }
     }
-    Err(wrong(first_error.unwrap_or_default()))
+    // The interpretation that has the key's type tells best what is wrong.
+    let telling = errors.iter().find(|error| !error.starts_with("invalid type")).or(errors.first());
+    Err(wrong(telling.cloned().unwrap_or_default()))
 }
 
 /// Returns the possible interpretations of `text`, the value of an environment variable. In order,

@@ -344,7 +344,7 @@ fn start(
         tls,
     };
     log_start(&handles.shared, api, peer);
-    let server = server::start(listener, service, network.statistics(), log);
+    let server = server::start(listener, service, &config.api.origins, network.statistics(), log);
     let server = server.map_err(|error| NodeError::Listen(api, error))?;
     Ok((RunningNode { api, peer, network, threads, handles }, server))
 }

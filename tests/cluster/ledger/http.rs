@@ -1,5 +1,6 @@
 //! Tests the JSON HTTP API.
 
+use crate::ledger::web;
 use crate::support::harness::{Net, Place, until};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -209,14 +210,14 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
     assert!(text.starts_with("HTTP/1.1 204") && text.contains("quorate-error: Q0509"), "{text}");
 }
 
-/// Sends one message by gRPC over HTTP/1. Returns the whole answer.
+/// Sends one message by gRPC-web. Returns the whole answer.
 fn grpc(address: &str, path: &str, message: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     let length = message.len() + 5;
     write!(
         stream,
         "POST {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nTE: trailers\r\n\
-         Content-Type: application/grpc\r\nContent-Length: {length}\r\n\r\n"
+         Content-Type: application/grpc-web\r\nContent-Length: {length}\r\n\r\n"
     )
     .unwrap();
     let frame = [&[0], &u32::try_from(message.len()).unwrap().to_be_bytes()[..], message].concat();
@@ -229,7 +230,7 @@ fn grpc(address: &str, path: &str, message: &[u8]) -> String {
 #[test]
 fn errors_are_problem_documents() {
     let place = Place::beside_others(71);
-    let net = place.testnet(&[]);
+    let net = web::testnet(&place, &[]);
     let address = net.api(0);
     let mut dry = {
         std::fs::write(net.dir().join("tx.json"), r#"{"operations":[]}"#).unwrap();
@@ -303,7 +304,7 @@ fn errors_are_problem_documents() {
 #[test]
 fn a_private_ledger_asks_for_a_token() {
     let place = Place::beside_others(104);
-    let net = place.testnet(&["--private"]);
+    let net = web::testnet(&place, &["--private"]);
     let address = net.api(0);
     let height = net.json(&["kv", "put", "a", "1"])["height"].as_u64();
     until("the block is executed", || {

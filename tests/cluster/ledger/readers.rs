@@ -1,6 +1,7 @@
 //! Readers that are slow, late or costly, against a ledger with one node.
 
 use crate::ledger::http::send;
+use crate::ledger::web;
 use crate::support::harness::{Net, Place, copy, until};
 use quorate_api::v1;
 use quorate_api::v1::ledger_client::LedgerClient;
@@ -58,11 +59,11 @@ fn rest(mut stream: TcpStream) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Sends the headers of a `ReadLocal` over HTTP/1, but not its body.
+/// Sends the headers of a `ReadLocal` by gRPC-web, but not its body.
 fn begin_read(net: &Net<'_>, headers: &str) -> TcpStream {
     let mut stream = TcpStream::connect(net.api(0)).unwrap();
     let common =
-        format!("Content-Type: application/grpc\r\nContent-Length: {}\r\nConnection: close", GET_K.len());
+        format!("Content-Type: application/grpc-web\r\nContent-Length: {}\r\nConnection: close", GET_K.len());
     write!(stream, "POST /quorate.v1.Ledger/ReadLocal HTTP/1.1\r\n{headers}{common}\r\n\r\n").unwrap();
     stream
 }
@@ -83,7 +84,7 @@ fn pages(net: &Net<'_>, path: &str, list: &str, name: &str) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_client_loses_the_calls_that_it_has_begun() {
     let place = Place::beside_others(181);
-    let net = place.testnet(&[&ALONE[..], &["--private"]].concat());
+    let net = web::testnet(&place, &[&ALONE[..], &["--private"]].concat());
     let as_operator = |arguments: &[&str]| net.json(&[arguments, &["--key", "keys/operator.pem"]].concat());
     let printed =
         |arguments: &[&str]| String::from_utf8(net.run(arguments).stdout).unwrap().trim().to_owned();
@@ -117,7 +118,7 @@ async fn a_removed_client_loses_the_calls_that_it_has_begun() {
 #[test]
 fn a_call_needs_a_local_host_name_and_its_body_in_time() {
     let place = Place::beside_others(182);
-    let net = place.testnet(&ALONE);
+    let net = web::testnet(&place, &ALONE);
     let late = begin_read(&net, "Host: localhost\r\n");
     net.succeed(&["kv", "put", "k", "secret"]);
     let mut local = begin_read(&net, "Host: localhost\r\n");

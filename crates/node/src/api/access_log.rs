@@ -5,6 +5,7 @@
 
 use crate::api::auth::is_public;
 use crate::api::http::is_grpc;
+use crate::api::web::is_preflight;
 use crate::config::ApiSection;
 use crate::diagnostics::access_file::AccessFile;
 use crate::error::NodeError;
@@ -99,7 +100,7 @@ impl Caller {
 /// ledger, also writes a line to the access log.
 pub(crate) async fn record(State(caller): State<Caller>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
-    let is_read = !is_public(path);
+    let (is_read, is_preflight) = (!is_public(path), is_preflight(&request));
     let is_grpc = is_grpc(request.headers());
     let called = match path.strip_prefix("/quorate.v1.Ledger/").filter(|_| is_grpc) {
         Some(method) => method.to_owned(),
@@ -110,12 +111,12 @@ pub(crate) async fn record(State(caller): State<Caller>, request: Request, next:
     };
     let (call, start) = (Arc::new(Call { caller, noted: Mutex::default() }), Instant::now());
     let response = CALL.scope(call.clone(), next.run(request)).await;
-    if !is_read {
+    if !is_read || (is_preflight && response.status().is_success()) {
         return response;
     }
     let result = match tonic::Status::from_header_map(response.headers()) {
         Some(refused) => format!("{:?}", refused.code()),
-        None if is_grpc => "Ok".to_owned(),
+        None if is_grpc && response.status().is_success() => "Ok".to_owned(),
         None => response.status().as_u16().to_string(),
     };
     let noted = std::mem::take(&mut *call.noted.lock().unwrap_or_else(PoisonError::into_inner));

@@ -7,7 +7,8 @@ use crate::api::certificate::RenewedTls;
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
 use crate::api::serving::PROBES;
-use crate::api::{auth, delivery};
+use crate::api::{auth, delivery, web};
+use crate::config::Origin;
 use crate::diagnostics::metrics::text::in_older_format;
 use crate::pipeline::shared::{Shared, wall_millis};
 use axum::Router;
@@ -34,8 +35,14 @@ struct Probed {
 }
 
 /// Combines the gRPC and HTTP routes. `local` is true if the listener accepts connections only from
-/// this machine.
-pub(crate) fn routes(grpc: Router, service: Service, local: bool, network: Statistics) -> Router {
+/// this machine. Pages from `origins` may use gRPC-web.
+pub(crate) fn routes(
+    grpc: Router,
+    service: Service,
+    local: bool,
+    origins: &[Origin],
+    network: Statistics,
+) -> Router {
     let shared = service.shared.clone();
     let probes = OpenApiRouter::new()
         .routes(routes!(metrics))
@@ -51,7 +58,7 @@ pub(crate) fn routes(grpc: Router, service: Service, local: bool, network: Stati
         .route_layer(middleware::from_fn(delivery::deliver))
         .route_layer(middleware::from_fn_with_state(shared, auth::check))
         .fallback(unknown_path);
-    let router = paths::tidied(router);
+    let router = web::for_origins(paths::tidied(router), origins);
     if local { router.layer(middleware::from_fn(by_address)) } else { router }
 }
 
@@ -97,9 +104,12 @@ async fn unknown_path(request: Request) -> Response {
     if is_grpc(request.headers()) {
         return tonic::Status::unimplemented(format!("this node has no method {path}")).into_http();
     }
-    let why = format!(
-        "this node has no path {path}; /v1/openapi.json lists all paths, and health probes ask /livez or /readyz"
-    );
+    let what = match path {
+        "/" => "this Quorate node serves no web page: to see the ledger in a browser, run `quorate console`"
+            .into(),
+        path => format!("this node has no path {path}"),
+    };
+    let why = format!("{what}; /v1/openapi.json lists all paths, and health probes ask /livez or /readyz");
     Problem::new(StatusCode::NOT_FOUND, why).into_response()
 }
 

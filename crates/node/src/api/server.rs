@@ -8,6 +8,7 @@ use crate::api::service::Service;
 use crate::api::serving::serve;
 use crate::api::tls::TlsListener;
 use crate::api::{health, http};
+use crate::config::Origin;
 use axum::serve::ListenerExt;
 use quorate_api::v1::ledger_server::LedgerServer;
 use quorate_network::Statistics;
@@ -17,16 +18,18 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 /// Spawns and returns the task that serves the client API. Connections close when the epoch ends or
-/// the node stops. If `log` is set, calls are recorded in it.
+/// the node stops. If `log` is set, calls are recorded in it. Pages from `origins` may use
+/// gRPC-web.
 pub(crate) fn start(
     listener: TcpListener,
     service: Service,
+    origins: &[Origin],
     network: Statistics,
     log: Option<AccessLog>,
 ) -> io::Result<JoinHandle<()>> {
     let (local, ended) = (listener.local_addr()?.ip().is_loopback(), service.shared.ended());
     let tls = service.tls.clone();
-    start_with(listener, routes(service, local, network), tls, log, ended)
+    start_with(listener, routes(service, local, origins, network), tls, log, ended)
 }
 
 /// Spawns and returns a task that serves `app` until `ended` resolves.
@@ -53,7 +56,7 @@ pub(crate) fn start_with(
 /// How many bytes a request may contain in addition to the transaction.
 const REQUEST_OVERHEAD: usize = 64 * 1024;
 
-fn routes(service: Service, local: bool, network: Statistics) -> axum::Router {
+fn routes(service: Service, local: bool, origins: &[Origin], network: Statistics) -> axum::Router {
     // The largest requests are those that submit a transaction. So the size limit for requests is
     // derived from the size limit for transactions.
     let largest = service.shared.trust.genesis().parameters.max_transaction_bytes as usize;
@@ -71,5 +74,5 @@ fn routes(service: Service, local: bool, network: Statistics) -> axum::Router {
         .add_service(reflection().build_v1().expect(READABLE))
         // Also serve the older `v1alpha` reflection protocol, because many tools support no other.
         .add_service(reflection().build_v1alpha().expect(READABLE));
-    http::routes(grpc.into_axum_router(), service, local, network)
+    http::routes(grpc.into_axum_router(), service, local, origins, network)
 }

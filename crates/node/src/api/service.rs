@@ -184,9 +184,9 @@ impl Ledger for Service {
 
     async fn get_activity(
         &self,
-        _request: Request<v1::GetActivityRequest>,
+        request: Request<v1::GetActivityRequest>,
     ) -> Result<Response<v1::Activity>, Status> {
-        Err(Status::unimplemented("this node does not record its activity"))
+        self.slowly(|service| Ok(Response::new(service.activity(request.into_inner())))).await
     }
 
     async fn get_handovers(

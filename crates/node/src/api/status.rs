@@ -5,11 +5,12 @@ use crate::api::access::spare_operator_keys;
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
 use crate::diagnostics::metrics::process_usage;
+use crate::diagnostics::names::suspicion_name;
 use crate::pipeline::inputs::Explanation;
 use crate::pipeline::shared::{Published, wall_millis};
 use quorate_api::v1;
 use quorate_pbft::{Phase, SlotStep, WaitTimer, Waits};
-use quorate_types::{ErrorCode, RegistryMode, ReplicaId, Seq, Suspicion};
+use quorate_types::{ErrorCode, RegistryMode, ReplicaId, Seq};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
@@ -198,18 +199,6 @@ fn step_name(step: SlotStep) -> &'static str {
         SlotStep::Prepares => "prepares",
         SlotStep::Commits => "commits",
         SlotStep::Execution => "execution",
-    }
-}
-
-fn suspicion_name(suspicion: Suspicion) -> &'static str {
-    match suspicion {
-        Suspicion::RequestTimeout => "request-timeout",
-        Suspicion::Silence => "silence",
-        Suspicion::Misbehaviour => "misbehaviour",
-        Suspicion::BadTime => "bad-time",
-        Suspicion::Abstention => "abstention",
-        Suspicion::Slow => "slow",
-        Suspicion::LeftBehind => "left-behind",
     }
 }
 

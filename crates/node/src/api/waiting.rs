@@ -5,6 +5,7 @@
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::api::members::signed_ready;
+use crate::api::web;
 use crate::config::FileConfig;
 use crate::startup::following;
 use axum::Router;
@@ -68,11 +69,13 @@ impl Waiting {
 }
 
 pub(crate) fn routes(waiting: Waiting) -> Router {
-    Router::new()
+    let origins = waiting.config.api.origins.clone();
+    let router = Router::new()
         .route("/quorate.v1.Ledger/GetReady", post(get_ready))
         .route("/livez", get(async || "ok\n"))
         .fallback(refuse)
-        .with_state(Arc::new(waiting))
+        .with_state(Arc::new(waiting));
+    web::for_origins(router, &origins)
 }
 
 struct GetReady(Arc<Waiting>);

@@ -4,7 +4,19 @@
 /// All keys by section. A test compares them with [`super::FileConfig`].
 const KEYS: [(&str, &[&str]); 7] = [
     ("node", &["name", "dir", "genesis", "keys", "key-passphrase-file", "record"]),
-    ("api", &["listen", "tls-cert", "tls-key", "tls-clients", "client-rate", "access-log", "access-log-mib"]),
+    (
+        "api",
+        &[
+            "listen",
+            "tls-cert",
+            "tls-key",
+            "tls-clients",
+            "client-rate",
+            "access-log",
+            "access-log-mib",
+            "origins",
+        ],
+    ),
     ("peer", &["listen", "addresses", "gateways", "gateways-trust", "gateways-cert", "gateways-key"]),
     ("log", &["level", "format"]),
     ("threads", &["runtime", "verify"]),

@@ -86,3 +86,34 @@ fn a_setting_without_effect_is_named() {
     assert!(unused("[api]\naccess-log-mib = 1").starts_with("api.access-log-mib has no effect"));
     assert!(unused("[storage]\nblock-file-mib = 5000").starts_with("storage.block-file-mib has no effect"));
 }
+
+#[test]
+fn origins_are_written_as_browsers_send_them() {
+    let of = |origin: &str| load(&format!("[api]\norigins = [{origin:?}]\n"), &[]);
+    for good in ["https://app.example", "http://localhost:5173", "http://[::1]:8080", "https://10.0.0.1:80"] {
+        assert_eq!(of(good).expect(good).api.origins[0].as_str(), good);
+    }
+    let (exact, form) = ("browsers send it as \"https://app.example\"", "write http:// or https://");
+    for (bad, fix) in [
+        ("https://app.example/", exact),
+        ("https://app.example/shop?a=1", exact),
+        ("HTTPS://App.Example", exact),
+        ("https://app.example:443", exact),
+        ("https://ada@app.example", exact),
+        ("*", "no wildcards"),
+        ("https://*.example", "no wildcards"),
+        ("null", form),
+        ("", form),
+        ("app.example", form),
+        ("file:///index.html", form),
+        ("https://app.example:99999", form),
+        ("https://b\u{fc}cher.example", form),
+    ] {
+        let error = of(bad).expect_err(bad).to_string();
+        assert!(error.contains("line 2") && error.contains("api.origins") && error.contains(fix), "{error}");
+    }
+    let variable = |value| load("", &[("QUORATE_API__ORIGINS", value)]);
+    assert_eq!(variable("https://a.example, https://b.example").expect("good").api.origins.len(), 2);
+    let error = variable("https://app.example/").expect_err("a path").to_string();
+    assert!(error.contains("QUORATE_API__ORIGINS") && error.contains(exact), "{error}");
+}

@@ -191,7 +191,13 @@ impl<S: Signer> CoreThread<S> {
     }
 
     fn event(&mut self, event: Event) {
+        let activity = &self.dispatcher.shared.activity;
+        let received = match &event {
+            Event::Message { from, message } => Some(activity.received(*from, message)),
+            _ => None,
+        };
         let turn = self.host.handle(self.clocks.now(), event);
+        activity.handled(received, &self.host.status());
         self.hand_over(turn);
     }
 

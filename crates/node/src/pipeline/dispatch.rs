@@ -102,6 +102,7 @@ impl Dispatcher {
 
     /// Performs an action that the protocol's core has requested.
     pub(crate) fn apply(&self, effect: Effect) {
+        self.shared.activity.performed(&effect);
         match effect {
             Effect::Send { to, message } => self.links.send(to, &message),
             Effect::Broadcast(message) if self.links.outgoing.is_none() => {

@@ -1,19 +1,15 @@
 //! Publishes the reports of the protocol as log lines and metrics. Operators' scripts match on the
 //! event names, so the names must not change.
 
+use crate::diagnostics::names::reason_name;
 use crate::diagnostics::stall::{results_text, sides_text};
 use crate::pipeline::shared::Shared;
-use quorate_pbft::{Report, ViewChangeReason};
+use quorate_pbft::Report;
 
 pub(crate) fn publish(shared: &Shared, report: &Report) {
     match report {
         Report::ViewChangeStarted { view, reason } => {
-            let reason = match reason {
-                ViewChangeReason::Suspicion => "suspicion",
-                ViewChangeReason::Joined => "peer",
-                ViewChangeReason::Abdication => "abdication",
-                ViewChangeReason::Timeout => "timeout",
-            };
+            let reason = reason_name(*reason);
             shared.metrics.view_change(reason);
             tracing::info!(event = "view_change_started", %view, reason, "change to view {view}: {reason}");
         }

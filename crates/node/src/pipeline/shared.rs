@@ -1,6 +1,7 @@
 //! The data that several threads of a node use: the stores, the published status, and the waiting
 //! clients.
 
+use crate::diagnostics::activity::Activity;
 use crate::diagnostics::metrics::Metrics;
 use crate::pipeline::block_holds::BlockHolds;
 use crate::pipeline::channel::lock;
@@ -66,6 +67,7 @@ pub(crate) struct SharedParts {
     pub(crate) me: ReplicaId,
     pub(crate) may_vote: bool,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) activity: Arc<Activity>,
     pub(crate) blocks: BlockStore<RealDisk>,
     pub(crate) state_store: StateStore,
     pub(crate) state: SharedState,
@@ -85,6 +87,7 @@ pub(crate) struct Shared {
     /// (L2).
     pub(crate) may_vote: bool,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) activity: Arc<Activity>,
     pub(crate) blocks: Closable<BlockStore<RealDisk>>,
     pub(crate) state_store: Closable<StateStore>,
     /// The data directory. While it is open, its lock keeps other processes from opening the
@@ -141,6 +144,7 @@ impl Shared {
             me: parts.me,
             may_vote: parts.may_vote,
             metrics: parts.metrics,
+            activity: parts.activity,
             blocks: Closable::new(parts.blocks),
             state_store: Closable::new(parts.state_store),
             directory: Closable::new(parts.directory),

@@ -1,6 +1,7 @@
 //! Opens the data directory and recovers the state that the replica had when it stopped.
 
 use crate::config::FileConfig;
+use crate::diagnostics::activity::Activity;
 use crate::diagnostics::faults::LogDisk;
 use crate::diagnostics::metrics::Metrics;
 use crate::error::NodeError;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 pub(crate) struct Loaded {
     pub(crate) member: LocalMember,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) activity: Arc<Activity>,
     pub(crate) directory: DataDirectory,
     pub(crate) log: SegmentedLog<LogDisk>,
     pub(crate) stores: Stores,
@@ -46,6 +48,7 @@ pub(crate) struct Resume {
 #[derive(Default)]
 pub(crate) struct Previous {
     pub(crate) metrics: Option<Arc<Metrics>>,
+    pub(crate) activity: Option<Arc<Activity>>,
     /// The previous epoch's stores, still open. By reusing them, the node keeps its cache and need
     /// not execute blocks again.
     pub(crate) stores: Option<Stores>,
@@ -117,7 +120,9 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     // The replica is about to act on the records, so later damage to them is no torn tail (D4).
     log.mark_synced()?;
     let resume = Resume { recovered, records: recorded, fetched_parts };
-    Ok(Loaded { member, metrics, directory, log, stores, handovers, transfer, resume })
+    let activity =
+        previous.activity.get_or_insert_with(|| Arc::new(Activity::new(&members, member.me))).clone();
+    Ok(Loaded { member, metrics, activity, directory, log, stores, handovers, transfer, resume })
 }
 
 /// Finds the member that has this node's keys in `members`, the member set of the log's epoch.

@@ -73,10 +73,11 @@ pub(crate) fn start(
     loaded: Loaded,
     peers: PeerNetwork,
 ) -> Result<(Threads, Handles), NodeError> {
-    let Loaded { member, metrics, directory, log, stores, handovers, transfer, resume } = loaded;
+    let Loaded { member, metrics, activity, directory, log, stores, handovers, transfer, resume } = loaded;
     let may_vote = may_vote(&member, &directory);
     let clocks = Clocks::start();
     let (host, first) = start_host(config, &member, &stores.machine, resume, (may_vote, clocks.now()))?;
+    activity.begin(member.trust.members(), &host.status());
     let caps = Caps::new(member.trust.members(), &member.trust.genesis().parameters);
     let shared = Arc::new(Shared::new(SharedParts {
         trust: member.trust,
@@ -84,6 +85,7 @@ pub(crate) fn start(
         me: member.me,
         may_vote,
         metrics,
+        activity,
         blocks: stores.blocks,
         state_store: stores.state,
         state: stores.machine.shared_state(),
