@@ -9,6 +9,7 @@ use crate::ledger_files::LedgerFiles;
 use crate::options::{Global, KeyUse, NodeFile};
 use crate::output::Output;
 use crate::text_files;
+use quorate_client::relay::Relay;
 use quorate_client::{Builder, Client, ClientError, Ed25519Signer, SessionError, TrustRoot};
 use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
@@ -208,8 +209,8 @@ impl Context {
         Ok(context)
     }
 
-    /// Connects a client. If there is no key, the client can only read.
-    pub(crate) async fn client(&self, valid_for: Option<Duration>) -> Result<Client> {
+    /// A builder with the gateways, the TLS settings, the genesis and the key of this command.
+    fn builder(&self) -> Result<Builder> {
         let builder = Client::builder().endpoints(self.endpoints()?).timeout(self.global.timeout);
         let mut builder = self.with_tls(builder)?;
         let is_private = match self.global.genesis.as_deref().and_then(hash) {
@@ -224,11 +225,22 @@ impl Context {
                 Some(is_private)
             }
         };
-        if let Some(valid_for) = valid_for {
-            builder = builder.valid_for(valid_for);
-        }
         if let Some(key) = self.needed_key(is_private)? {
             builder = self.with_session(builder.key(key));
+        }
+        Ok(builder)
+    }
+
+    /// Makes a relay, which needs no gateway to be up if the genesis is a file.
+    pub(crate) async fn relay(&self) -> Result<Relay> {
+        self.builder()?.relay().await.map_err(|error| self.not_connected(error))
+    }
+
+    /// Connects a client. If there is no key, the client can only read.
+    pub(crate) async fn client(&self, valid_for: Option<Duration>) -> Result<Client> {
+        let mut builder = self.builder()?;
+        if let Some(valid_for) = valid_for {
+            builder = builder.valid_for(valid_for);
         }
         let client = builder.connect().await.map_err(|error| self.not_connected(error))?;
         if client.clock_ahead_ms() != 0 {

@@ -1,5 +1,5 @@
-//! Judges a ledger by what its replicas report, for `status`, `health` and `why`. Nothing here
-//! prints.
+//! Judges a ledger by what its replicas report, for `status`, `health`, `why` and the console.
+//! Nothing here prints.
 //!
 //! - `survey` asks the members, and tells silence from refusal.
 //! - `quorum` counts the replicas that vote, and notices if they have computed different results.

@@ -166,12 +166,16 @@ impl Failure {
         format!("{}: {}", self.what.as_deref().unwrap_or(text.what), self.why.as_deref().unwrap_or(text.why))
     }
 
+    /// What happened, why, and how to fix it.
+    pub(crate) fn texts(&self) -> (&str, &str, Vec<String>) {
+        let text = self.code.text();
+        let fix = if self.fix.is_empty() { vec![text.fix.to_owned()] } else { self.fix.clone() };
+        (self.headline(), self.why.as_deref().unwrap_or(text.why), fix)
+    }
+
     /// The failure as the user sees it on stderr.
     pub(crate) fn text(&self, as_json: bool) -> String {
-        let text = self.code.text();
-        let what = self.what.as_deref().unwrap_or(text.what);
-        let why = self.why.as_deref().unwrap_or(text.why);
-        let fix = if self.fix.is_empty() { vec![text.fix.to_owned()] } else { self.fix.clone() };
+        let (text, (what, why, fix)) = (self.code.text(), self.texts());
         if as_json {
             let mut document = json!({
                 "schema": "quorate.error.v1", "code": text.code, "what": what, "why": why, "fix": fix,

@@ -35,6 +35,7 @@ mod checks;
 mod clock;
 mod colour;
 mod commands;
+mod console;
 mod context;
 mod dev_ledger;
 mod diagnosis;

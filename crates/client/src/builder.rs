@@ -4,6 +4,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::gateways::{Api, Certificates, Credentials, Gateway, HANDSHAKE_TIMEOUT, Handshake, Pool, Trust};
 use crate::read::{Freshness, read_keys};
+use crate::relay::Relay;
 use crate::session::{Session, SessionError, Warn};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -248,29 +249,14 @@ impl Builder {
     /// # Panics
     /// If this is called outside of a Tokio runtime.
     pub async fn connect(self) -> Result<Client, ClientError> {
-        let certificates = self.certificates();
-        let trust = self.trust_root(&certificates).await?;
-        let mut endpoints = self.endpoints;
-        if endpoints.is_empty() {
-            endpoints = trust.genesis().members.iter().map(|member| member.api.clone()).collect();
-            endpoints.retain(|api| !api.is_empty());
-        }
-        let private = trust.genesis().registry == RegistryMode::Private;
-        let credentials = self
-            .key
-            .as_ref()
-            .map_or_else(Credentials::default, |key| Credentials::new(key, trust.ledger(), private));
+        let Relay { endpoints, certificates, credentials, trust } = self.relay().await?;
         let gateways: Vec<Gateway> = endpoints
             .iter()
             .map(|one| Gateway::new(one, &certificates, &credentials))
             .collect::<Result<_, _>>()?;
-        if gateways.is_empty() {
-            return Err(ClientError::NoEndpoint);
-        }
-        let handshake = Handshake::with(&gateways, &trust).await?;
+        let handshake = Handshake::with(&gateways, &trust.root()).await?;
         credentials.set_clock_ahead(handshake.clock.ahead_ms);
-        let ledger = trust.ledger();
-        let trust = Trust::new(trust);
+        let ledger = trust.root().ledger();
         for index in handshake.answered {
             // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only if the
             // gateway proves who that epoch's members are.
@@ -299,6 +285,31 @@ impl Builder {
             self.timeout.unwrap_or(DEFAULT_TIMEOUT),
             self.valid_for.unwrap_or(DEFAULT_VALIDITY),
         ))
+    }
+
+    /// Returns a relay with the gateways, the TLS settings and the key of this builder. The key signs
+    /// only access tokens. No gateway is asked, unless the genesis must be fetched.
+    ///
+    /// # Errors
+    /// If the configuration is incomplete, or only the ledger id is known and no gateway sends the
+    /// genesis.
+    pub async fn relay(&self) -> Result<Relay, ClientError> {
+        let certificates = self.certificates();
+        let trust = self.trust_root(&certificates).await?;
+        let mut endpoints = self.endpoints.clone();
+        if endpoints.is_empty() {
+            endpoints = trust.genesis().members.iter().map(|member| member.api.clone()).collect();
+            endpoints.retain(|api| !api.is_empty());
+        }
+        if endpoints.is_empty() {
+            return Err(ClientError::NoEndpoint);
+        }
+        let private = trust.genesis().registry == RegistryMode::Private;
+        let credentials = self
+            .key
+            .as_ref()
+            .map_or_else(Credentials::default, |key| Credentials::new(key, trust.ledger(), private));
+        Ok(Relay { endpoints, certificates, credentials, trust: Trust::new(trust) })
     }
 
     /// Asks the node at `address` for its READY (G3), with the TLS settings of this builder. The node

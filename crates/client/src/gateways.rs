@@ -13,13 +13,12 @@ mod reason;
 mod trust;
 
 pub(crate) use auth::{Api, Credentials};
-#[cfg(test)]
-pub(crate) use clock::Clock;
-pub(crate) use clock::wall_ms;
+pub(crate) use clock::{Clock, wall_ms};
 pub(crate) use connector::Certificates;
 pub(crate) use gateway::{Gateway, Limit, needs_token};
 pub(crate) use handshake::{HANDSHAKE_TIMEOUT, Handshake};
 pub(crate) use hedging::straggler_wait;
 pub(crate) use meter::Meter;
 pub(crate) use pool::{Pool, READ_TIMEOUT};
+pub(crate) use reason::reason;
 pub(crate) use trust::{Trust, epoch_of};

@@ -78,6 +78,7 @@ mod history;
 mod kv;
 pub mod lease;
 mod read;
+pub mod relay;
 mod session;
 mod submit;
 mod writer;

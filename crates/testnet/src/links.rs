@@ -7,6 +7,7 @@
 //! lower index opens that connection.
 
 use crate::layout::Testnet;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -133,6 +134,9 @@ pub(crate) struct Links {
 impl Links {
     /// Opens a socket for each pair of replicas, and starts forwarding packets.
     pub(crate) async fn start(testnet: &Testnet) -> io::Result<Self> {
+        // Each pair needs two sockets, so 31 replicas nearly use up the usual limit of 1,024 files.
+        let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
+        let _ = setrlimit(Resource::RLIMIT_NOFILE, most, most);
         let places = &testnet.node;
         let all = || 0..places.len();
         let directions = all().flat_map(|from| {

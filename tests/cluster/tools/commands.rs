@@ -164,6 +164,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(["rules propose", "rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` cover `app get`.
     run.insert("app get".to_owned());
+    // The tests in start/console.rs cover `console`, and check its document.
+    run.insert("console".to_owned());
     // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());
     // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.

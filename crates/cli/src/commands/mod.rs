@@ -67,6 +67,7 @@ impl Command {
         match self {
             Self::Ledger(command) => command.key_use(),
             Self::Operate(command) => command.key_use(),
+            Self::Start(start::Command::Console(_)) => KeyUse::Reads,
             _ => KeyUse::Signs,
         }
     }

@@ -1,5 +1,6 @@
-//! "Start here": the commands that run a ledger on this machine.
+//! "Start here": the commands that run a ledger on this machine, and show it.
 
+mod console;
 mod dev;
 mod testnet;
 
@@ -20,16 +21,25 @@ pub(crate) enum Command {
     /// Run, stop and resume a ledger on this machine, and inject faults into its replicas and links
     #[command(subcommand, alias = "testnets")]
     Testnet(testnet::Command),
+    /// Serve a web page that shows the ledger and its replicas live, and verifies them in your browser
+    #[command(
+        after_help = "The page is served on 127.0.0.1 only. Its address ends in a secret: whoever has it \
+                      can read the ledger with your key, and disturb a local testnet. --key signs only \
+                      access tokens, never a transaction.\n\nExamples:\n  quorate console\n  quorate \
+                      console --genesis genesis.toml --key client.pem --tls-trust ca.pem"
+    )]
+    Console(console::Console),
 }
 
 /// The documents that these commands write.
-pub(super) const DOCUMENTS: &[&[Document]] = &[testnet::DOCUMENTS];
+pub(super) const DOCUMENTS: &[&[Document]] = &[testnet::DOCUMENTS, console::DOCUMENTS];
 
-/// Call this on the main thread. Both commands start replicas, and the kernel kills a replica when
-/// the thread that started it ends.
+/// Call this on the main thread. `dev` and `testnet` start replicas, and the kernel kills a replica
+/// when the thread that started it ends.
 pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
     match command {
         Command::Dev(options) => dev::run(context, &options),
         Command::Testnet(command) => testnet::run(context, command).map(|()| 0),
+        Command::Console(options) => console::run(context, &options),
     }
 }

@@ -13,16 +13,20 @@ use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::Clocks;
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults, tone_of};
-use crate::diagnosis::survey::Survey;
+use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::failure::Result;
+pub(crate) use links::CONNECT_LIMIT;
 use quorate_client::ErrorCode;
+use quorate_proof::TrustRoot;
 use serde_json::{Value, json};
 use snapshot::{Commits, Snapshot};
+pub(crate) use snapshot::{Round, public_waits};
 use std::time::{Duration, Instant};
+pub(crate) use stopped::{Stopped, stopped_among};
 
 /// Time between the two snapshots that this command compares. The ledger counts as blocked if
 /// transactions are pending but no block is executed between the snapshots.
-const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
+pub(crate) const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(800);
 
 /// The `phase` value for findings about the application. These findings do not change the exit
 /// code, because the ledger itself still works.
@@ -49,31 +53,63 @@ pub(crate) struct Diagnosis {
     pub(crate) lines: Vec<Line>,
     /// The exit code of `quorate why`.
     pub(crate) exit: u8,
+    /// Whether a replica has just started, and still lacks a link.
+    pub(crate) is_connecting: bool,
+}
+
+impl Diagnosis {
+    /// Removes the findings about broken links from the document.
+    pub(crate) fn omit_links(&mut self) {
+        if let Some(findings) = self.document["findings"].as_array_mut() {
+            findings.retain(|finding| finding["phase"] != links::ISOLATED && finding["phase"] != links::LINK);
+        }
+    }
 }
 
 pub(crate) async fn diagnose(context: &Context) -> Result<Diagnosis> {
     let survey = Survey::take_or_no_quorum(context).await?;
     let trust = survey.client.trust();
-    let before = links::snapshot_once_connected(trust.members(), &survey).await;
+    let before = links::round_once_connected(&trust, &survey).await;
     tokio::time::sleep(SNAPSHOT_INTERVAL).await;
     let asked = Instant::now();
-    let mut now = Snapshot::take(trust.members(), &survey).await;
+    let now = Round::take(&survey).await;
     let took = asked.elapsed();
-    now.stopped = stopped::in_testnet(context);
+    Ok(compare(&trust, &survey.roster, &survey.reports, [before, now], stopped::in_testnet(context), took))
+}
+
+/// Diagnoses a ledger from two `rounds` that are about [`SNAPSHOT_INTERVAL`] apart, the earlier one
+/// first. The answers of the later one have arrived within the time `took`.
+pub(crate) fn compare(
+    trust: &TrustRoot,
+    roster: &Roster,
+    reports: &[Report],
+    rounds: [Round; 2],
+    stopped: Stopped,
+    took: Duration,
+) -> Diagnosis {
+    let [before, mut now] = rounds.map(|round| Snapshot::new(trust, roster, reports, round));
+    now.stopped = stopped;
     now.uncertified = now.uncertified_since(&before);
     let commits = now.commits_since(&before);
     let clocks = Clocks::compare(now.statuses(), &trust.genesis().parameters, took);
     let mut findings = now.findings(commits);
     findings.extend(clocks::findings(&clocks));
     let present = now.voting();
+    let is_unknown = now.answered().next().is_none();
     let verdict = match &now.two_results {
+        _ if is_unknown => "no replica answers, so the state of the ledger is unknown".to_owned(),
         Some(results) => format!("nothing commits: {}", results.text()),
         None => verdict(commits, present, now.quorum),
     };
     let document = json!({
         "schema": "quorate.why.v1",
         "ledger": trust.ledger().to_string(),
-        "commits": match commits { Commits::Flow => "flow", Commits::Idle => "idle", Commits::Blocked => "blocked" },
+        "commits": match commits {
+            _ if is_unknown => "unknown",
+            Commits::Flow => "flow",
+            Commits::Idle => "idle",
+            Commits::Blocked => "blocked",
+        },
         "verdict": verdict,
         "present": present,
         "two_results": now.two_results.as_ref().map(TwoResults::document),
@@ -89,7 +125,8 @@ pub(crate) async fn diagnose(context: &Context) -> Result<Diagnosis> {
         _ if findings.iter().any(|finding| finding.phase != APPLICATION) => DEGRADED_EXIT,
         _ => 0,
     };
-    Ok(Diagnosis { document, lines: now.lines(Line::new(tone_of(exit), verdict), &findings), exit })
+    let lines = now.lines(Line::new(tone_of(exit), verdict), &findings);
+    Diagnosis { document, lines, exit, is_connecting: now.is_connecting() }
 }
 
 fn verdict(commits: Commits, present: usize, quorum: usize) -> String {

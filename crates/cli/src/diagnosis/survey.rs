@@ -128,12 +128,9 @@ impl Survey {
         silent.filter_map(|report| report.name.clone()).filter(|name| self.local.contains(name)).collect()
     }
 
-    /// The members that are none of the gateways. A gateway whose member is unknown could be any of
-    /// them, so the list is empty if there are enough of those.
+    /// The members that are none of the gateways.
     pub(crate) fn not_asked(&self) -> Vec<&str> {
-        let absent = self.roster.absent(&self.reports);
-        let unnamed = self.reports.iter().filter(|report| report.name.is_none()).count();
-        if unnamed < absent.len() { absent } else { Vec::new() }
+        self.roster.not_asked(&self.reports)
     }
 
     /// Like [`Voters::verdict`], but admits it if members that this command could not see might make

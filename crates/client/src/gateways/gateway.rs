@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tonic::client::Grpc;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 /// The interval between keep-alive pings. The client also closes a connection if a ping goes
@@ -121,14 +123,23 @@ impl Gateway {
         self.api_on(&self.streams, Some(meter))
     }
 
-    fn api_on(&self, channel: &Channel, meter: Option<&Meter>) -> Api {
-        let channel = Metered {
+    /// The API for messages that stay encoded. `is_bulk` selects the connection for streams.
+    pub(crate) fn raw_api(&self, is_bulk: bool) -> Grpc<InterceptedService<Metered, Credentials>> {
+        let channel = self.metered(if is_bulk { &self.streams } else { &self.channel }, None);
+        Grpc::new(InterceptedService::new(channel, self.credentials.clone()))
+    }
+
+    fn metered(&self, channel: &Channel, meter: Option<&Meter>) -> Metered {
+        Metered {
             channel: channel.clone(),
             meter: meter.cloned(),
             url: self.url.clone(),
             refusal: self.refusal.clone(),
-        };
-        LedgerClient::with_interceptor(channel, self.credentials.clone())
+        }
+    }
+
+    fn api_on(&self, channel: &Channel, meter: Option<&Meter>) -> Api {
+        LedgerClient::with_interceptor(self.metered(channel, meter), self.credentials.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }

@@ -89,6 +89,7 @@ fn kind_of_id(word: &str) -> Option<&'static str> {
             Some("<short key>")
         }
         None if is_hex(word, 64) => Some("<hash>"),
+        None if is_hex(word, 32) => Some("<secret>"),
         None if word.starts_with("qpk1") && word.len() == 62 => Some("<key>"),
         None if word.strip_prefix("dev-").is_some_and(|id| is_hex(id, 8)) => Some("<directory of dev>"),
         _ => None,

@@ -1,11 +1,12 @@
 //! `quorate dev`: runs a temporary network of replicas, and deletes its files on exit.
 
 use crate::colour::{Line, Tone};
+use crate::console::{self, Console};
 use crate::context::{Context, cache_dir};
 use crate::failure::{Failure, Result};
 use crate::governance::raising::ready_with_newest_rules;
 use crate::guarded::{Rest, code, find_program, guarded};
-use crate::options::application;
+use crate::options::{Global, KeyUse, application};
 use crate::output::to_stderr;
 use clap::Args;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
@@ -16,6 +17,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Dev {
@@ -38,6 +40,13 @@ pub(crate) struct Dev {
     /// Once the network is ready, write the path of its directory to FILE
     #[arg(long, value_name = "FILE")]
     pub(crate) ready_file: Option<PathBuf>,
+    /// Serve no web console, and let the replicas talk directly, not over simulated links. A command
+    /// after -- implies this
+    #[arg(long)]
+    pub(crate) no_console: bool,
+    /// Port of the web console. 0 chooses a free port
+    #[arg(long, value_name = "PORT", default_value_t = 0, conflicts_with_all = ["no_console", "command"])]
+    pub(crate) console_port: u16,
     /// Command to run once the network is ready; when the command ends, the network stops
     #[arg(last = true, value_name = "CMD")]
     pub(crate) command: Vec<String>,
@@ -76,14 +85,40 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
     let testnet = create(dir, &plan)?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
-    runtime.block_on(async {
-        let supervisor = Supervisor::start(dir, &testnet, &[], false).await?;
-        match supervisor.serve(session(context, options, dir, &testnet, start)).await {
+    // The supervisor's thread carries the packets of all links, so the console gets its own threads.
+    let has_console = !options.no_console && options.command.is_empty();
+    let threads = has_console.then(|| crate::runtime::new(console::THREADS)).transpose()?;
+    let done = runtime.block_on(async {
+        let supervisor = Supervisor::start(dir, &testnet, &[], has_console).await?;
+        match supervisor.serve(session(context, options, dir, &testnet, threads.as_ref(), start)).await {
             Ok(done) => done,
             Err(Ended::Signal(number)) if number != 2 => Ok(128 + u8::try_from(number).unwrap_or(0)),
             Err(_) => Ok(0),
         }
-    })
+    });
+    if let Some(threads) = threads {
+        threads.shutdown_background();
+    }
+    done
+}
+
+/// Starts the console on `threads`, for the network in `dir`, whichever ledger the user's options name.
+async fn start_console(context: &Context, dir: &Path, port: u16, threads: &Runtime) -> Result<Console> {
+    let global = Global {
+        genesis: Some(dir.join("genesis.toml").display().to_string()),
+        key: Some(dir.join("keys/client.pem")),
+        key_use: KeyUse::Reads,
+        endpoint: Vec::new(),
+        tls_trust: None,
+        tls_identity: None,
+        passphrase_file: None,
+        ..context.global.clone()
+    };
+    let context = Context { global, output: context.output };
+    threads
+        .spawn(async move { console::start(&context, port).await })
+        .await
+        .expect("the console must not panic")
 }
 
 /// Waits until the ledger is ready, then runs `options.command`. Without a command, waits for ever.
@@ -92,11 +127,23 @@ async fn session(
     options: &Dev,
     dir: &Path,
     testnet: &Testnet,
+    console_threads: Option<&Runtime>,
     start: Instant,
 ) -> Result<u8> {
     let client = ready_with_newest_rules(dir, READY_LIMIT).await?;
+    let console = match console_threads {
+        Some(threads) => Some(start_console(context, dir, options.console_port, threads).await?),
+        None => None,
+    };
     if !context.output.quiet {
         announce(context, dir, testnet, client.trust().members().quorums());
+    }
+    if let Some(Console { url, document }) = &console {
+        context.output.note("");
+        context.output.note_line(&Line::new(Tone::Plain, "  console    ").and(Tone::Strong, url));
+        if context.output.is_json() {
+            context.output.event(document, String::new);
+        }
     }
     context.output.note(format!("\nready in {:.1} s", start.elapsed().as_secs_f64()));
     if let Some(path) = &options.ready_file {

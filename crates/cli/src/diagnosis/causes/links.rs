@@ -2,28 +2,32 @@
 
 use super::Finding;
 use super::members::finding;
-use super::snapshot::{Snapshot, index};
+use super::snapshot::{Round, Snapshot, index};
 use crate::diagnosis::survey::Survey;
 use quorate_client::v1;
-use quorate_types::Members;
+use quorate_proof::TrustRoot;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How long peers may need to connect to a replica that has just started. While the replica was
 /// down, its peers increased the delay between connection attempts, so their next attempt may take
 /// a while.
-const CONNECT_LIMIT: Duration = Duration::from_secs(4);
+pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The phases of the findings about a replica without links, and about a single link.
+pub(super) const ISOLATED: &str = "isolated";
+pub(super) const LINK: &str = "link";
 
 /// Collects the status of every member. If a replica has just started, this function first waits
 /// for its peers to connect. Otherwise the diagnosis would mistake the missing connections for a
 /// network fault.
-pub(super) async fn snapshot_once_connected<'n>(members: &'n Members, survey: &Survey) -> Snapshot<'n> {
+pub(super) async fn round_once_connected(trust: &TrustRoot, survey: &Survey) -> Round {
     let start = Instant::now();
     loop {
-        let snapshot = Snapshot::take(members, survey).await;
+        let round = Round::take(survey).await;
+        let snapshot = Snapshot::new(trust, &survey.roster, &survey.reports, round.clone());
         if !snapshot.is_connecting() || start.elapsed() >= CONNECT_LIMIT {
-            return snapshot;
+            return round;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -93,7 +97,7 @@ impl Snapshot<'_> {
         let cause = format!("{name} runs, but no messages pass between it and the others{why}");
         finding(
             member,
-            "isolated",
+            ISOLATED,
             cause,
             format!("check that UDP traffic can reach and leave the peer port of {name}"),
         )
@@ -109,7 +113,7 @@ impl Snapshot<'_> {
             "check the network between {name} and {other}: {name} connects to the peer port of {other} over \
              UDP, and answers must come back"
         );
-        finding(a, "link", cause, action)
+        finding(a, LINK, cause, action)
     }
 
     /// Returns a clause that says why one member cannot connect to another, for the caller to

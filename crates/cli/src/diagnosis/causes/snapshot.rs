@@ -2,11 +2,11 @@
 //! from them.
 
 use crate::diagnosis::quorum::{Answered, TwoResults, Voters};
-use crate::diagnosis::survey::Survey;
+use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::failure::is_silence;
 use futures_util::future::{join, join_all};
 use quorate_client::v1;
-use quorate_types::Members;
+use quorate_proof::TrustRoot;
 use std::collections::BTreeMap;
 
 /// A link counts as broken after this many milliseconds without a message. Replicas send messages
@@ -47,12 +47,19 @@ pub(super) struct Snapshot<'n> {
     pub(super) stopped: BTreeMap<String, (String, String)>,
 }
 
-impl<'n> Snapshot<'n> {
-    pub(super) async fn take(members: &'n Members, survey: &Survey) -> Self {
-        let names: Vec<&str> = members.iter().map(|(_, member)| member.name.as_str()).collect();
+/// What each gateway answered when it was asked what it waits for.
+#[derive(Clone)]
+pub(crate) struct Round {
+    /// The address and the answer of each gateway.
+    pub(crate) answers: Vec<(String, Result<v1::Waits, String>)>,
+    /// Why a gateway gave only its public status, if one did.
+    pub(crate) withheld: Option<String>,
+}
+
+impl Round {
+    pub(super) async fn take(survey: &Survey) -> Self {
         let asked = join_all(survey.clients().map(|client| join(client.waits(), client.status()))).await;
-        let mut answers: Vec<Option<Result<v1::Waits, String>>> = vec![None; names.len()];
-        let (mut errors, mut withheld) = (BTreeMap::new(), None);
+        let (mut answers, mut withheld) = (Vec::new(), None);
         for ((endpoint, waits), (_, status)) in asked.into_iter().flat_map(|(a, b)| a.into_iter().zip(b)) {
             let waits = match (waits, status) {
                 (Err(why), Ok(status)) if !is_silence(&why) => {
@@ -61,8 +68,22 @@ impl<'n> Snapshot<'n> {
                 }
                 (waits, _) => waits,
             };
+            answers.push((endpoint, waits));
+        }
+        Self { answers, withheld }
+    }
+}
+
+impl<'n> Snapshot<'n> {
+    /// Sorts the answers of `round` by member. `reports` say which member each gateway is.
+    pub(super) fn new(trust: &'n TrustRoot, roster: &Roster, reports: &[Report], round: Round) -> Self {
+        let members = trust.members();
+        let names: Vec<&str> = members.iter().map(|(_, member)| member.name.as_str()).collect();
+        let mut answers: Vec<Option<Result<v1::Waits, String>>> = vec![None; names.len()];
+        let mut errors = BTreeMap::new();
+        for (endpoint, waits) in round.answers {
             let status = waits.clone().map(|waits| waits.status.unwrap_or_default());
-            match survey.roster.report((endpoint.clone(), status)).answer {
+            match roster.report((endpoint.clone(), status)).answer {
                 Ok(status) => {
                     // A replica that has missed the end of an epoch still reports its former index.
                     let Some(at) = names.iter().position(|name| *name == status.node) else { continue };
@@ -72,11 +93,11 @@ impl<'n> Snapshot<'n> {
                 Err(why) => _ = errors.insert(endpoint, why),
             }
         }
-        let not_asked = survey.not_asked();
+        let not_asked = roster.not_asked(reports);
         for (name, answer) in names.iter().zip(&mut answers).filter(|(_, answer)| answer.is_none()) {
             // A member without a known address gets the errors of all gateways without a known member.
             let errors_of = |name: Option<&str>| -> Vec<String> {
-                let reports = survey.reports.iter().filter(|report| report.name.as_deref() == name);
+                let reports = reports.iter().filter(|report| report.name.as_deref() == name);
                 let why = reports.filter_map(|report| {
                     let why = errors.get(&report.endpoint).or(report.answer.as_ref().err())?;
                     Some(format!("{}: {why}", report.endpoint))
@@ -90,9 +111,9 @@ impl<'n> Snapshot<'n> {
         let mut snapshot = Self {
             names,
             quorum: members.quorums().strong(),
-            window: survey.client.trust().genesis().parameters.window,
+            window: trust.genesis().parameters.window,
             answers,
-            withheld,
+            withheld: round.withheld,
             two_results: None,
             uncertified: None,
             stopped: BTreeMap::new(),
@@ -214,7 +235,7 @@ impl<'n> Snapshot<'n> {
 }
 
 /// As much of what a replica waits for as its public `status` shows.
-pub(super) fn public_waits(status: v1::Status) -> v1::Waits {
+pub(crate) fn public_waits(status: v1::Status) -> v1::Waits {
     let link = |peer: &v1::PeerStatus| v1::LinkState {
         member: peer.member,
         connected: peer.connected,

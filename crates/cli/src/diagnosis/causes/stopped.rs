@@ -6,19 +6,25 @@ use quorate_testnet::control::{self, NodeState, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Returns why each stopped replica is down and how to fix it, keyed by replica name. Empty if the
-/// command does not talk to a local testnet.
-pub(super) fn in_testnet(context: &Context) -> BTreeMap<String, (String, String)> {
+/// Why each stopped replica is down and how to fix it, keyed by replica name.
+pub(crate) type Stopped = BTreeMap<String, (String, String)>;
+
+/// Empty if the command does not talk to a local testnet.
+pub(super) fn in_testnet(context: &Context) -> Stopped {
     let dir = context.whole_network();
     let asked = dir.and_then(|dir| Some((control::ask(&dir, &Request::Status).ok()?, dir)));
-    let Some((reply, dir)) = asked else { return BTreeMap::new() };
-    let stopped = reply.nodes.into_iter().enumerate().filter_map(|(index, node)| {
+    asked.map(|(reply, dir)| stopped_among(&dir, &reply.nodes)).unwrap_or_default()
+}
+
+/// `nodes` are the replicas of the testnet in `dir`, as its supervisor reports them.
+pub(crate) fn stopped_among(dir: &Path, nodes: &[NodeState]) -> Stopped {
+    let stopped = nodes.iter().enumerate().filter_map(|(index, node)| {
         let cause_and_action = match node.state.as_str() {
             "paused" => (format!("{} is paused", node.name), format!("quorate testnet resume {index}")),
-            "down" => down(&dir, index, &node),
+            "down" => down(dir, index, node),
             _ => return None,
         };
-        Some((node.name, cause_and_action))
+        Some((node.name.clone(), cause_and_action))
     });
     stopped.collect()
 }

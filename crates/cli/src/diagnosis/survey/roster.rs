@@ -35,7 +35,7 @@ fn agreed<T: PartialEq>(claims: &[T], needed: usize) -> Option<&T> {
 impl Roster {
     /// `lists` are the gateways' lists of members. The command connects to an address in them only if
     /// f + 1 lists have it. A change is merely shown, so it also counts if fewer answered and all agree.
-    pub(super) fn new(
+    pub(crate) fn new(
         trust: &TrustRoot,
         lists: impl Iterator<Item = v1::Members>,
         local: &[NodeAddress],
@@ -76,17 +76,20 @@ impl Roster {
             true => Ok(status),
             false => Err(format!("it serves another ledger, {}", hex::encode(&status.ledger_id))),
         });
-        let at_address = || {
-            let mut known = self.later.iter().chain(&self.first);
-            known.find(|(_, api)| is_same_address(api, &endpoint)).map(|(name, _)| name.clone())
-        };
-        let name = answer.as_ref().map_or_else(|_| at_address(), |status| Some(status.node.clone()));
+        let name =
+            answer.as_ref().map_or_else(|_| self.name_at(&endpoint), |status| Some(status.node.clone()));
         Report { endpoint, name, answer }
+    }
+
+    /// The member whose client API is at `endpoint`.
+    pub(crate) fn name_at(&self, endpoint: &str) -> Option<String> {
+        let mut known = self.later.iter().chain(&self.first);
+        known.find(|(_, api)| is_same_address(api, endpoint)).map(|(name, _)| name.clone())
     }
 
     /// The addresses of the members that have joined or moved, and are missing from `reports`. If the
     /// user has chosen fewer gateways than the ledger began with, the user wants only those.
-    pub(super) fn missed(&self, reports: &[Report], is_chosen: bool) -> Vec<&str> {
+    pub(crate) fn missed(&self, reports: &[Report], is_chosen: bool) -> Vec<&str> {
         if is_chosen && reports.len() < self.founders {
             return Vec::new();
         }
@@ -110,7 +113,7 @@ impl Roster {
     }
 
     /// Whether `report` is the silence of a former member.
-    pub(super) fn has_left(&self, report: &Report) -> bool {
+    pub(crate) fn has_left(&self, report: &Report) -> bool {
         report.answer.is_err() && report.name.as_ref().is_some_and(|name| !self.members.contains(name))
     }
 
@@ -120,8 +123,16 @@ impl Roster {
         self.members.iter().map(String::as_str).filter(is_absent).collect()
     }
 
+    /// The members that are none of the gateways in `reports`. A gateway whose member is unknown could
+    /// be any of them, so the list is empty if there are enough of those.
+    pub(crate) fn not_asked(&self, reports: &[Report]) -> Vec<&str> {
+        let absent = self.absent(reports);
+        let unnamed = reports.iter().filter(|report| report.name.is_none()).count();
+        if unnamed < absent.len() { absent } else { Vec::new() }
+    }
+
     /// If only one gateway lacks a name and only one member a gateway, they belong together.
-    pub(super) fn name_the_last(&self, reports: &mut [Report]) {
+    pub(crate) fn name_the_last(&self, reports: &mut [Report]) {
         let absent = self.absent(reports);
         let mut unnamed: Vec<&mut Report> =
             reports.iter_mut().filter(|report| report.name.is_none()).collect();

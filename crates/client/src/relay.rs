@@ -1,0 +1,185 @@
+//! Raw calls to single gateways, for a program that relays the calls of another client.
+//!
+//! A relay has the TLS settings and the access tokens of a client. It checks no answer: that is left
+//! to whoever made the call. Unlike a client, it needs no gateway to be up.
+
+use crate::error::ClientError;
+use crate::gateways::{Certificates, Clock, Credentials, Gateway, Trust, needs_token, reason};
+use bytes::{Buf, BufMut, Bytes};
+use futures_util::stream::{self, BoxStream, StreamExt};
+use quorate_proof::TrustRoot;
+use std::error::Error;
+use std::sync::Arc;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::{GrpcMethod, Request, Status};
+
+/// The largest answer of a gateway.
+pub const MAX_ANSWER_BYTES: usize = quorate_api::MAX_MESSAGE_BYTES;
+/// The name of the gRPC service.
+pub const SERVICE: &str = "quorate.v1.Ledger";
+/// The largest answer with handovers that a relay decodes.
+const MAX_HANDOVERS_BYTES: usize = 4 * 1024 * 1024;
+/// How much of a gateway's error message is kept.
+const MAX_MESSAGE_CHARS: usize = 1_000;
+
+/// What the calls to all gateways of a ledger share. Create it with [`crate::Builder::relay`].
+#[derive(Debug)]
+pub struct Relay {
+    pub(crate) endpoints: Vec<String>,
+    pub(crate) certificates: Arc<Certificates>,
+    pub(crate) credentials: Credentials,
+    pub(crate) trust: Trust,
+}
+
+impl Relay {
+    /// The addresses that the builder was given, or else those in the genesis.
+    pub fn endpoints(&self) -> &[String] {
+        &self.endpoints
+    }
+
+    /// The genesis, and the members that [`Relay::learn`] has proven.
+    pub fn trust(&self) -> Arc<TrustRoot> {
+        self.trust.root()
+    }
+
+    /// The way to the gateway at `address`. A connection opens with the first call.
+    ///
+    /// # Errors
+    /// If the address is malformed, or needs TLS and no certificate is trusted.
+    ///
+    /// # Panics
+    /// If this is called outside of a Tokio runtime.
+    pub fn route(&self, address: &str) -> Result<Route, ClientError> {
+        Gateway::new(address, &self.certificates, &self.credentials).map(Route)
+    }
+
+    /// Asks a gateway to prove the members of the epochs up to `epoch`. Without a valid proof,
+    /// nothing changes.
+    pub async fn learn(&self, route: &Route, epoch: u64) {
+        self.trust.learn(&mut route.0.api().max_decoding_message_size(MAX_HANDOVERS_BYTES), epoch).await;
+    }
+
+    /// Dates access tokens by the clocks that gateways report, in Unix milliseconds, within the
+    /// same limits as a client does.
+    pub fn follow_clocks(&self, clocks: impl Iterator<Item = u64>) {
+        if let Ok(clock) = Clock::measure(clocks, self.trust().members().quorums().strong()) {
+            self.credentials.set_clock_ahead(clock.ahead_ms);
+        }
+    }
+}
+
+/// The connections to one gateway. Calls have no time limit; drop one to end it.
+#[derive(Clone, Debug)]
+pub struct Route(Gateway);
+
+impl Route {
+    /// The gateway's address, with its scheme.
+    pub fn url(&self) -> &str {
+        &self.0.url
+    }
+
+    /// Calls `method`, such as `GetStatus`, with an encoded request, and returns the encoded answer.
+    /// These calls have a connection of their own, so they never queue behind those of
+    /// [`Route::stream`].
+    ///
+    /// # Errors
+    /// As for [`Route::stream`].
+    pub async fn ask(
+        &self,
+        method: &'static str,
+        request: Bytes,
+        most_bytes: usize,
+    ) -> Result<Bytes, Status> {
+        Ok(self.open(method, request, most_bytes, false).await?.0)
+    }
+
+    /// Calls `method` with an encoded request. Returns the encoded answers once the first is there.
+    ///
+    /// # Errors
+    /// If the call fails, or an answer has more than `most_bytes`. The status has only a code and a
+    /// short message. A failure of the connection has the code `UNAVAILABLE`.
+    pub async fn stream(
+        &self,
+        method: &'static str,
+        request: Bytes,
+        most_bytes: usize,
+    ) -> Result<BoxStream<'static, Result<Bytes, Status>>, Status> {
+        let (first, rest) = self.open(method, request, most_bytes, true).await?;
+        let url = self.0.url.clone();
+        let rest = rest.map(move |answer| answer.map_err(|status| bare(&url, &status)));
+        Ok(stream::iter([Ok(first)]).chain(rest).boxed())
+    }
+
+    /// Repeats the call with an access token if the ledger turns out to have become private.
+    async fn open(
+        &self,
+        method: &'static str,
+        request: Bytes,
+        most_bytes: usize,
+        is_bulk: bool,
+    ) -> Result<(Bytes, tonic::Streaming<Bytes>), Status> {
+        let path = format!("/{SERVICE}/{method}");
+        loop {
+            let had_token = self.0.credentials.are_sent();
+            let call = async {
+                let path = path.parse().map_err(|_| Status::unimplemented("there is no such method"))?;
+                let mut grpc = self.0.raw_api(is_bulk).max_decoding_message_size(most_bytes);
+                grpc.ready().await?;
+                let mut request = Request::new(request.clone());
+                request.extensions_mut().insert(GrpcMethod::new(SERVICE, method));
+                // A call with one answer is the same on the wire as a stream of one.
+                let mut answers = grpc.server_streaming(request, path, Encoded).await?.into_inner();
+                let first = answers.message().await?;
+                Ok((first.ok_or_else(|| Status::unavailable("the call ended with no answer"))?, answers))
+            };
+            match call.await {
+                Err(status) if !had_token && needs_token(&status) && self.0.credentials.send() => {}
+                answer => return answer.map_err(|status| bare(&self.0.url, &status)),
+            }
+        }
+    }
+}
+
+/// `status` without the headers and details that the gateway at `url` has added.
+fn bare(url: &str, status: &Status) -> Status {
+    let code = if status.source().is_some() { tonic::Code::Unavailable } else { status.code() };
+    Status::new(code, reason(url, status).chars().take(MAX_MESSAGE_CHARS).collect::<String>())
+}
+
+/// A gRPC codec that leaves messages encoded.
+#[derive(Clone, Copy, Debug)]
+pub struct Encoded;
+
+impl Codec for Encoded {
+    type Encode = Bytes;
+    type Decode = Bytes;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl Encoder for Encoded {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn encode(&mut self, message: Bytes, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        buffer.put_slice(&message);
+        Ok(())
+    }
+}
+
+impl Decoder for Encoded {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+}
