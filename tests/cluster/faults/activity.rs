@@ -101,6 +101,9 @@ fn replicas_record_the_votes_of_a_block_and_the_change_from_a_killed_primary() {
         }
         // The new view has proposed the first block again, which must leave no trace in its votes.
         let last_view = events.iter().rfind(|event| event.kind == "new-view").unwrap().view;
+        let at =
+            |kind| events.iter().position(|event| event.view == last_view && event.kind == kind).unwrap();
+        assert!(at("new-view") < at("view-active"), "node{node}");
         let again = [last_view.to_be_bytes(), first.to_be_bytes()].concat();
         assert!(!votes.iter().any(|vote| vote.statement[..vote.statement.len() - 32].ends_with(&again)));
     }

@@ -8,7 +8,6 @@
 pub(crate) mod events;
 pub(crate) mod votes;
 
-use crate::pipeline::channel::lock;
 use events::{Event, Events};
 use quorate_crypto::CheckedMessage;
 use quorate_pbft::{Effect, ReplicaStatus};
@@ -16,7 +15,7 @@ use quorate_types::{
     Epoch, Members, Message, NewView, Notice, ReplicaId, Seq, SignedStatement, Statement, Suspicion, View,
 };
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use votes::{Vote, Votes};
 
@@ -69,13 +68,17 @@ impl Activity {
         Self { run: RandomState::new().hash_one(me), start: Instant::now(), record: Mutex::new(record) }
     }
 
+    fn record(&self) -> MutexGuard<'_, Record> {
+        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn now_us(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Call this whenever the replica starts, for a new epoch too, before it sends anything.
     pub(crate) fn begin(&self, members: &Members, status: &ReplicaStatus) {
-        let mut record = lock(&self.record);
+        let mut record = self.record();
         if members.epoch() != record.members.epoch() {
             record.votes.forget_unexecuted();
         }
@@ -103,7 +106,7 @@ impl Activity {
     /// Call this after the core has handled an input, and before its effects are performed. Only then
     /// is it known whether a NEW-VIEW for a distant view was real.
     pub(crate) fn handled(&self, received: Option<Received>, status: &ReplicaStatus) {
-        let mut record = lock(&self.record);
+        let mut record = self.record();
         record.view = status.view;
         if let Some(received) = received {
             record.receive(received);
@@ -115,7 +118,7 @@ impl Activity {
     pub(crate) fn performed(&self, effect: &Effect) {
         let message = match effect {
             Effect::Send { message, .. } | Effect::Broadcast(message) => message,
-            Effect::Report(report) => return lock(&self.record).events.report(report, self.now_us()),
+            Effect::Report(report) => return self.record().events.report(report, self.now_us()),
             _ => return,
         };
         let signed = match message {
@@ -125,7 +128,7 @@ impl Activity {
             Message::NewView(new_view) => &new_view.statement,
             _ => return,
         };
-        let (at_us, mut record) = (self.now_us(), lock(&self.record));
+        let (at_us, mut record) = (self.now_us(), self.record());
         match message {
             // The replica also passes on the messages of others.
             _ if signed.signer != record.me => {}
@@ -137,7 +140,7 @@ impl Activity {
     /// Copies the events with an index above `after`, and the votes of `slot`.
     pub(crate) fn excerpt(&self, after: u64, slot: Seq) -> Excerpt {
         let (events, mut votes) = {
-            let record = lock(&self.record);
+            let record = self.record();
             (record.events.after(after), record.votes.of(slot).to_vec())
         };
         votes.sort_by_key(|vote| vote.at_us);

@@ -84,7 +84,7 @@ impl Events {
     pub(super) fn follow(&mut self, status: &ReplicaStatus, now_us: impl FnOnce() -> u64) {
         self.view = status.view;
         if self.is_starting && status.active && status.phase == Phase::Normal {
-            self.report(&Report::ViewActive { view: status.view, primary: status.primary }, now_us());
+            self.enter(status.view, status.primary, now_us());
         }
     }
 
@@ -122,7 +122,15 @@ impl Events {
                 signed: Some(Arc::new(signed.clone())),
                 ..event
             });
+            if signed.signer == self.me && signed.statement.kind() == StatementKind::NewView {
+                self.enter(view, self.me, at_us);
+            }
         }
+    }
+
+    fn enter(&mut self, view: View, primary: ReplicaId, at_us: u64) {
+        self.push_once(self.event("view-active", view, self.me, at_us));
+        (self.primary, self.is_starting) = (primary, false);
     }
 
     /// Records the suspicion in a peer's STATUS, unless it only repeats the previous one.
@@ -150,11 +158,9 @@ impl Events {
                 self.leaving = Some((*view, reason_name(*reason)));
                 return;
             }
-            Report::ViewActive { view, primary } => {
-                self.push_once(own("view-active", *view));
-                (self.primary, self.is_starting) = (*primary, false);
-                return;
-            }
+            // A new primary reports its view just before it sends the NEW-VIEW, which should come first.
+            Report::ViewActive { primary, .. } if *primary == self.me => return,
+            Report::ViewActive { view, primary } => return self.enter(*view, *primary, at_us),
             Report::Suspects { view, suspicion } => {
                 return self.push(Event { reason: suspicion_name(*suspicion), ..own("suspicion", *view) });
             }
