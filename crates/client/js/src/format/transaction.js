@@ -1,7 +1,7 @@
 // Transactions, as their senders sign them.
 
 import { InputError, LayoutError } from "../errors.js";
-import { concat, isBytes, utf8 } from "./bytes.js";
+import { asBytes, concat, isBytes, utf8 } from "./bytes.js";
 import { Reader, long, short, tag, u64 } from "./layout.js";
 import { exactly, present } from "./message.js";
 import { sha256 } from "./sha256.js";
@@ -92,6 +92,20 @@ export class SignedTransaction {
     );
     const fields = { ledger: ledgerId, sender, session, number, validUntilMs, app, payload };
     return new SignedTransaction(new Transaction(fields), signature);
+  }
+
+  /**
+   * Loads what `toBytes` has saved.
+   * @param {Uint8Array} bytes
+   */
+  static fromBytes(bytes) {
+    const copy = asBytes(bytes, "the transaction");
+    return new SignedTransaction(Transaction.fromSignedBytes(copy.subarray(0, -64)), copy.subarray(-64));
+  }
+
+  /** The signed bytes, followed by the signature. */
+  toBytes() {
+    return concat(this.transaction.signedBytes(), this.signature);
   }
 
   toMessage() {

@@ -1,0 +1,97 @@
+// Checks the options of `connect`, and finds the genesis.
+import { GenesisError, InputError, ProofError } from "../errors.js";
+import { equal, fromHex, isBytes, quoted } from "../format/bytes.js";
+import { Genesis, parseGenesis } from "../format/genesis.js";
+import { Trust } from "../proof/trust.js";
+import { Scope } from "../wire/waiting.js";
+import { grpcWeb } from "../wire/web.js";
+import { Access } from "./access.js";
+import { checkSigner } from "./client.js";
+import { Core, addGateway, asDuration, blame } from "./core.js";
+import { TimeUp, firstValid } from "./hedging.js";
+
+/** @import { Signer } from "../format/keys.js" */
+/** @import { Transport } from "../wire/grpc.js" */
+/** @import { FalseAnswer, Parts } from "./core.js" */
+/** @import { Gateway } from "./gateway.js" */
+/** @import { Sessions } from "./session.js" */
+/**
+ * @typedef {object} ConnectOptions
+ * @property {string | Uint8Array | Genesis} genesis The contents of `genesis.toml`, or the ledger id. With the id, a
+ *   gateway must be up to send the genesis.
+ * @property {string | readonly string[]} [endpoints] The gateways; by default those in the genesis.
+ * @property {Signer} [key] Without it, the client can only read, and only a ledger that is not private.
+ * @property {Sessions} [sessions] A durable store. By default each client begins a new session, in memory.
+ * @property {Transport} [transport]
+ * @property {(found: FalseAnswer) => void} [onFalseAnswer] Called for every answer that is provably false.
+ * @property {number} [timeoutMs] For each call; by default 10 s.
+ * @property {number} [validForMs] How long a transaction stays valid after it is signed; by default 60 s.
+ * @property {AbortSignal} [signal] Aborts `connect` itself.
+ */
+
+/**
+ * The arguments for a client's constructor.
+ * @param {ConnectOptions} options
+ * @returns {Promise<[Core, Signer | undefined, import("./sender.js").Settings]>}
+ */
+export async function prepare(options) {
+  const { genesis: given, endpoints, key, sessions, onFalseAnswer, signal, ...rest } = options ?? {};
+  const { transport = grpcWeb(), timeoutMs = 10_000, validForMs = 60_000, ...unknown } = rest;
+  for (const name of Object.keys(unknown)) {
+    throw new InputError(name === "tls" ? "`tls` works only in Node.js" : `connect has no option ${quoted(name)}`);
+  }
+  if (key !== undefined) checkSigner(key);
+  asDuration(timeoutMs, "timeoutMs");
+  if (asDuration(validForMs, "validForMs") === 0) throw new InputError("validForMs must be more than 0");
+  for (const [name, value] of Object.entries({ sessions, onFalseAnswer })) {
+    if (value !== undefined && typeof value !== "function") throw new InputError(`${name} must be a function`);
+  }
+  const pinned = await pin(given);
+  const isId = isBytes(pinned);
+  const addresses = [endpoints ?? (isId ? [] : pinned.members.map((one) => one.api).filter(Boolean))].flat();
+  if (addresses.length === 0) throw new InputError("there is no gateway to connect to: pass `endpoints`");
+  /** @type {Parts} */
+  const parts = {
+    transport,
+    access: new Access(isId ? pinned : pinned.id, key),
+    gateways: [],
+    timeoutMs,
+    onFalseAnswer,
+  };
+  for (const address of addresses) addGateway(parts, address);
+  const genesis = isId ? await fetchGenesis(parts, pinned, signal) : pinned;
+  parts.access.isNeeded ||= genesis.registry === "private";
+  return [new Core(Trust.of(genesis), parts), key, { sessions, validForMs }];
+}
+
+/** A genesis, or a ledger id. @param {ConnectOptions["genesis"]} given */
+async function pin(given) {
+  if (given instanceof Genesis) return given;
+  if (isBytes(given) && given.length === 32) return new Uint8Array(given);
+  if (typeof given === "string" && /^[\da-f]{64}$/i.test(given.trim())) return fromHex(given.trim());
+  if (isBytes(given) || (typeof given === "string" && given.includes("\n"))) return parseGenesis(given);
+  throw new InputError("`genesis` must be the contents of genesis.toml, or the ledger id in 64 hexadecimal digits");
+}
+
+/** @param {Parts} parts @param {Uint8Array} id @param {AbortSignal | undefined} outer */
+async function fetchGenesis(parts, id, outer) {
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function ask(gateway, signal) {
+    const answer = await gateway.call("GetGenesis", {}, signal);
+    const genesis = await parseGenesis(answer.text).catch((error) => {
+      if (!(error instanceof GenesisError)) throw error;
+    });
+    if (genesis && equal(genesis.id, id)) return genesis;
+    const cause = new ProofError(`its genesis is ${genesis ? "of another ledger" : "not valid"}`, "ledger");
+    throw blame(parts, gateway, "GetGenesis", answer, cause);
+  }
+  const scope = new Scope(outer).limit(parts.timeoutMs, () => new TimeUp());
+  try {
+    return await firstValid({ gateways: parts.gateways, faults: parts.gateways.length }, ask, scope.signal);
+  } catch (error) {
+    for (const gateway of parts.gateways) gateway.close();
+    throw error;
+  } finally {
+    scope.end();
+  }
+}

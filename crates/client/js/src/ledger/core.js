@@ -1,0 +1,190 @@
+// What all calls of a client share: the gateways, the trust root, the clock, and the rules for asking.
+import { ClientError, InputError, ProofError } from "../errors.js";
+import { Handover } from "../format/header.js";
+import { Scope } from "../wire/waiting.js";
+import { Clock } from "./clock.js";
+import { Gateway } from "./gateway.js";
+import { TimeUp, firstValid, honestFirst } from "./hedging.js";
+import { ReadIndex } from "./marks.js";
+
+/** @import { Header } from "../format/header.js" */
+/** @import { Trust } from "../proof/trust.js" */
+/** @import { Transport } from "../wire/grpc.js" */
+/** @import { Access } from "./access.js" */
+/** @import { Answer, Method, Request } from "./gateway.js" */
+/** @import { Hedging } from "./hedging.js" */
+/**
+ * @typedef {object} CallOptions
+ * @property {AbortSignal} [signal]
+ * @property {number} [timeoutMs] By default the client's. It may be `Infinity`.
+ */
+/**
+ * An answer that is provably false.
+ * @typedef {object} FalseAnswer
+ * @property {{ index: number, address: string }} gateway
+ * @property {Method} method
+ * @property {string} check The check that it failed, as a sentence.
+ * @property {unknown} answer The decoded message.
+ */
+/**
+ * @typedef {object} Parts
+ * @property {Transport} transport
+ * @property {Access} access
+ * @property {Gateway[]} gateways
+ * @property {number} timeoutMs
+ * @property {(found: FalseAnswer) => void} [onFalseAnswer]
+ */
+
+/** @param {unknown} ms @param {string} what */
+export function asDuration(ms, what) {
+  if (typeof ms === "number" && ms >= 0) return ms;
+  throw new InputError(`${what} must be a number of milliseconds, 0 or more, not ${String(ms)}`);
+}
+
+/** Returns the gateway at `address`, which it adds unless it is known. @param {Parts} parts @param {string} address */
+export function addGateway({ gateways, transport, access }, address) {
+  const channel = transport.open(address);
+  const known = gateways.find((one) => one.address === channel.address);
+  if (!known) gateways.push(new Gateway(gateways.length, channel, access, transport.maxWaitMs ?? Infinity));
+  return known ?? gateways[gateways.length - 1];
+}
+
+/** Records a false answer, and returns an error that names the gateway. */
+export function blame(
+  /** @type {Pick<Parts, "onFalseAnswer">} */ { onFalseAnswer },
+  /** @type {Gateway} */ gateway,
+  /** @type {Method} */ method,
+  /** @type {unknown} */ answer,
+  /** @type {ProofError} */ cause,
+) {
+  const { index, address } = gateway;
+  gateway.falseAnswers++;
+  // An error of the listener is reported as uncaught, and does not disturb the call.
+  queueMicrotask(() => onFalseAnswer?.({ gateway: { index, address }, method, check: cause.message, answer }));
+  return new ProofError(`${address}: ${cause.message}`, cause.step, { cause });
+}
+
+export class Core {
+  /** The highest block that this client has verified. */
+  height = 0n;
+  clock = new Clock(this);
+  readIndex = new ReadIndex(this);
+  #lifetime = new Scope();
+  /** Aborted when the client is closed. */
+  closed = this.#lifetime.signal;
+
+  /** @param {Trust} trust @param {Parts} parts */
+  constructor(trust, parts) {
+    this.trust = trust;
+    this.transport = parts.transport;
+    this.access = parts.access;
+    this.gateways = parts.gateways;
+    this.timeoutMs = parts.timeoutMs;
+    this.onFalseAnswer = parts.onFalseAnswer;
+    this.access.now = () => this.clock.synchronized().then(() => this.clock.now(), Date.now);
+  }
+
+  get faults() {
+    return this.trust.members.faults;
+  }
+
+  close() {
+    this.#lifetime.abort(new ClientError("the client was closed"));
+    for (const gateway of this.gateways) gateway.close();
+  }
+
+  /** @param {number} index */
+  gateway(index) {
+    if (Number.isInteger(index) && this.gateways[index]) return this.gateways[index];
+    throw new InputError(`there is no gateway ${index}: the indexes are 0 to ${this.gateways.length - 1}`);
+  }
+
+  honestFirst() {
+    return honestFirst(this.gateways);
+  }
+
+  /** Notes a header that a certificate has proven. @param {Header} header */
+  observe(header) {
+    if (header.height > this.height) this.height = header.height;
+    this.clock.observe(header.timeMs);
+  }
+
+  /**
+   * Runs `work` with a signal that is aborted by the caller, by `close`, with a `TimeUp`, or when `work` has ended.
+   * @template T
+   * @param {CallOptions} options
+   * @param {(signal: AbortSignal) => Promise<T>} work
+   * @returns {Promise<T>}
+   */
+  async within({ signal, timeoutMs = this.timeoutMs }, work) {
+    asDuration(timeoutMs, "timeoutMs");
+    if (signal !== undefined && !signal?.addEventListener) throw new InputError("signal must be an AbortSignal");
+    const scope = new Scope(signal, this.closed).limit(timeoutMs, () => new TimeUp(`no answer within ${timeoutMs} ms`));
+    try {
+      return await work(scope.signal);
+    } finally {
+      scope.end();
+    }
+  }
+
+  /**
+   * Asks one gateway after another, until `ask` throws neither `NoAnswerError` nor `ProofError`.
+   * @template T
+   * @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask
+   * @param {AbortSignal} signal
+   * @param {Hedging} [hedging]
+   */
+  firstValid(ask, signal, hedging) {
+    return firstValid(this, ask, signal, hedging);
+  }
+
+  /**
+   * Calls a gateway, and returns what `check` makes of the answer.
+   * @template {Method} M
+   * @template T
+   * @param {Gateway} gateway
+   * @param {M} method
+   * @param {Request<M>} request
+   * @param {AbortSignal} signal
+   * @param {(answer: Answer<M>) => T | Promise<T>} check
+   */
+  async ask(gateway, method, request, signal, check) {
+    return this.judge(gateway, method, await gateway.call(method, request, signal), check);
+  }
+
+  /**
+   * Returns what `check` makes of an answer. If it throws a `ProofError`, the answer counts as false.
+   * @template A, T
+   * @param {Gateway} gateway
+   * @param {Method} method
+   * @param {A} answer
+   * @param {(answer: A) => T | Promise<T>} check
+   * @returns {Promise<T>}
+   */
+  async judge(gateway, method, answer, check) {
+    try {
+      return await check(answer);
+    } catch (error) {
+      throw error instanceof ProofError ? blame(this, gateway, method, answer, error) : error;
+    }
+  }
+
+  /**
+   * Follows the handovers up to `epoch`. If the gateway does not prove them, this throws a `NoAnswerError`: the answer
+   * that names the epoch cannot be checked, but may be true.
+   * @param {Gateway} gateway
+   * @param {bigint | undefined} epoch
+   * @param {AbortSignal} signal
+   */
+  async learn(gateway, epoch, signal) {
+    for (let trust = this.trust; epoch !== undefined && epoch > trust.epoch; trust = this.trust) {
+      await this.ask(gateway, "GetHandovers", { fromEpoch: trust.epoch }, signal, async ({ handovers }) => {
+        const followed = await trust.follow(handovers.map(Handover.fromMessage));
+        if (followed.epoch > this.trust.epoch) this.trust = followed;
+      }).catch((error) => {
+        if (!(error instanceof ProofError)) throw error;
+      });
+      if (this.trust === trust) throw gateway.error("UNKNOWN", `it does not prove the members of epoch ${epoch}`);
+    }
+  }
+}

@@ -1,0 +1,136 @@
+// Reads consecutive headers, each proven by its own certificate or by a later one (M8).
+import { ProofError } from "../errors.js";
+import { Certificate, Header } from "../format/header.js";
+import { MAX_LINKS } from "../proof/trust.js";
+import { conclusion, hasStatus } from "./failures.js";
+import { race } from "./hedging.js";
+
+/** @import { Headers } from "../wire/messages.js" */
+/** @import { Core } from "./core.js" */
+/** @import { Gateway } from "./gateway.js" */
+/**
+ * @typedef {object} ProvenHeader
+ * @property {Header} header
+ * @property {number[]} signers Those of the certificate that proves it.
+ * @property {bigint} certifiedBy The height of that certificate's block.
+ * @property {bigint} blockBytes About the size of the block, by the gateway's word.
+ */
+/**
+ * @typedef {object} HeaderPage
+ * @property {ProvenHeader[]} headers Ascending.
+ * @property {bigint} oldest The lowest block that the gateway says it has.
+ * @property {number} gateway The index of that gateway.
+ */
+
+export const MAX_HEADERS = 256;
+// How many further headers the client asks for when it looks for a certificate.
+const LOOK_AHEAD = 16;
+// How many blocks the client asks for at once, from a node that has no GetHeaders.
+const BLOCKS_AT_ONCE = 4;
+
+/**
+ * @param {Core} core
+ * @param {{ from: bigint, limit: number, prefer?: Gateway }} wanted From 0, the newest ones.
+ * @param {AbortSignal} signal
+ * @returns {Promise<HeaderPage>}
+ */
+export async function readHeaders(core, { from, limit, prefer }, signal) {
+  const known = core.height;
+  /** @type {HeaderPage[]} */
+  const doubted = [];
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function ask(gateway, signal) {
+    const page = await provenPage(core, gateway, from, limit, signal);
+    const isBehind = from === 0n ? top(page) < known : top(page) === 0n && from <= known;
+    // Nothing proves that there is no block. Unless the caller has chosen the gateway, f + 1 must say so.
+    const isUnconfirmed = top(page) === 0n && !prefer && doubted.length < core.faults;
+    if (!isBehind && !isUnconfirmed) return page;
+    doubted.push(page);
+    throw gateway.error("FAILED_PRECONDITION", "it has no newer block");
+  }
+  const result = await race(core, ask, signal, { prefer });
+  if ("found" in result) return result.found;
+  if (doubted.length > 0) return doubted.reduce((best, page) => (top(page) > top(best) ? page : best));
+  throw conclusion(result.failures, core.gateways.length, core.faults);
+}
+
+/** @param {HeaderPage} page */
+const top = (page) => page.headers.at(-1)?.header.height ?? 0n;
+
+/** @param {Core} core @param {Gateway} gateway @param {bigint} from @param {number} limit @param {AbortSignal} signal */
+async function provenPage(core, gateway, from, limit, signal) {
+  /** @type {ProvenHeader[]} */
+  const headers = [];
+  /** The headers that wait for a certificate. @type {{ header: Header, blockBytes: bigint }[]} */
+  const run = [];
+  /** @param {Headers} answer @param {number} most */
+  async function check(answer, most) {
+    if (answer.headers.length > most) throw new ProofError("it sends more headers than requested", "links");
+    for (const item of answer.headers) {
+      const [header, previous] = [Header.fromMessage(item.header), (run.at(-1) ?? headers.at(-1))?.header];
+      if (previous ? !header.follows(previous) : from > 0n && header.height !== from) {
+        throw new ProofError(`its header ${header.height} does not continue the chain`, "links");
+      }
+      run.push({ header, blockBytes: item.blockBytes });
+      if (!item.certificate) continue;
+      const signers = await certify(
+        core,
+        gateway,
+        run.map((one) => one.header),
+        Certificate.fromMessage(item.certificate),
+        signal,
+      );
+      headers.push(...run.splice(0).map((one) => ({ ...one, signers, certifiedBy: header.height })));
+    }
+  }
+  for (let [next, most] = [from, limit]; ; most = LOOK_AHEAD) {
+    const [method, answer] = await fetchHeaders(gateway, next, most, signal);
+    await core.judge(gateway, method, answer, () => check(answer, most));
+    if (run.length === 0 || headers.length >= limit || answer.headers.length === 0 || run.length > MAX_LINKS) {
+      return { headers: headers.slice(0, limit), oldest: answer.oldest, gateway: gateway.index };
+    }
+    next = run[run.length - 1].header.height + 1n;
+  }
+}
+
+/**
+ * Checks that a certificate proves a run of headers, and returns its signers.
+ * @param {Core} core @param {Gateway} gateway @param {Header[]} run @param {Certificate} certificate @param {AbortSignal} signal
+ */
+export async function certify(core, gateway, run, certificate, signal) {
+  await core.learn(gateway, certificate.epoch, signal);
+  const signers = await core.trust.signersOf(run[0], run.slice(1), certificate);
+  core.observe(run[run.length - 1]);
+  return signers;
+}
+
+/**
+ * @param {Gateway} gateway @param {bigint} from @param {number} limit @param {AbortSignal} signal
+ * @returns {Promise<["GetHeaders" | "GetBlock", Headers]>}
+ */
+async function fetchHeaders(gateway, from, limit, signal) {
+  try {
+    return ["GetHeaders", await gateway.call("GetHeaders", { fromHeight: from, limit }, signal)];
+  } catch (error) {
+    if (!hasStatus(error, "UNIMPLEMENTED")) throw error;
+    return ["GetBlock", await headersOfBlocks(gateway, from, BigInt(limit), signal)];
+  }
+}
+
+/** What GetHeaders would answer, from a node of an earlier version. @param {Gateway} gateway @param {bigint} from @param {bigint} limit @param {AbortSignal} signal */
+async function headersOfBlocks(gateway, from, limit, signal) {
+  const { certified } = await gateway.call("GetStatus", {}, signal);
+  const first = from > 0n ? from : certified > limit ? certified - limit + 1n : 1n;
+  const heights = Array.from({ length: Number(limit) }, (_, at) => first + BigInt(at)).filter(
+    (one) => one <= certified,
+  );
+  /** @param {bigint} height */
+  async function headerOf(height) {
+    const { header, certificate, txs } = await gateway.call("GetBlock", { height, withoutOutputs: true }, signal);
+    const bytes = txs.reduce((sum, { tx, result }) => sum + 160 + (tx?.payload.length ?? 0) + result.length, 0);
+    return { header, certificate, blockBytes: BigInt(bytes) };
+  }
+  const headers = [];
+  while (heights.length > 0) headers.push(...(await Promise.all(heights.splice(0, BLOCKS_AT_ONCE).map(headerOf))));
+  return { headers, certified, oldest: 1n };
+}

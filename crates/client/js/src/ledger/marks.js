@@ -1,0 +1,124 @@
+// Finds the read index: a height that includes every write acknowledged so far (X1).
+import { ClientError, ProofError } from "../errors.js";
+import { randomBytes } from "../format/bytes.js";
+import { Inbox, Scope, Turns, sleep } from "../wire/waiting.js";
+import { summary } from "./failures.js";
+import { TimeUp, stragglerWaitMs } from "./hedging.js";
+
+/** @import { Mark } from "../wire/messages.js" */
+/** @import { Core } from "./core.js" */
+/** @import { Gateway } from "./gateway.js" */
+
+// The pauses between rounds that find no quorum.
+const [MIN_RETRY_MS, MAX_RETRY_MS] = [50, 400];
+// A mark that comes this long after its round is still checked, so that the slowest liar is named too.
+const GRACE_MS = 250;
+// A gateway that sends its mark endlessly must not keep a round from being repeated.
+const ROUND_MS = 5_000;
+
+/** Concurrent reads share a round of questions, and only one round runs at a time. */
+export class ReadIndex {
+  /** Whether to wait for more marks than a quorum, because a member may have overstated its height. */
+  waitsForAll = false;
+  #turns = new Turns(1);
+  #begun = 0;
+  #ended = 0;
+  #height = 0n;
+  /** The last failure of each gateway. @type {Map<Gateway, Error>} */
+  #failures = new Map();
+  #core;
+
+  /** @param {Core} core */
+  constructor(core) {
+    this.#core = core;
+  }
+
+  get hasEnoughGateways() {
+    return this.#core.gateways.length >= this.#core.trust.members.quorum;
+  }
+
+  /** The read index from a round that begins after this call. @param {AbortSignal} signal */
+  async height(signal) {
+    const wanted = this.#begun + 1;
+    try {
+      await this.#turns.enter(signal);
+      try {
+        if (this.#ended < wanted) {
+          this.#begun++;
+          this.#height = await this.#rounds(signal);
+          this.#ended = this.#begun;
+        }
+        return this.#height;
+      } finally {
+        this.#turns.leave();
+      }
+    } catch (error) {
+      throw error instanceof TimeUp ? this.#tooFew(summary([...this.#failures.values()]) || error.message) : error;
+    }
+  }
+
+  /** @param {string} why */
+  #tooFew(why) {
+    const { quorum } = this.#core.trust.members;
+    return new ClientError(`fewer than ${quorum} members answered, so the read cannot be proven current: ${why}`);
+  }
+
+  /** @param {AbortSignal} signal */
+  async #rounds(signal) {
+    for (let pauseMs = MIN_RETRY_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_RETRY_MS)) {
+      const { epoch } = this.#core.trust;
+      const height = await this.#round(signal);
+      if (height !== undefined) return height;
+      if (this.#core.trust.epoch !== epoch) continue;
+      if (!this.hasEnoughGateways) throw this.#tooFew("connect to more endpoints, or read with another guarantee");
+      await sleep(pauseMs, signal);
+    }
+  }
+
+  /** @param {AbortSignal} signal */
+  async #round(signal) {
+    const { trust, gateways, closed } = this.#core;
+    const [nonce, begun, quorum] = [randomBytes(32), performance.now(), trust.members.quorum];
+    const scope = new Scope(closed);
+    /** @type {Inbox<Mark | null>} */
+    const inbox = new Inbox();
+    /** @type {Map<number, bigint>} */
+    const marks = new Map();
+    const asked = gateways.map(async (gateway) => inbox.put(await this.#mark(gateway, nonce, scope.signal)));
+    Promise.all(asked).then(() => scope.end());
+    try {
+      // Marks of different epochs form no quorum, so a new epoch ends the round.
+      for (let left = asked.length, end = begun + ROUND_MS; left > 0 && this.#core.trust === trust; left--) {
+        if (marks.size >= quorum && !this.waitsForAll) break;
+        if (marks.size >= quorum) end = Math.min(end, performance.now() + stragglerWaitMs(begun));
+        const mark = await inbox.next(end - performance.now(), signal);
+        if (mark === undefined) break;
+        if (mark) marks.set(mark.member, mark.executed);
+      }
+    } finally {
+      scope.limit(GRACE_MS, () => new TimeUp());
+    }
+    // In any quorum, the highest mark includes every completed write. The lowest quorum leaves out an overstated one.
+    return this.#core.trust === trust ? [...marks.values()].sort((a, b) => Number(a - b)).at(quorum - 1) : undefined;
+  }
+
+  /** A verified mark of the latest known epoch. @param {Gateway} gateway @param {Uint8Array} nonce @param {AbortSignal} signal */
+  async #mark(gateway, nonce, signal) {
+    const core = this.#core;
+    try {
+      const found = await core.ask(gateway, "GetMark", { nonce }, signal, async (mark) => {
+        await core.learn(gateway, mark.epoch, signal);
+        if (mark.epoch < core.trust.epoch)
+          throw gateway.error("FAILED_PRECONDITION", `it is still in epoch ${mark.epoch}`);
+        if (await core.trust.holdsMark(mark, nonce)) return mark;
+        throw new ProofError("the read mark does not have its member's signature", "statement");
+      });
+      this.#failures.delete(gateway);
+      return found;
+    } catch (error) {
+      const silence = gateway.error("DEADLINE_EXCEEDED", "it is silent");
+      this.#failures.set(gateway, signal.aborted ? silence : /** @type {Error} */ (error));
+      return null;
+    }
+  }
+}

@@ -1,0 +1,183 @@
+// The outcome of a transaction (C3). All kinds except `refused` and `unknown` are final and proven.
+import { LayoutError, QuorateError, advice, meaning } from "../errors.js";
+import { fromUtf8, hex, quoted } from "../format/bytes.js";
+import { decodeOperations } from "../format/operations.js";
+import { decodeOutputs, describeFailure } from "../format/results.js";
+
+/** @import { Operation } from "../format/operations.js" */
+/** @import { Output, Result } from "../format/results.js" */
+/** @import { SignedTransaction } from "../format/transaction.js" */
+/** @import { Expiry } from "../proof/expiry.js" */
+/** @import { Receipt } from "../proof/receipt.js" */
+/**
+ * What a receipt proves.
+ * @typedef {object} Executed
+ * @property {Uint8Array} txid Like every id in an outcome, it prints as hex.
+ * @property {bigint} height
+ * @property {number} index The position in the block.
+ * @property {bigint} timeMs
+ * @property {number[]} signers
+ * @property {Result} result
+ * @property {Uint8Array} output The application's answer, in its own encoding.
+ * @property {Output[]} outputs The same, decoded, if the application is `kv`.
+ * @property {Receipt} receipt
+ * @property {SignedTransaction} signed
+ */
+/** @typedef {{ txid: Uint8Array, code: string, why: string, signed: SignedTransaction }} Stopped */
+/** All operations took effect. @typedef {Executed & { kind: "committed" }} Committed */
+/**
+ * The ledger executed the transaction, and none of its operations took effect.
+ * @typedef {Executed & Stopped & { kind: "failed", reason: string, operation: Operation | null }} Failed
+ */
+/**
+ * The transaction `usedBy` took its number, so it will never be executed. The receipt is that of `usedBy`.
+ * @typedef {Stopped & { kind: "superseded", usedBy: Uint8Array, height: bigint, timeMs: bigint, receipt: Receipt }} Superseded
+ */
+/**
+ * It was not executed in time, and never will be, as the block at `height` proves.
+ * @typedef {Stopped & { kind: "expired", height: bigint, timeMs: bigint, proof: Expiry }} Expired
+ */
+/** It has a flaw that the client has confirmed. @typedef {Stopped & { kind: "rejected" }} Rejected */
+/**
+ * At least f + 1 gateways, or all, refuse it. That is no proof: it may still be executed.
+ * @typedef {Stopped & { kind: "refused", gateways: string[] }} Refused
+ */
+/** The call ended first. It is safe to submit `signed` again. @typedef {Stopped & { kind: "unknown" }} Unknown */
+/** @typedef {Committed | Failed | Superseded | Expired | Rejected | Refused | Unknown} Outcome */
+/** No gateway has sent a receipt for the id. @typedef {Omit<Unknown, "signed"> & { signed: null }} NotFound */
+
+const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+/** @type {Record<string, string>} */
+const FAILURES = {
+  "cas-mismatch": "the key # has another value than expected",
+  "key-exists": "the key # already exists",
+  "lease-held": "another client has the lease #",
+  "lease-lost": "the lease # has ended",
+};
+
+/** A copy of an id that prints as hex. @param {Uint8Array} id @returns {Uint8Array} */
+export function printableId(id) {
+  const shown = { value: () => hex(id) };
+  return Object.defineProperties(id.slice(), { toString: shown, toJSON: shown, [INSPECT]: shown });
+}
+
+/** Gives an outcome a text that fits into a log line. @template {Outcome | NotFound} T @param {T} outcome @returns {T} */
+function printable(outcome) {
+  const shown = { value: () => `transaction ${outcome.txid} ${describeOutcome(outcome)}` };
+  outcome.txid = printableId(outcome.txid);
+  return Object.defineProperties(outcome, { toString: shown, [INSPECT]: shown });
+}
+
+/** Continues a sentence that begins with "the transaction". @param {Outcome | NotFound} outcome */
+export function describeOutcome(outcome) {
+  if (outcome.kind === "committed") return `committed in block ${outcome.height}`;
+  if (outcome.kind === "failed") return `failed in block ${outcome.height}: ${outcome.why}`;
+  if (outcome.kind === "refused") return `was refused by ${outcome.gateways.join(", ")}: ${outcome.why}`;
+  if (outcome.kind === "unknown") return `has no known outcome yet (${outcome.code}): ${outcome.why}`;
+  return `can never be executed: ${outcome.why}`;
+}
+
+/** @param {Outcome | NotFound} outcome */
+export const isFinal = ({ kind }) => kind !== "refused" && kind !== "unknown";
+
+/** @param {Receipt} receipt A verified one. @param {number[]} signers @returns {Committed | Failed} */
+export function executed(receipt, signers) {
+  const { transaction: signed, result, header, transactionPath } = receipt;
+  const { app, payload } = signed.transaction;
+  const place = { txid: signed.id, height: header.height, index: transactionPath.index, timeMs: header.timeMs };
+  const outputs = app === "kv" ? decodeOutputs(result.output) : [];
+  const proven = { ...place, signers, result, output: result.output, outputs, receipt, signed };
+  if (result.kind === "committed") return printable({ kind: "committed", ...proven });
+  const [code, reason] = [String(result.code), String(result.failure)];
+  const operation = app === "kv" ? operationAt(payload, result.operation) : null;
+  const name = operation && ("key" in operation ? operation.key : "name" in operation ? operation.name : null);
+  const named = name && FAILURES[reason]?.replace("#", () => quoted(fromUtf8(name) ?? hex(name)));
+  const why = named ? `${named} (${code})` : String(describeFailure(result, app));
+  return printable({ kind: "failed", code, why, reason, operation, ...proven });
+}
+
+/** @param {Uint8Array} payload @param {number} index */
+function operationAt(payload, index) {
+  try {
+    return decodeOperations(payload)[index] ?? null;
+  } catch (error) {
+    if (error instanceof LayoutError) return null;
+    throw error;
+  }
+}
+
+/** @param {SignedTransaction} signed @param {Receipt} receipt @returns {Superseded} */
+export function superseded(signed, receipt) {
+  const [{ height, timeMs }, usedBy] = [receipt.header, printableId(receipt.transaction.id)];
+  const why = `transaction ${usedBy} in block ${height} has used its number (Q0416)`;
+  return printable({
+    kind: "superseded",
+    txid: signed.id,
+    code: "Q0416",
+    why,
+    usedBy,
+    height,
+    timeMs,
+    receipt,
+    signed,
+  });
+}
+
+/** @param {Expiry} proof @returns {Expired} */
+export function expired(proof) {
+  const [{ height, timeMs }, signed] = [proof.state.header, proof.transaction];
+  const why = `it expired and had no effect, as block ${height} proves (Q0405)`;
+  return printable({ kind: "expired", txid: signed.id, code: "Q0405", why, height, timeMs, proof, signed });
+}
+
+/** @param {SignedTransaction} signed @param {string} code @returns {Rejected} */
+export function rejected(signed, code) {
+  return printable({ kind: "rejected", txid: signed.id, code, why: meaning(code), signed });
+}
+
+/** @param {SignedTransaction} signed @param {string} code @param {string[]} gateways @returns {Refused} */
+export function refused(signed, code, gateways) {
+  return printable({ kind: "refused", txid: signed.id, code, why: meaning(code), gateways, signed });
+}
+
+/** @param {SignedTransaction} signed @param {string} why @returns {Unknown} */
+export function unknown(signed, why) {
+  return printable({ kind: "unknown", txid: signed.id, code: "Q0504", why, signed });
+}
+
+/** @param {Uint8Array} txid @param {string} why @returns {NotFound} */
+export function notFound(txid, why) {
+  return printable({ kind: "unknown", txid, code: "Q0504", why, signed: null });
+}
+
+/** A transaction did not commit, or it is not known yet whether it did. */
+export class NotCommittedError extends QuorateError {
+  name = "NotCommittedError";
+  #outcome;
+
+  /** @param {Exclude<Outcome, Committed>} outcome */
+  constructor(outcome) {
+    super(`the transaction ${describeOutcome(outcome)}; ${remedy(outcome)}`);
+    this.#outcome = outcome;
+    this.code = outcome.code;
+    /** If so, repeating the change in a new transaction could apply it twice. Submit `outcome.signed` instead. */
+    this.mayStillCommit = !isFinal(outcome);
+  }
+
+  /** A getter, so that an uncaught error does not print the whole proof. */
+  get outcome() {
+    return this.#outcome;
+  }
+}
+
+/** @param {Exclude<Outcome, Committed>} outcome */
+function remedy({ kind, txid, code }) {
+  if (kind === "unknown") return `it may still commit: ask for its outcome before you repeat it (id ${hex(txid)})`;
+  return kind === "expired" ? "it is safe to submit the same operations again" : advice(code);
+}
+
+/** Throws a `NotCommittedError` unless the transaction committed. @param {Outcome} outcome */
+export function committed(outcome) {
+  if (outcome.kind !== "committed") throw new NotCommittedError(outcome);
+  return outcome;
+}

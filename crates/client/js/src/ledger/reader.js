@@ -1,0 +1,162 @@
+// The calls of a client that need no key, unless the ledger is private.
+import { asU64 } from "../format/bytes.js";
+import { asPublicKey } from "../format/key-text.js";
+import { leaseBytes, topicBytes } from "../format/operations.js";
+import { readBlock } from "./blocks.js";
+import { addGateway } from "./core.js";
+import { MAX_HEADERS, readHeaders } from "./headers.js";
+import { Listing, asLimit, asScan, readPage } from "./lists.js";
+import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
+import { provenLease, provenNames, provenRights, provenTopic, readEntries } from "./values.js";
+
+/** @import { BytesLike } from "../format/bytes.js" */
+/** @import { CallOptions, Core } from "./core.js" */
+/** @import { Method, Request } from "./gateway.js" */
+/** @import { Items, PageOptions } from "./lists.js" */
+/** @import { AccessOptions } from "./registry.js" */
+/** @import { Freshness } from "./state.js" */
+/** @typedef {Parameters<typeof asPublicKey>[0]} PublicKeyLike */
+/** @typedef {CallOptions & Pick<PageOptions, "after" | "limit">} ListOptions `limit` is the size of a page. */
+
+export class LedgerReader {
+  /** @param {Core} core */
+  constructor(core) {
+    /** @protected */
+    this.core = core;
+    // A logged client should not print its connections.
+    Object.defineProperty(this, "core", { enumerable: false });
+  }
+
+  /** The genesis, and the members of the later epochs that the client has learned. */
+  get trust() {
+    return this.core.trust;
+  }
+
+  get gateways() {
+    return this.core.gateways.map(({ index, address, falseAnswers, isSilent }) => ({
+      index,
+      address,
+      falseAnswers,
+      isSilent,
+    }));
+  }
+
+  /** Adds a gateway, such as that of a new member, and returns its index. @param {string} address */
+  addGateway(address) {
+    return addGateway(this.core, address).index;
+  }
+
+  /** Ends all calls and connections, also those of the clients from `withKey`. */
+  async close() {
+    this.core.close();
+  }
+
+  /**
+   * Calls one gateway, and returns its answer UNVERIFIED.
+   * @template {Method} M
+   * @param {number} gateway @param {M} method @param {Request<M>} request @param {CallOptions} [options]
+   */
+  async call(gateway, method, request, options = {}) {
+    return this.core.within(options, (signal) => this.core.gateway(gateway).call(method, request ?? {}, signal));
+  }
+
+  /** The proven members of an epoch. @param {bigint | number} epoch @param {CallOptions} [options] */
+  async membersOf(epoch, options = {}) {
+    return this.core.within(options, (signal) => provenMembers(this.core, asU64(epoch, "the epoch"), signal));
+  }
+
+  /** A topic's `length` and running `hash`, proven. @param {BytesLike} name @param {CallOptions & Freshness} [options] */
+  async topic(name, options = {}) {
+    return this.core.within(options, (signal) => provenTopic(this.core, topicBytes(name), options, signal));
+  }
+
+  /** Who holds a lease, proven. `lease` is null if nobody does. @param {BytesLike} name @param {CallOptions & Freshness} [options] */
+  async lease(name, options = {}) {
+    return this.core.within(options, (signal) => provenLease(this.core, leaseBytes(name), options, signal));
+  }
+
+  /** What a public key may do, proven. @param {PublicKeyLike} key @param {CallOptions & Freshness} [options] */
+  async rights(key, options = {}) {
+    return this.core.within(options, (signal) => provenRights(this.core, asPublicKey(key), options, signal));
+  }
+
+  /**
+   * The present or last name of each key that has had one, by the key in hex. The default guarantee is `proven`.
+   * @param {Iterable<PublicKeyLike>} keys @param {CallOptions & Freshness} [options]
+   */
+  async names(keys, options = {}) {
+    const [all, guarantee] = [Array.from(keys, asPublicKey), options.guarantee ?? "proven"];
+    return this.core.within(options, (signal) => provenNames(this.core, all, { ...options, guarantee }, signal));
+  }
+
+  /** A verified block; by default the newest. @param {bigint | number} [height] @param {CallOptions} [options] */
+  async block(height = 0n, options = {}) {
+    return this.core.within(options, (signal) => readBlock(this.core, asU64(height, "the height"), signal));
+  }
+
+  /**
+   * Up to `limit` verified headers from the height `from` on; by default the newest ones that a gateway has. The one
+   * with the index `gateway` is asked first.
+   * @param {CallOptions & { from?: bigint | number, limit?: number, gateway?: number | null }} [options]
+   */
+  async headers({ from = 0n, limit = MAX_HEADERS, gateway = null, ...options } = {}) {
+    const prefer = gateway === null ? undefined : this.core.gateway(gateway);
+    const wanted = { from: asU64(from, "from"), limit: asLimit(limit, MAX_HEADERS), prefer };
+    return this.core.within(options, (signal) => readHeaders(this.core, wanted, signal));
+  }
+
+  /** One page of a list, as one gateway reports it. @template {keyof Items} Kind @param {Kind} kind @param {CallOptions & PageOptions} [options] */
+  async page(kind, options = {}) {
+    return this.core.within(options, (signal) => readPage(this.core, kind, asScan(kind, options), signal));
+  }
+
+  /** The keys with a prefix, in order, as reported. @param {BytesLike} [prefix] @param {ListOptions} [options] */
+  keys(prefix = "", options = {}) {
+    return new Listing(this.core, "keys", asScan("keys", { ...options, prefix }), options, (item) => item.key);
+  }
+
+  /** Like `keys`, with values. @param {BytesLike} [prefix] @param {ListOptions} [options] */
+  items(prefix = "", options = {}) {
+    const scan = asScan("keys", { ...options, prefix, values: true });
+    return new Listing(this.core, "keys", scan, options, (item) => ({
+      ...item,
+      value: item.value ?? new Uint8Array(),
+    }));
+  }
+
+  /** The names of the topics with a prefix, as reported. @param {BytesLike} [prefix] @param {ListOptions} [options] */
+  topics(prefix = "", options = {}) {
+    return new Listing(this.core, "topics", asScan("topics", { ...options, prefix }), options, (item) => item.name);
+  }
+
+  /**
+   * A topic's entries from the index `from` on. They are proven only from 0 on. The client reads them all before it
+   * yields the first, within one timeout.
+   * @param {BytesLike} topic @param {CallOptions & { from?: bigint | number }} [options]
+   */
+  entries(topic, options = {}) {
+    const [name, from] = [topicBytes(topic), asU64(options.from ?? 0n, "from")];
+    const toArray = () => this.core.within(options, (signal) => readEntries(this.core, name, from, signal));
+    return {
+      toArray,
+      async *[Symbol.asyncIterator]() {
+        yield* await toArray();
+      },
+    };
+  }
+
+  /** The members and the proposals to change them, as reported. @param {CallOptions} [options] */
+  async members(options = {}) {
+    return this.core.within(options, (signal) => reportedMembers(this.core, signal));
+  }
+
+  /** The settings, and one page of a list, as reported. @param {CallOptions & AccessOptions} [options] */
+  async access(options = {}) {
+    return this.core.within(options, async (signal) => reportedAccess(this.core, options, signal));
+  }
+
+  /** Each gateway's `status`, or else the `error`. @param {CallOptions} [options] */
+  async status(options = {}) {
+    return this.core.within(options, (signal) => reportedStatus(this.core, signal));
+  }
+}

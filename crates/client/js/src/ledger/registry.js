@@ -1,0 +1,75 @@
+// Members, clients, operators and proposals, as one gateway reports them. Nothing here is proven.
+import { InputError, ProofError } from "../errors.js";
+import { asBytes, compare, quoted } from "../format/bytes.js";
+import { REGISTRY_MODES } from "../format/genesis.js";
+import { decodeAccessProposal, decodeMemberProposal } from "../format/governance.js";
+import { decodeKeyRecord } from "../format/leaves.js";
+import { MemberSet } from "../format/members.js";
+import { isFailure } from "./failures.js";
+import { TimeUp } from "./hedging.js";
+import { MAX_ITEMS, asLimit } from "./lists.js";
+
+/** @import { Access, Members } from "../wire/messages.js" */
+/** @import { Core } from "./core.js" */
+/**
+ * @typedef {object} AccessOptions
+ * @property {"clients" | "formerClients" | "operators" | "proposals"} [list] Without it, only the settings.
+ * @property {Uint8Array | null} [after] The `next` of the previous page.
+ * @property {number} [limit]
+ * @property {string} [name] Only the clients with this name. A page can then be empty although more follow.
+ */
+
+/** @param {Core} core @param {AbortSignal} signal */
+export function reportedMembers(core, signal) {
+  /** @param {Members} answer */
+  function check({ epoch, height, approvals, members, nextMembers, proposals }) {
+    const next = nextMembers.length > 0 ? MemberSet.fromLeaf(nextMembers) : null;
+    const pending = proposals.map(({ id, pending }) => ({ id, ...decodeMemberProposal(pending) }));
+    return { epoch, height, approvals, ...MemberSet.fromLeaf(members), next, proposals: pending };
+  }
+  return core.firstValid((gateway, signal) => core.ask(gateway, "GetMembers", {}, signal, check), signal);
+}
+
+/** @param {Core} core @param {AccessOptions} options @param {AbortSignal} signal */
+export function reportedAccess(core, { list, after = null, limit = MAX_ITEMS, name = "" }, signal) {
+  if (list !== undefined && !["clients", "formerClients", "operators", "proposals"].includes(list)) {
+    throw new InputError(`list must be "clients", "formerClients", "operators" or "proposals", not ${quoted(list)}`);
+  }
+  if (typeof name !== "string") throw new InputError("name must be a string");
+  const page = { after: asBytes(after ?? "", "after"), limit: asLimit(limit, MAX_ITEMS), name };
+  /** @param {Access} answer */
+  function check(answer) {
+    const registry = REGISTRY_MODES.find((mode) => mode === answer.registry);
+    if (!registry) throw new ProofError(`it reports the unknown mode ${quoted(answer.registry)}`);
+    const next = answer.next.length > 0 ? answer.next : null;
+    if (next && compare(next, page.after) <= 0) throw new ProofError("its list does not advance");
+    const clients = answer.clients.map((one) => ({
+      ...one,
+      record: one.record.length ? decodeKeyRecord(one.record) : null,
+    }));
+    const proposals = answer.proposals.map(({ id, pending }) => ({ id, ...decodeAccessProposal(pending) }));
+    return { ...answer, registry, clients, proposals, next };
+  }
+  const request = list ? { [list]: page } : {};
+  return core.firstValid((gateway, signal) => core.ask(gateway, "GetAccess", request, signal, check), signal);
+}
+
+/** Each gateway's status, or why it sends none. @param {Core} core @param {AbortSignal} signal */
+export function reportedStatus(core, signal) {
+  const asked = core.gateways.map(async (gateway) => {
+    const { index, address } = gateway;
+    try {
+      return { index, address, status: await gateway.call("GetStatus", {}, signal), error: null };
+    } catch (error) {
+      if (!isFailure(error) && !(error instanceof TimeUp)) throw error;
+      return { index, address, status: null, error: error.message };
+    }
+  });
+  return Promise.all(asked);
+}
+
+/** The proven members of an epoch. @param {Core} core @param {bigint} epoch @param {AbortSignal} signal */
+export async function provenMembers(core, epoch, signal) {
+  if (epoch > core.trust.epoch) await core.firstValid((gateway, signal) => core.learn(gateway, epoch, signal), signal);
+  return core.trust.sets[Number(epoch)];
+}

@@ -1,0 +1,146 @@
+// Sends one signed transaction to more and more gateways, until one of them proves its outcome (C3).
+import { ProofError } from "../errors.js";
+import { NoAnswerError, printable } from "../wire/grpc.js";
+import { Inbox, Scope, sleep } from "../wire/waiting.js";
+import { isFailure, summary } from "./failures.js";
+import { refused, rejected, unknown } from "./outcome.js";
+import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
+
+/** @import { SignedTransaction } from "../format/transaction.js" */
+/** @import { Outcome as Answer, Refused } from "../wire/messages.js" */
+/** @import { Core } from "./core.js" */
+/** @import { Gateway } from "./gateway.js" */
+/** @import { Outcome } from "./outcome.js" */
+
+// How long the client waits for an outcome before it tries another gateway too. The delay doubles each time.
+const [MIN_DELAY_MS, MAX_DELAY_MS] = [1_000, 8_000];
+// A gateway that is behind refuses even a valid number, so the client doubts such a refusal for this long.
+const WINDOW_DOUBT_MS = 2_000;
+const MAX_PAUSE_MS = 1_000;
+const [BUSY, NOT_READY, PRUNED] = ["Q0502", "Q0503", "Q0509"];
+export const OUTSIDE_WINDOW = "Q0409";
+
+export class Submission {
+  /** @type {Inbox<{ gateway: Gateway, outcome?: Outcome, error?: unknown }>} */
+  #inbox = new Inbox();
+  #waiting = /** @type {Set<Gateway>} */ (new Set());
+  #busy = /** @type {Set<Gateway>} */ (new Set());
+  #attempts = /** @type {Map<Gateway, number>} */ (new Map());
+  #refusals = /** @type {Map<Gateway, string>} */ (new Map());
+  #failures = /** @type {Map<Gateway, Error>} */ (new Map());
+  #begun = performance.now();
+  #nextAttempt = 0;
+  #delayMs = MIN_DELAY_MS;
+  #core;
+  #signed;
+
+  /** @param {Core} core @param {SignedTransaction} signed */
+  constructor(core, signed) {
+    this.#core = core;
+    this.#signed = signed;
+  }
+
+  /** Returns `unknown` when `signal` is aborted. @param {AbortSignal} signal @returns {Promise<Outcome>} */
+  async send(signal) {
+    const scope = new Scope(signal);
+    try {
+      for (;;) {
+        signal.throwIfAborted();
+        if (performance.now() >= this.#nextAttempt) this.#sendToAnother(scope.signal);
+        const result = await this.#inbox.next(this.#nextAttempt - performance.now(), signal);
+        const outcome = result && this.#onResult(result);
+        if (outcome) return outcome;
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+      const cause = signal.reason instanceof Error ? signal.reason.message : "the call was aborted";
+      return unknown(this.#signed, [cause, summary([...this.#failures.values()])].filter(Boolean).join("; "));
+    } finally {
+      // Other gateways should get the next transactions.
+      for (const gateway of this.#waiting) gateway.avoid();
+      scope.end();
+    }
+  }
+
+  /** @param {AbortSignal} signal */
+  #sendToAnother(signal) {
+    const now = performance.now();
+    const free = this.#core.honestFirst().filter((one) => !this.#waiting.has(one) && !this.#refusals.has(one));
+    let ready = free.filter((one) => one.avoidUntil <= now);
+    if (ready.length === 0 && [...this.#waiting].every((one) => one.isSilent)) {
+      ready = free.filter((one) => one.lastResortFrom <= now);
+    }
+    const attempts = (/** @type {Gateway} */ one) => this.#attempts.get(one) ?? 0;
+    const [gateway] = ready.sort((a, b) => attempts(a) - attempts(b));
+    if (!gateway) {
+      this.#nextAttempt = Math.min(now + MAX_PAUSE_MS, ...free.map((one) => one.avoidUntil));
+      return;
+    }
+    this.#attempts.set(gateway, attempts(gateway) + 1);
+    this.#waiting.add(gateway);
+    this.#nextAttempt = now + this.#delayMs;
+    this.#delayMs = Math.min(2 * this.#delayMs, MAX_DELAY_MS);
+    const request = { tx: this.#signed.toMessage(), waitMs: MAX_DELAY_MS };
+    this.#core
+      .ask(gateway, "SubmitAndWait", request, signal, (answer) => this.#read(gateway, answer, signal))
+      .then(
+        (outcome) => this.#inbox.put({ gateway, outcome }),
+        (error) => this.#inbox.put({ gateway, error }),
+      );
+  }
+
+  /** @param {Gateway} gateway @param {Answer} answer @param {AbortSignal} signal @returns {Promise<Outcome>} */
+  async #read(gateway, answer, signal) {
+    const [core, signed] = [this.#core, this.#signed];
+    if (answer.receipt) return provenOutcome(core, gateway, answer.receipt, signal, signed.id, signed);
+    if (answer.superseded) return provenSuperseded(core, gateway, answer.superseded, signal, signed);
+    if (answer.refused) return this.#onRefused(gateway, answer.refused, signal);
+    throw answer.unknown ? gateway.error("UNKNOWN", answer.unknown.why) : new ProofError("its answer has no outcome");
+  }
+
+  /** One gateway may lie, so its refusal counts only if the client finds the same flaw. @param {Gateway} gateway @param {Refused} refusal @param {AbortSignal} signal */
+  async #onRefused(gateway, { code, retryAfterMs }, signal) {
+    if (await hasFlaw(this.#core.trust, this.#signed, code)) return rejected(this.#signed, code);
+    const mayBeBehind = code === OUTSIDE_WINDOW && performance.now() < this.#begun + WINDOW_DOUBT_MS;
+    if (code === BUSY || code === NOT_READY || mayBeBehind) {
+      if (code === BUSY) this.#busy.add(gateway);
+      await sleep(Math.min(retryAfterMs, MAX_PAUSE_MS), signal);
+    } else {
+      this.#refusals.set(gateway, printable(code));
+    }
+    throw gateway.error("ABORTED", `it refuses the transaction: ${code}`);
+  }
+
+  /** @param {{ gateway: Gateway, outcome?: Outcome, error?: unknown }} result */
+  #onResult({ gateway, outcome, error }) {
+    this.#waiting.delete(gateway);
+    if (outcome) return (gateway.recordSuccess(), outcome);
+    if (!isFailure(error)) throw error;
+    this.#failures.set(gateway, error);
+    // A gateway that refuses this transaction may well take the next one.
+    if (!this.#refusals.has(gateway)) gateway.avoid(this.#busy.delete(gateway));
+    this.#nextAttempt = 0;
+    return this.#refusal();
+  }
+
+  /** The refusal on which f + 1 gateways agree, or the commonest one if all refuse. */
+  #refusal() {
+    const { gateways, faults } = this.#core;
+    const by = (/** @type {string} */ code) => gateways.filter((one) => this.#refusals.get(one) === code);
+    const isDown = (/** @type {unknown} */ error) => error instanceof NoAnswerError && error.isSilence;
+    // Another gateway may still have a block that some have pruned.
+    const hasHeardAll = gateways.every((one) => this.#refusals.has(one) || isDown(this.#failures.get(one)));
+    const code = [...this.#refusals.values()]
+      .sort((a, b) => by(b).length - by(a).length)
+      .find(
+        (one) =>
+          this.#refusals.size === gateways.length || (by(one).length > faults && (one !== PRUNED || hasHeardAll)),
+      );
+    if (code !== undefined)
+      return refused(
+        this.#signed,
+        code,
+        by(code).map((one) => one.address),
+      );
+  }
+}

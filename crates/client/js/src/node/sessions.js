@@ -1,0 +1,88 @@
+// Sessions in a directory, which outlive the process and which several processes can share.
+//
+// Node.js cannot lock files, and a lock file would outlive a crash. So the session's id and next number are the name
+// of an empty file, and taking a number renames it. Of several processes that try the same rename, only one succeeds.
+import { mkdir, open, readFile, readdir, rename, rm } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { InputError } from "../errors.js";
+import { fromHex, hex } from "../format/bytes.js";
+import { randomSession } from "../ledger/session.js";
+
+/** @import { SessionNumber, Sessions } from "../ledger/session.js" */
+
+/** @param {string} directory It is created if it is missing. @returns {Sessions} */
+export function fileSessions(directory) {
+  if (!directory) throw new InputError("sessions must name a directory");
+  const root = resolve(directory);
+  return (ledger, sender) => {
+    const own = join(root, `${hex(ledger).slice(0, 16)}-${hex(sender).slice(0, 16)}`);
+    const pending = join(root, "pending");
+    const file = (/** @type {Uint8Array} */ txid) => join(pending, `${hex(txid)}.tx`);
+    return {
+      take: () => update(own, ({ session, number }) => ({ session, number: number + 1n })),
+      renew: async (full) => void (await update(own, (now) => (now.session === full ? fresh() : now))),
+      async keep(txid, signed) {
+        await mkdir(pending, { recursive: true });
+        await sync(file(txid), "w", hex(signed));
+      },
+      forget: (txid) => rm(file(txid), { force: true }),
+      pending: () => readPending(pending),
+    };
+  };
+}
+
+const fresh = () => ({ session: randomSession(), number: 0n });
+
+/**
+ * Changes the stored state durably, and returns the state before the change.
+ * @param {string} directory
+ * @param {(now: SessionNumber) => SessionNumber} change
+ */
+async function update(directory, change) {
+  const path = (/** @type {SessionNumber} */ { session, number }) => join(directory, `${session}-${number}.next`);
+  await mkdir(directory, { recursive: true });
+  for (;;) {
+    // Processes that begin at the same moment may each create a file. Every one is a valid session.
+    const names = (await readdir(directory)).sort();
+    const found = names.map((name) => /^(0|[1-9]\d{0,19})-(0|[1-9]\d{0,17})\.next$/.exec(name)).find(Boolean);
+    const now = found ? { session: BigInt(found[1]), number: BigInt(found[2]) } : fresh();
+    if (!found) await sync(path(now), "wx", "");
+    try {
+      await rename(path(now), path(change(now)));
+    } catch (error) {
+      if (isMissing(error)) continue;
+      throw error;
+    }
+    if (process.platform !== "win32") await sync(directory, "r");
+    return now;
+  }
+}
+
+/** @param {string} path @param {string} flags @param {string} [text] */
+async function sync(path, flags, text) {
+  const file = await open(path, flags);
+  try {
+    if (text) await file.writeFile(text);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+/** @param {string} directory */
+async function readPending(directory) {
+  await mkdir(directory, { recursive: true });
+  const found = [];
+  for (const name of (await readdir(directory)).filter((one) => one.endsWith(".tx")).sort()) {
+    try {
+      found.push(fromHex((await readFile(join(directory, name), "utf8")).trim()));
+    } catch (error) {
+      // Another process has just deleted the file, or crashed while writing it and so never sent the transaction.
+      if (!isMissing(error) && !(error instanceof InputError)) throw error;
+    }
+  }
+  return found;
+}
+
+/** @param {any} error */
+const isMissing = (error) => error.code === "ENOENT";

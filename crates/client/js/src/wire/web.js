@@ -1,0 +1,88 @@
+// The transport for browsers: gRPC-web through `fetch`.
+import { InputError } from "../errors.js";
+import { parseAddress } from "./address.js";
+import { NoAnswerError, SERVICE, TRAILERS, checkStatus, frame, frames, httpError } from "./grpc.js";
+import { Turns } from "./waiting.js";
+
+/** @import { Call, Transport } from "./grpc.js" */
+/**
+ * @typedef {object} GrpcWebOptions
+ * @property {Record<string, string>} [headers] Further headers for every call.
+ * @property {number} [maxCalls] How many calls may be open at a time, to all gateways together. Others wait.
+ * @property {number} [maxWaitMs] The longest time for which a call may ask a gateway to wait.
+ * @property {boolean} [streams] With `false`, the client polls for blocks and holds no lasting stream.
+ */
+
+const CONTENT_TYPE = "application/grpc-web+proto";
+
+/**
+ * A transport for endpoints that are URLs, or paths on the page's own origin. A node accepts its calls from the
+ * origins in `api.origins`.
+ * @param {GrpcWebOptions} [options]
+ * @returns {Transport}
+ */
+export function grpcWeb({ headers = {}, maxCalls = Infinity, maxWaitMs = Infinity, streams = true } = {}) {
+  if (!(maxCalls >= 1 && maxWaitMs >= 0)) throw new InputError("maxCalls must be 1 or more, and maxWaitMs 0 or more");
+  const turns = new Turns(maxCalls);
+  /** @param {string} address @param {Call} call */
+  async function* inTurn(address, call) {
+    await turns.enter(call.signal);
+    try {
+      yield* post(address, { ...call, headers: { ...headers, ...call.headers } });
+    } catch (error) {
+      if (error instanceof NoAnswerError) throw error;
+      throw new NoAnswerError("UNAVAILABLE", `it cannot be reached, or does not accept this origin: ${error}`);
+    } finally {
+      turns.leave();
+    }
+  }
+  return {
+    maxWaitMs,
+    streams,
+    open(given) {
+      const address = /^\/(?![/\\])/.test(given) ? given.replace(/\/+$/, "") : parseAddress(given);
+      return { address, call: (call) => inTurn(address, call), close() {} };
+    },
+  };
+}
+
+/** @param {string} address @param {Call} call */
+async function* post(address, call) {
+  call.onProgress();
+  const response = await fetch(`${address}/${SERVICE}/${call.method}`, {
+    method: "POST",
+    headers: { ...call.headers, "content-type": CONTENT_TYPE, "x-grpc-web": "1" },
+    body: frame(call.message),
+    signal: call.signal,
+    credentials: "omit",
+    redirect: "error",
+    referrerPolicy: "no-referrer",
+  });
+  call.onProgress();
+  let [status, message] = [response.headers.get("grpc-status"), response.headers.get("grpc-message")];
+  const isGrpc = response.ok && response.headers.get("content-type")?.startsWith("application/grpc");
+  if (!isGrpc) {
+    if (status) checkStatus(status, message);
+    throw httpError(response.status);
+  }
+  let hasTrailers = false;
+  for await (const found of frames(chunksOf(response), call)) {
+    if (hasTrailers) throw new NoAnswerError("INTERNAL", "its answer continues after the status");
+    hasTrailers = found.flags === TRAILERS;
+    if (hasTrailers) [status, message] = trailers(found.message);
+    else yield found.message;
+  }
+  checkStatus(status, message);
+}
+
+/** Safari cannot iterate over a stream. @param {Response} response */
+async function* chunksOf(response) {
+  const reader = response.body?.getReader();
+  for (let next; (next = await reader?.read()) && !next.done;) yield next.value;
+}
+
+/** @param {Uint8Array} bytes */
+function trailers(bytes) {
+  const text = new TextDecoder().decode(bytes);
+  return [/^grpc-status:(.*)/im, /^grpc-message:(.*)/im].map((line) => line.exec(text)?.[1].trim() ?? null);
+}

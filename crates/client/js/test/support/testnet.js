@@ -1,0 +1,85 @@
+// A testnet of real replicas on free ports, for the tests of this package and of the console.
+import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { connect, loadKey, parseGenesis } from "../../src/node.js";
+
+export const PROGRAM = resolve(
+  process.env.QUORATE ?? fileURLToPath(new URL("../../../../../target/debug/quorate", import.meta.url)),
+);
+/** Long enough for unoptimised replicas on a busy machine. */
+export const TIMEOUT_MS = 60_000;
+
+/** Waits until `condition` returns something true, and returns that. */
+export async function until(condition, what = String(condition)) {
+  for (const end = Date.now() + TIMEOUT_MS; Date.now() < end; await sleep(25)) {
+    const found = await condition();
+    if (found) return found;
+  }
+  throw new Error(`waited in vain for ${what}`);
+}
+
+export class Testnet {
+  #ledgers = [];
+
+  /**
+   * Creates and starts a testnet. `options` go to `quorate testnet new`.
+   * `prepare(net)` may change files before the replicas start.
+   */
+  static async start({ options = ["--open"], prepare = async () => {} } = {}) {
+    if (!existsSync(PROGRAM)) throw new Error(`${PROGRAM} is missing: run cargo build -p quorate, or set QUORATE`);
+    const net = new Testnet();
+    net.directory = net.home = await mkdtemp(join(tmpdir(), "quorate-js-"));
+    await net.run("testnet", "new", "net", "--base-port", "0", ...options);
+    net.directory = join(net.home, "net");
+    await prepare(net);
+    /** The text of the genesis. */
+    net.genesis = await net.read("genesis.toml");
+    net.endpoints = (await parseGenesis(net.genesis)).members.map((member) => member.api);
+    /** The key of a registered client. */
+    net.key = await loadKey(await net.read("keys/client.pem"));
+    await net.run("testnet", "up", "--detach").catch(async (error) => {
+      await net.stop().catch(() => {});
+      throw error;
+    });
+    return net;
+  }
+
+  /** Runs a `quorate` command in the testnet's directory, and returns its output. The command must succeed. */
+  async run(...args) {
+    const env = { PATH: process.env.PATH, HOME: this.home };
+    return (await promisify(execFile)(PROGRAM, args, { cwd: this.directory, env })).stdout;
+  }
+
+  path(name) {
+    return join(this.directory, name);
+  }
+
+  read(name) {
+    return readFile(this.path(name), "utf8");
+  }
+
+  async edit(name, old, replacement) {
+    const text = await this.read(name);
+    if (text.replace(old, replacement) === text) throw new Error(`${name} has no ${old} to change`);
+    await writeFile(this.path(name), text.replace(old, replacement));
+  }
+
+  /** A client with the registered key and all gateways, unless `options` say otherwise. `stop` closes it. */
+  async connect(options = {}) {
+    const ledger = await connect({ genesis: this.genesis, key: this.key, timeoutMs: TIMEOUT_MS, ...options });
+    this.#ledgers.push(ledger);
+    return ledger;
+  }
+
+  async stop() {
+    await Promise.allSettled(this.#ledgers.map((ledger) => ledger.close()));
+    await this.run("testnet", "down");
+    await rm(this.home, { recursive: true, force: true });
+  }
+}
