@@ -2,9 +2,24 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
+import { lock } from "./lock/lock.js";
+import { KeyHistory } from "./streams/history.js";
+import { blocks, watch } from "./streams/stream.js";
+import { TopicHistory } from "./streams/topic-history.js";
+import { writerLedger } from "./writer/sending.js";
+import { Writer } from "./writer/writer.js";
+
+/** @import { BytesLike } from "./format/bytes.js" */
+/** @import { LockOptions } from "./lock/lock.js" */
+/** @import { HistoryOptions } from "./streams/history.js" */
+/** @import { StreamOptions } from "./streams/stream.js" */
 
 export * from "./offline.js";
 export { NotCommittedError, describeOutcome } from "./ledger/outcome.js";
+export { LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError } from "./lock/errors.js";
+export { BlocksError } from "./streams/feeds.js";
+export { NotSentError, WriteError } from "./writer/results.js";
+export { Writer };
 export { NoAnswerError } from "./wire/grpc.js";
 export { decodeMessage, encodeMessage } from "./wire/protobuf.js";
 export { grpcWeb } from "./wire/web.js";
@@ -16,11 +31,71 @@ export { grpcWeb } from "./wire/web.js";
 /** @typedef {import("./ledger/outcome.js").Outcome} Outcome */
 /** @typedef {import("./ledger/session.js").Sessions} Sessions */
 /** @typedef {import("./ledger/values.js").Value} Value */
+/** @typedef {import("./lock/lock.js").Guard} Guard */
+/** @typedef {import("./streams/follower.js").Change} Change */
+/** @typedef {import("./streams/follower.js").FollowedBlock} FollowedBlock */
+/** @typedef {import("./streams/topic-history.js").PastEntry} PastEntry */
+/** @typedef {import("./streams/walk.js").PastWrite} PastWrite */
+/** @typedef {import("./writer/results.js").Written} Written */
 /** @typedef {import("./wire/grpc.js").Transport} Transport */
 /** @typedef {import("./wire/messages.js").Messages} Messages */
 
 /** A client that talks to several gateways and trusts none of them. `connect` makes one. */
 export class Ledger extends LedgerClient {
+  /**
+   * All blocks from a height on, verified and without gaps. The stream has no end.
+   * @param {bigint | number} [from] @param {StreamOptions} [options]
+   */
+  blocks(from = 1n, options = {}) {
+    return blocks(this.core, from, options);
+  }
+
+  /**
+   * Every change of the keys with a prefix, from the block `from` on; by default from the next new block.
+   * @param {BytesLike} [prefix] @param {StreamOptions & { from?: bigint | number }} [options]
+   */
+  watch(prefix = "", options = {}) {
+    return watch(this.core, prefix, options);
+  }
+
+  /** The proven writes of a key, newest first. @param {BytesLike} key @param {HistoryOptions} [options] */
+  history(key, options = {}) {
+    return new KeyHistory(this.core, key, options);
+  }
+
+  /**
+   * The proven entries of a topic, newest first. With `before`, only those with a lower index.
+   * @param {BytesLike} topic @param {{ before?: bigint | number, signal?: AbortSignal }} [options]
+   */
+  topicHistory(topic, options = {}) {
+    return new TopicHistory(this.core, topic, options);
+  }
+
+  /**
+   * Runs `body` while this client holds a lease, and returns its result. The body's signal is aborted before the lease
+   * can have ended. If that happens, `lock` throws a `LeaseLostError` once the body has ended.
+   * @template T
+   * @param {BytesLike} name
+   * @param {(guard: Guard, signal: AbortSignal) => T | PromiseLike<T>} body
+   * @param {LockOptions} [options]
+   * @returns {Promise<T>}
+   */
+  lock(name, body, options) {
+    const { trust, clock, closed } = this.core;
+    const maxClockSkewMs = Number(trust.genesis.params.maxClockSkewMs);
+    const ledger = { maxClockSkewMs, closed, nowMs: () => clock.now(), attempt: this.attempt.bind(this) };
+    return lock(ledger, name, body, options);
+  }
+
+  /**
+   * Makes a writer, which joins writes into shared transactions. With `stopOnFailure`, it sends no write after one
+   * that has failed.
+   * @param {{ stopOnFailure?: boolean }} [options]
+   */
+  writer(options) {
+    return new Writer(writerLedger(this.core, this.sender), options);
+  }
+
   /** For `await using`. */
   async [Symbol.asyncDispose]() {
     await this.close();

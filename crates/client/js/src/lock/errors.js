@@ -1,0 +1,33 @@
+// The ways in which `lock` fails.
+
+import { QuorateError } from "../errors.js";
+
+/** Another process still held the lease when `waitMs` ran out. */
+export class LeaseHeldError extends QuorateError {
+  name = "LeaseHeldError";
+
+  /**
+   * @param {string} message
+   * @param {{fence: bigint, expiresMs: bigint, about: Uint8Array}} by
+   */
+  constructor(message, by) {
+    super(message);
+    /** The lease of the other process. */
+    this.by = by;
+  }
+}
+
+/** The lease could not be renewed in time, or another process has it. */
+export class LeaseLostError extends QuorateError {
+  name = "LeaseLostError";
+}
+
+/** `waitMs` ran out before the ledger granted or refused the lease. */
+export class LeaseTimeoutError extends QuorateError {
+  name = "LeaseTimeoutError";
+}
+
+/** The ledger refuses to grant the lease to this client. */
+export class LeaseRefusedError extends QuorateError {
+  name = "LeaseRefusedError";
+}

@@ -1,0 +1,175 @@
+// Runs a function while this process holds a lease: takes the lease, renews it, and releases it.
+
+import { InputError } from "../errors.js";
+import { fromUtf8, hex, quoted, typeName } from "../format/bytes.js";
+import { op } from "../format/operations.js";
+import { describeOutcome } from "../ledger/outcome.js";
+import { Scope, sleep } from "../wire/waiting.js";
+import { LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError } from "./errors.js";
+import { Lease } from "./lease.js";
+
+/** @import { BytesLike } from "../format/bytes.js" */
+/** @import { Operation } from "../format/operations.js" */
+/** @import { LockLedger } from "./lease.js" */
+
+// A process that waits for a lease asks this often whether it is free.
+const POLL_INTERVAL_MS = 1_000;
+// The pause after an attempt without a final outcome.
+const RETRY_DELAY_MS = 200;
+const MAX_REFUSALS = 3;
+// Timers stand still while a machine sleeps, so the holder looks at its clocks this often.
+const CLOCK_INTERVAL_MS = 200;
+
+/**
+ * @typedef {object} LockOptions
+ * @property {number} [lastsMs] How long the lease outlives a holder that has died; 15,000 by default.
+ * @property {BytesLike} [about] Tells those who wait who the holder is.
+ * @property {number} [waitMs] How long to wait while another process holds the lease; by default for ever.
+ * @property {AbortSignal} [signal] Ends the wait, and is passed on to the body.
+ */
+
+/**
+ * @typedef {object} Guard
+ * @property {Uint8Array} name
+ * @property {bigint} fence Grows with each new holder. A resource outside the ledger should refuse a lower fence than
+ *   the highest that it has seen.
+ * @property {Operation} operation Fails a transaction if the lease has ended. Put it first.
+ * @property {() => boolean} isHeld Whether the holder may still rely on the lease. It reads the clocks, so it is right
+ *   even if a late timer has not aborted the signal yet.
+ */
+
+/**
+ * @template T
+ * @param {LockLedger} ledger
+ * @param {BytesLike} name
+ * @param {(guard: Guard, signal: AbortSignal) => T | PromiseLike<T>} body
+ * @param {LockOptions} [options]
+ * @returns {Promise<T>}
+ */
+export async function lock(ledger, name, body, { lastsMs = 15_000, about = "", waitMs = Infinity, signal } = {}) {
+  if (typeof body !== "function") throw new InputError(`the body of a lock must be a function, not ${typeName(body)}`);
+  if (typeof waitMs !== "number" || !(waitMs >= 0)) throw new InputError("waitMs must be a number, 0 or more");
+  const lease = new Lease(ledger, name, lastsMs, about);
+  signal?.throwIfAborted();
+  try {
+    await take(ledger, lease, performance.now() + waitMs, signal);
+    return await new Holding(lease, lastsMs, new Scope(signal, ledger.closed)).run(body);
+  } finally {
+    await lease.release();
+  }
+}
+
+/**
+ * @param {LockLedger} ledger
+ * @param {Lease} lease
+ * @param {number} end
+ * @param {AbortSignal} [signal]
+ */
+async function take(ledger, lease, end, signal) {
+  for (let refusals = 0; ;) {
+    const outcome = await lease.acquire([], signal);
+    signal?.throwIfAborted();
+    if (lease.leftMs > 0) return;
+    refusals = outcome.kind === "refused" ? refusals + 1 : 0;
+    const by = outcome.kind === "failed" && outcome.reason === "lease-held" ? outcome.outputs[0] : undefined;
+    let pauseMs = RETRY_DELAY_MS;
+    if (by?.kind === "lease") {
+      if (performance.now() >= end) {
+        const holder = quoted(fromUtf8(by.about) ?? hex(by.about));
+        throw new LeaseHeldError(`${lease.shownName} is held by ${holder} with fence ${by.fence}`, by);
+      }
+      pauseMs = Math.min(Math.max(Number(by.expiresMs) - ledger.nowMs(), 50), POLL_INTERVAL_MS);
+    } else if (outcome.kind === "failed" || outcome.kind === "rejected" || refusals >= MAX_REFUSALS) {
+      throw new LeaseRefusedError(`the ledger refuses the lease: the transaction ${describeOutcome(outcome)}`);
+    } else if (performance.now() >= end) {
+      throw new LeaseTimeoutError(
+        outcome.kind === "committed"
+          ? "the lease was granted, but by this machine's clock it is nearly over"
+          : `the ledger did not decide: the transaction ${describeOutcome(outcome)}`,
+      );
+    }
+    await sleep(Math.min(pauseMs, Math.ceil(end - performance.now())), signal);
+  }
+}
+
+/** The time during which the body runs. */
+class Holding {
+  #lease;
+  #lastsMs;
+  // The lease is renewed until the body has ended, even if the caller has asked the body to end.
+  #keeping = new Scope();
+  #working;
+  /** @type {LeaseLostError | null} */
+  #lost = null;
+  #problem = "";
+
+  /**
+   * @param {Lease} lease
+   * @param {number} lastsMs
+   * @param {Scope} working Has the signal of the body.
+   */
+  constructor(lease, lastsMs, working) {
+    this.#lease = lease;
+    this.#lastsMs = lastsMs;
+    this.#working = working;
+  }
+
+  /**
+   * @template T
+   * @param {(guard: Guard, signal: AbortSignal) => T | PromiseLike<T>} body
+   */
+  async run(body) {
+    const { name, fence } = this.#lease;
+    const operation = op.guard(name, fence);
+    const guard = { name: name.slice(), fence, operation, isHeld: () => this.#isHeld() };
+    const background = Promise.allSettled([this.#renew(operation), this.#watchClocks()]);
+    try {
+      const result = await body(guard, this.#working.signal);
+      if (!this.#isHeld()) throw this.#lost;
+      return result;
+    } catch (error) {
+      // The functions of Node.js wrap the reason of a signal in an `AbortError`.
+      throw this.#lost !== null && error instanceof Error && error.cause === this.#lost ? this.#lost : error;
+    } finally {
+      this.#lose("was released");
+      this.#working.end();
+      await background;
+    }
+  }
+
+  #isHeld() {
+    if (this.#lease.leftMs === 0) this.#lose("was not renewed in time");
+    return this.#lost === null;
+  }
+
+  /**
+   * A lease that was lost stays lost, even if a late renewal commits.
+   * @param {string} how
+   */
+  #lose(how) {
+    if (this.#lost !== null) return;
+    this.#lost = new LeaseLostError(`the lease ${this.#lease.shownName} ${how}${this.#problem}`);
+    this.#keeping.end();
+    this.#working.abort(this.#lost);
+  }
+
+  async #watchClocks() {
+    while (this.#isHeld()) await sleep(Math.min(this.#lease.leftMs, CLOCK_INTERVAL_MS), this.#keeping.signal);
+  }
+
+  /** @param {Operation} guard */
+  async #renew(guard) {
+    const { signal } = this.#keeping;
+    for (;;) {
+      await sleep(this.#problem ? RETRY_DELAY_MS : Math.min(this.#lastsMs / 3, this.#lease.leftMs / 2), signal);
+      this.#problem ||= ": the renewal has no outcome yet";
+      try {
+        const outcome = await this.#lease.acquire([guard], signal);
+        this.#problem = outcome.kind === "committed" ? "" : `: the renewal ${describeOutcome(outcome)}`;
+        if (outcome.kind === "failed") this.#lose("has ended");
+      } catch (error) {
+        this.#problem = `: ${error instanceof Error ? error.message : error}`;
+      }
+    }
+  }
+}

@@ -1,0 +1,266 @@
+// Receives blocks from the gateway that delivers them soonest.
+//
+// A gateway that is slow on purpose looks just like a slow link with a large block. So the client does not interrupt
+// a stream that is behind. It lets a second gateway race against the first, and keeps the one that delivers sooner.
+
+import { ClientError, RemovedError } from "../errors.js";
+import { hasStatus, isAgreed, isFailure, saysRemoved, summary } from "../ledger/failures.js";
+import { honestFirst } from "../ledger/hedging.js";
+import { NoAnswerError } from "../wire/grpc.js";
+import { Inbox, Scope, sleep } from "../wire/waiting.js";
+import { provenRuns } from "./feed.js";
+
+/** @import { Block } from "../ledger/blocks.js" */
+/** @import { Failure } from "../ledger/failures.js" */
+/** @import { Gateway } from "../ledger/gateway.js" */
+/** @import { Core } from "../ledger/core.js" */
+
+// Each time the caller has waited this long for blocks in total, the client asks the gateways how far they are.
+const PERIOD_MS = 2_000;
+// A race costs bandwidth. While a stream stays behind, the periods between two races double, up to this number.
+const MAX_RACE_INTERVAL = 4;
+// How long a gateway may owe a block before it races against itself, if it has no rival, and before it has failed.
+const [PATIENCE_MS, MAX_OWED_MS] = [8_000, 300_000];
+// A stream that ran longer than this can end although its gateway works, for example when its access token expires.
+const SHORT_STREAM_MS = 10_000;
+// If gateways have pruned a block, those that cannot be reached have this long to return with it.
+const REMOVED_GRACE_MS = 1_000;
+const RETRY_DELAY_MS = 200;
+
+/** No gateway sends the next block. A new loop over the same stream tries again. */
+export class BlocksError extends ClientError {
+  name = "BlocksError";
+
+  /**
+   * @param {bigint} height
+   * @param {Failure[]} failures
+   * @param {boolean} isRemoved
+   */
+  constructor(height, failures, isRemoved) {
+    const code = isRemoved ? new RemovedError().code : null;
+    super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}`);
+    const removals = failures.filter(saysRemoved);
+    const kept = removals.map((one) => BigInt(/it has the blocks from (\d{1,20}) on/.exec(one.message)?.[1] ?? 0));
+    this.height = height;
+    this.code = code;
+    /** Whether f + 1 gateways, or all that the client knows, say that they have pruned the block. */
+    this.isRemoved = isRemoved;
+    /** How many gateways say so. */
+    this.removedBy = removals.length;
+    /** The first later block that one of them claims to have. */
+    this.firstKept =
+      kept
+        .filter((first) => first > height)
+        .sort((a, b) => Number(a - b))
+        .at(0) ?? null;
+  }
+}
+
+/**
+ * @typedef {object} Feed
+ * @property {Gateway} gateway
+ * @property {Scope} scope
+ * @property {AsyncGenerator<Block[], never>} runs
+ * @property {number} opened
+ * @property {boolean} isReading
+ *
+ * @typedef {Map<Gateway, bigint>} Heights The certified height of each gateway that answers.
+ * @typedef {{feed: Feed, run: Block[]} | {feed: Feed, error: unknown} | {heights: Heights}} News
+ */
+
+/** Each feed reads at most one run ahead of the caller. All work ends with `signal`. */
+export class Feeds {
+  #core;
+  #signal;
+  #height;
+  /** @type {Feed[]} The one that delivered the last block comes first. */
+  #feeds = [];
+  /** @type {Inbox<News>} */
+  #inbox = new Inbox();
+  /** @type {Map<Gateway, Failure>} Since the last block. */
+  #failures = new Map();
+  /** @type {Map<Gateway, number>} When each gateway last got a feed, so that all take their turn in the races. */
+  #opened = new Map();
+  #period = { waitedMs: 0, hasAdvanced: false, isSurveying: false };
+  #races = { interval: 1, pause: 0 };
+  // For how long others have had the next block, and when a gateway with a feed last showed that it works.
+  #owedMs = 0;
+  #served = 0;
+
+  /**
+   * @param {Core} core
+   * @param {bigint} height The first block.
+   * @param {AbortSignal} signal
+   */
+  constructor(core, height, signal) {
+    this.#core = core;
+    this.#height = height;
+    this.#signal = signal;
+  }
+
+  /** Waits for the next proven blocks. */
+  async receive() {
+    this.#served = performance.now();
+    this.#owedMs = 0;
+    this.#failures.clear();
+    for (;;) {
+      if (this.#feeds.length === 0) await this.#replace();
+      const news = await this.#wait();
+      if (news === undefined) this.#survey();
+      else if ("heights" in news) this.#compare(news.heights);
+      else if (!this.#feeds.includes(news.feed)) continue;
+      else if ("error" in news) this.#fail(news.feed, news.error);
+      else {
+        const blocks = this.#take(news.feed, news.run);
+        if (blocks.length > 0) return blocks;
+      }
+    }
+  }
+
+  async #wait() {
+    for (const feed of this.#feeds.filter((one) => !one.isReading)) {
+      feed.isReading = true;
+      feed.runs.next().then(
+        ({ value }) => this.#inbox.put({ feed, run: value }),
+        (error) => this.#inbox.put({ feed, error }),
+      );
+    }
+    const [period, begun] = [this.#period, performance.now()];
+    const news = await this.#inbox.next(period.isSurveying ? Infinity : PERIOD_MS - period.waitedMs, this.#signal);
+    period.waitedMs += performance.now() - begun;
+    return news;
+  }
+
+  /**
+   * The blocks of a run that no other feed has delivered. Every run is certified, so all runs agree.
+   * @param {Feed} feed
+   * @param {Block[]} run
+   */
+  #take(feed, run) {
+    feed.isReading = false;
+    const blocks = run.filter((block) => block.header.height >= this.#height);
+    if (blocks.length > 0) {
+      this.#height += BigInt(blocks.length);
+      this.#period.hasAdvanced = true;
+      this.#feeds = [feed, ...this.#feeds.filter((other) => other !== feed)];
+    }
+    return blocks;
+  }
+
+  /** @param {Gateway} gateway */
+  #open(gateway) {
+    const [scope, opened] = [new Scope(this.#signal), performance.now()];
+    const runs = provenRuns(this.#core, gateway, this.#height, scope.signal);
+    this.#feeds.push({ gateway, scope, runs, opened, isReading: false });
+    this.#opened.set(gateway, opened);
+    // Only what arrives from now on decides a race.
+    this.#period.hasAdvanced = false;
+  }
+
+  /** @param {Feed} feed */
+  #close(feed) {
+    this.#feeds = this.#feeds.filter((other) => other !== feed);
+    feed.scope.end();
+  }
+
+  /**
+   * @param {Feed} feed
+   * @param {unknown} error
+   */
+  #fail(feed, error) {
+    if (!isFailure(error)) throw error;
+    this.#close(feed);
+    const isOld = performance.now() > feed.opened + SHORT_STREAM_MS;
+    if (isOld && hasStatus(error, "UNAUTHENTICATED")) return this.#open(feed.gateway);
+    this.#failures.set(feed.gateway, error);
+    this.#races.pause = 0;
+  }
+
+  /**
+   * Opens a feed at a gateway that has not failed. Nodes end all streams when the members change, so all gateways can
+   * fail briefly at once. They get further chances until the client's timeout.
+   */
+  async #replace() {
+    const { gateways, faults, timeoutMs } = this.#core;
+    if (gateways.every((gateway) => this.#failures.has(gateway))) {
+      const failures = [...this.#failures.values()];
+      const isRemoved = isAgreed(failures.filter(saysRemoved).length, failures.length, faults);
+      const limitMs = isRemoved ? Math.min(timeoutMs, REMOVED_GRACE_MS) : timeoutMs;
+      if (!failures.some(mayPass) || performance.now() > this.#served + limitMs) {
+        throw new BlocksError(this.#height, failures, isRemoved);
+      }
+      await sleep(RETRY_DELAY_MS, this.#signal);
+      for (const [gateway, failure] of this.#failures) if (mayPass(failure)) this.#failures.delete(gateway);
+    }
+    this.#open(honestFirst(gateways).filter((gateway) => !this.#failures.has(gateway))[0]);
+  }
+
+  /** Ends a period, and with it a race that has a winner. */
+  #survey() {
+    if (this.#period.hasAdvanced) for (const loser of this.#feeds.slice(1)) this.#close(loser);
+    this.#period.isSurveying = true;
+    this.#races.pause = Math.max(this.#races.pause - 1, 0);
+    const scope = new Scope(this.#signal).limit(PERIOD_MS, () => new ClientError("the period is over"));
+    /** @type {Heights} */
+    const heights = new Map();
+    const ask = async (/** @type {Gateway} */ gateway) =>
+      heights.set(gateway, (await gateway.call("GetStatus", {}, scope.signal)).certified);
+    void Promise.allSettled(this.#core.gateways.map(ask)).then(() => (scope.end(), this.#inbox.put({ heights })));
+  }
+
+  /**
+   * Begins the next period. If another gateway claims to have the next block, it joins the race.
+   * @param {Heights} heights
+   */
+  #compare(heights) {
+    const { waitedMs, hasAdvanced } = this.#period;
+    this.#period = { waitedMs: 0, hasAdvanced: false, isSurveying: false };
+    for (const [gateway, failure] of this.#failures) {
+      if (heights.has(gateway) && mayPass(failure)) this.#failures.delete(gateway);
+    }
+    const ahead = honestFirst([...heights.keys()]).filter((gateway) => (heights.get(gateway) ?? 0n) >= this.#height);
+    const isOwed = !hasAdvanced && isAgreed(ahead.length, heights.size, this.#core.faults);
+    this.#owedMs = isOwed ? this.#owedMs + waitedMs : 0;
+    if (ahead.length === 0) this.#races = { interval: 1, pause: 0 };
+    else if (this.#races.pause === 0) this.#race(ahead);
+    this.#giveUpSilent(heights);
+  }
+
+  /** @param {Gateway[]} ahead */
+  #race(ahead) {
+    const lead = this.#feeds.at(0)?.gateway;
+    const isFree = (/** @type {Gateway} */ gateway) =>
+      !this.#failures.has(gateway) && this.#feeds.every((feed) => feed.gateway !== gateway);
+    const opened = (/** @type {Gateway} */ gateway) => this.#opened.get(gateway) ?? 0;
+    const [rival] = ahead.filter(isFree).sort((a, b) => opened(a) - opened(b));
+    if (rival !== undefined) this.#open(rival);
+    // The lead's stream may be on a connection that a firewall has dropped.
+    else if (lead && ahead.includes(lead) && this.#feeds.length === 1 && this.#owedMs >= PATIENCE_MS) this.#open(lead);
+    else return;
+    const interval = Math.min(2 * this.#races.interval, MAX_RACE_INTERVAL);
+    this.#races = { interval, pause: interval };
+  }
+
+  /** @param {Heights} heights */
+  #giveUpSilent(heights) {
+    if (this.#feeds.some((feed) => heights.has(feed.gateway))) this.#served = performance.now();
+    const isSilent = performance.now() > this.#served + this.#core.timeoutMs;
+    if (!isSilent && this.#owedMs <= MAX_OWED_MS) return;
+    const why = isSilent ? "it does not answer" : "it withholds the block";
+    for (const feed of this.#feeds) this.#fail(feed, feed.gateway.error("DEADLINE_EXCEEDED", why));
+    this.#owedMs = 0;
+    // Trying the other silent ones in turn would only delay the error.
+    for (const gateway of this.#core.gateways.filter((one) => !heights.has(one) && !this.#failures.has(one))) {
+      this.#failures.set(gateway, gateway.error("DEADLINE_EXCEEDED", "it does not answer"));
+    }
+  }
+}
+
+/**
+ * Whether asking the same gateway again could help.
+ * @param {Failure} failure
+ */
+function mayPass(failure) {
+  const isLasting = hasStatus(failure, "UNAUTHENTICATED", "PERMISSION_DENIED", "UNIMPLEMENTED") || saysRemoved(failure);
+  return failure instanceof NoAnswerError && !isLasting;
+}

@@ -1,0 +1,160 @@
+// Streams of blocks and changes, on real replicas behind proxies that fail and lie.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fromUtf8, utf8 } from "../src/format/bytes.js";
+import { BlocksError, InputError, op } from "../src/node.js";
+import { Expiries } from "../src/streams/expiries.js";
+import { picker } from "./support/ledger-model.js";
+import { flip, refusal, silence } from "./support/proxy.js";
+import { relayed, take, text } from "./support/relayed.js";
+import { until } from "./support/testnet.js";
+
+const world = relayed({ params: { "checkpoint-every": 8 } });
+const shown = (changes) => changes.map((one) => `${text(one.key)} ${one.expired ? "expired" : text(one.value)}`);
+const heights = (blocks) => blocks.map((block) => Number(block.header.height));
+const upTo = (last) => Array.from({ length: Number(last) }, (_, at) => at + 1);
+const everywhere = (change) => world.proxies.forEach(change);
+
+for (const streams of [true, false]) {
+  test(`a watch ${streams ? "streams" : "polls"} every change under its prefix, and frees its calls`, async () => {
+    const [{ ledger, isIdle }, p] = [await world.connect({ streams }), `${streams}/`];
+    const watch = ledger.watch(p);
+    await watch.begin();
+    const written = await world.direct.execute([
+      op.put(p, "old"),
+      op.put(`${p}b`, "1"),
+      op.put("x", ""),
+      op.put(p, "2"),
+    ]);
+    await world.direct.attempt([op.put(`${p}failed`, ""), op.cas(p, "wrong", "")]);
+    await world.direct.execute([op.delete(`${p}absent`), op.delete(`${p}b`)]);
+    await world.direct.putFor(`${p}short`, "3", 50);
+    const [first] = await take(watch, 1);
+    assert.deepEqual([first.height, first.txid], [written.height, written.txid]);
+    await until(isIdle);
+    const rest = [`${p} 2`, `${p}b null`, `${p}short 3`, `${p}short expired`];
+    assert.deepEqual(shown([first, ...(await take(watch, 4))]), [`${p}b 1`, ...rest]);
+    assert.equal(watch.mayMissExpiries, false);
+    await until(isIdle);
+    assert.equal(
+      world.proxies.some((proxy) => proxy.calls.includes("Subscribe")),
+      streams,
+    );
+  });
+}
+
+test("a signal and the client's close end a waiting loop", async () => {
+  const { ledger, isIdle } = await world.connect();
+  const stop = new AbortController();
+  const watch = ledger.watch("quiet/", { signal: stop.signal });
+  const waiting = take(watch);
+  await until(() => world.proxies.some((proxy) => proxy.calls.includes("Subscribe")));
+  await assert.rejects(take(watch), InputError);
+  stop.abort(new Error("enough"));
+  await assert.rejects(waiting, /enough/);
+  await until(isIdle);
+  const closed = assert.rejects(take(ledger.watch("quiet/")), /was closed/);
+  await ledger.close();
+  await closed;
+});
+
+test("blocks come without a gap past a forger, a gateway that skips, and a silent one", async () => {
+  const { height, txid } = await world.direct.append("topic", "entry");
+  const { ledger, lies } = await world.connect();
+  world.proxies[0].lies.Subscribe = (block) => block.txs.length > 0 && flip(block.txs[0].tx.payload);
+  world.proxies[1].before.Subscribe = (request) => (request.fromHeight += 1n);
+  world.proxies[2].before.Subscribe = silence;
+  const blocks = await take(ledger.blocks(1), Number(height));
+  assert.deepEqual(heights(blocks), upTo(height));
+  assert.deepEqual(blocks.at(-1).appended, [{ topic: utf8("topic"), place: 0n, entry: utf8("entry"), txid }]);
+  assert.deepEqual(lies.map((lie) => lie.gateway.index).sort(), [0, 1]);
+});
+
+test("a block without a certificate is held back until a later one proves it", async () => {
+  const [a, b] = [await world.direct.put("held", "a"), await world.direct.put("held", "b")];
+  const other = await world.direct.put("held", "forged");
+  const forged = await world.direct.call(0, "GetBlock", { height: other.height });
+  everywhere((proxy) => {
+    proxy.lies.Subscribe = (block) => {
+      if (block.header.height !== b.height) return;
+      const header = { ...forged.header, height: b.height, parent: block.header.parent };
+      Object.assign(block, forged, { header, certificate: null });
+    };
+  });
+  const { ledger } = await world.connect();
+  const watch = ledger.watch("held", { from: a.height });
+  assert.deepEqual(shown(await take(watch, 1)), ["held a"]);
+  await assert.rejects(take(watch, 1), { name: "BlocksError", message: /does not follow/, isRemoved: false });
+  everywhere(
+    (proxy) => (proxy.lies.Subscribe = (block) => block.header.height === b.height && (block.certificate = null)),
+  );
+  assert.deepEqual(shown(await take(watch, 2)), ["held b", "held forged"]);
+});
+
+test("pruned blocks and silence end a loop with their reason", async () => {
+  const { ledger } = await world.connect({ timeoutMs: 500 });
+  everywhere((proxy) => {
+    proxy.before.Subscribe = () => Promise.reject(refusal("OUT_OF_RANGE", "it has the blocks from 4 on"));
+  });
+  await assert.rejects(take(ledger.blocks(1)), { isRemoved: true, code: "Q0509", firstKept: 4n });
+  everywhere((proxy) => (proxy.before = { Subscribe: silence, GetStatus: silence }));
+  await assert.rejects(take(ledger.blocks(1)), (error) => error instanceof BlocksError && !error.isRemoved);
+});
+
+test("a watch reports the expiry of a key from before its start, whatever one gateway lists", async () => {
+  const operations = [op.put("ttl/real", ""), op.expire("ttl/real", 1_500), op.put("ttl/lasting", "")];
+  const { height } = await world.direct.execute(operations);
+  const { ledger } = await world.connect();
+  const invent = (page) => {
+    page.entries = [{ key: utf8("ttl/lasting"), height, expiresMs: page.blockTimeMs + 1n }];
+  };
+  world.proxies[0].lies = { ReadLocal: invent, ReadList: ({ page }) => invent(page) };
+  for (const proxy of world.proxies.slice(2)) proxy.before = { ReadLocal: silence, ReadList: silence };
+  const watch = ledger.watch("ttl/", { from: height + 1n });
+  const expired = await take(watch, 1);
+  assert.deepEqual(shown(expired), ["ttl/real expired"]);
+  assert.equal(watch.mayMissExpiries, false);
+
+  // Once the key has left the state, only the earlier blocks know of it.
+  everywhere((proxy) => proxy.reset());
+  const forget = (answer) => Object.assign(answer, { mayLack: true }, { page: { ...answer.page, entries: [] } });
+  everywhere((proxy) => (proxy.lies.ReadList = forget));
+  const again = ledger.watch("ttl/", { from: expired[0].height });
+  assert.deepEqual([await take(again, 1), again.mayMissExpiries], [expired, false]);
+  const hasty = ledger.watch("ttl/", { from: expired[0].height, lookBack: 0 });
+  await hasty.begin();
+  assert.equal(hasty.mayMissExpiries, true);
+});
+
+test("expiries come in order, and only the last time of a key counts", () => {
+  const [pick, expiries, due] = [picker(7), new Expiries(utf8("")), new Map()];
+  let count = 0;
+  for (let timeMs = 0n; timeMs < 5_000n; timeMs++) {
+    const name = `${pick(0, 1, 2, 3, 4, 5)}${pick(0, 1, 2, 3, 4, 5)}`;
+    const effect = { key: utf8(name), how: pick("put", "expire", "expire"), lastsMs: pick(1n, 5n, 20n, 40n, 9_000n) };
+    const expected = [...due].filter(([, at]) => at <= timeMs).map(([key]) => key);
+    assert.deepEqual(expiries.follow(timeMs, [effect]).map(fromUtf8), expected.sort());
+    for (const key of [...expected, name]) due.delete(key);
+    if (effect.how === "expire") due.set(name, timeMs + effect.lastsMs);
+    count += expected.length;
+  }
+  assert.ok(count > 1_000);
+});
+
+test("a stream goes on through a change of members and the death of its gateway", async () => {
+  const { net, direct } = world;
+  const ledger = await net.connect({ endpoints: [1, 2, 3, 0].map((index) => net.endpoints[index]) });
+  const seen = [];
+  const following = (async () => {
+    for await (const block of ledger.blocks(1)) {
+      seen.push(block);
+      if (block.changes.some((change) => text(change.key) === "the end")) break;
+    }
+  })();
+  await net.run("--timeout", "60s", "member", "rotate", "--dir", "node2", "--key", "keys/operator.pem");
+  await until(async () => (await direct.put("epoch", "")) && seen.at(-1)?.header.epoch === 1n);
+  await net.run("testnet", "kill", "node1");
+  const { height } = await direct.put("the end", "");
+  await following;
+  assert.deepEqual(heights(seen), upTo(height));
+});
