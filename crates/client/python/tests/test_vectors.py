@@ -173,3 +173,11 @@ def test_both_rules_for_signatures() -> None:
     neutral, made = b"\1" + bytes(31), b"\1" + bytes(63)
     assert not verify_strict(neutral, message, made)
     assert verify_client(neutral, message, made)
+
+
+def test_signatures_that_separate_the_rules() -> None:
+    cases = vectors("signatures.json")
+    assert any(case["strict"] != case["zip215"] for case in cases)
+    for case in cases:
+        claim = [bytes.fromhex(case[field]) for field in ("key", "message", "signature")]
+        assert (verify_strict(*claim), verify_client(*claim)) == (case["strict"], case["zip215"]), case["what"]
