@@ -15,7 +15,7 @@ const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 /** @param {Scanner} scanner */
 function string(scanner) {
   const start = scanner.at;
-  scanner.expect('"');
+  if (!scanner.skip('"')) throw scanner.unexpected("the name of a field in quotes");
   do scanner.take(PLAIN);
   while (scanner.take(ESCAPE));
   scanner.expect('"');

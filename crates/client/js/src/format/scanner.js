@@ -68,6 +68,8 @@ export class Scanner {
     const rest = this.text.slice(this.at);
     if (!/\S/.test(rest))
       return new LayoutError(`it is cut off in line ${lineAt(this.text, this.text.trimEnd().length)}`);
+    if (/^\r[^\n]/.test(rest)) return this.error("it ends with CR alone; save the file with Unix or Windows line ends");
+    if (rest.startsWith("\u00a0")) return this.error("there is a no-break space; replace it with an ordinary one");
     const found = rest.slice(0, 20).split(/[\r\n]/)[0];
     return this.error(`expected ${expected}, but found ${found ? quoted(found) : "the end of the line"}`);
   }
