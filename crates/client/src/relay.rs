@@ -42,7 +42,7 @@ impl Relay {
         self.trust.root()
     }
 
-    /// The way to the gateway at `address`. A connection opens with the first call.
+    /// A new connection to the gateway at `address`. It opens with the first call.
     ///
     /// # Errors
     /// If the address is malformed, or needs TLS and no certificate is trusted.
@@ -68,7 +68,7 @@ impl Relay {
     }
 }
 
-/// The connections to one gateway. Calls have no time limit; drop one to end it.
+/// A connection to one gateway, which clones share. Calls have no time limit; drop one to end it.
 #[derive(Clone, Debug)]
 pub struct Route(Gateway);
 
@@ -79,33 +79,35 @@ impl Route {
     }
 
     /// Calls `method`, such as `GetStatus`, with an encoded request, and returns the encoded answer.
-    /// These calls have a connection of their own, so they never queue behind those of
-    /// [`Route::stream`].
     ///
     /// # Errors
-    /// As for [`Route::stream`].
+    /// If the call fails, or the answer has more than `most_bytes`. The status has only a code and a
+    /// short message. A failure of the connection has the code `UNAVAILABLE`.
     pub async fn ask(
         &self,
         method: &'static str,
         request: Bytes,
         most_bytes: usize,
     ) -> Result<Bytes, Status> {
-        Ok(self.open(method, request, most_bytes, false).await?.0)
+        let (answer, mut rest) = self.open(method, request, most_bytes).await?;
+        match rest.message().await.map_err(|status| bare(self.url(), &status))? {
+            None => Ok(answer),
+            Some(_) => Err(Status::internal("the gateway has answered twice")),
+        }
     }
 
-    /// Calls `method` with an encoded request. Returns the encoded answers once the first is there.
+    /// Like [`Route::ask`], for a method with many answers. Returns once the first is there.
     ///
     /// # Errors
-    /// If the call fails, or an answer has more than `most_bytes`. The status has only a code and a
-    /// short message. A failure of the connection has the code `UNAVAILABLE`.
+    /// As for [`Route::ask`].
     pub async fn stream(
         &self,
         method: &'static str,
         request: Bytes,
         most_bytes: usize,
     ) -> Result<BoxStream<'static, Result<Bytes, Status>>, Status> {
-        let (first, rest) = self.open(method, request, most_bytes, true).await?;
-        let url = self.0.url.clone();
+        let (first, rest) = self.open(method, request, most_bytes).await?;
+        let url = self.url().to_owned();
         let rest = rest.map(move |answer| answer.map_err(|status| bare(&url, &status)));
         Ok(stream::iter([Ok(first)]).chain(rest).boxed())
     }
@@ -116,14 +118,13 @@ impl Route {
         method: &'static str,
         request: Bytes,
         most_bytes: usize,
-        is_bulk: bool,
     ) -> Result<(Bytes, tonic::Streaming<Bytes>), Status> {
         let path = format!("/{SERVICE}/{method}");
         loop {
             let had_token = self.0.credentials.are_sent();
             let call = async {
                 let path = path.parse().map_err(|_| Status::unimplemented("there is no such method"))?;
-                let mut grpc = self.0.raw_api(is_bulk).max_decoding_message_size(most_bytes);
+                let mut grpc = self.0.raw_api().max_decoding_message_size(most_bytes);
                 grpc.ready().await?;
                 let mut request = Request::new(request.clone());
                 request.extensions_mut().insert(GrpcMethod::new(SERVICE, method));

@@ -392,7 +392,12 @@ pub(crate) fn start(net: &crate::support::harness::Net<'_>, name: &str) -> Child
 }
 
 /// Sets up and starts a new node, which waits until the members admit it. Returns its address.
-fn newcomer(net: &crate::support::harness::Net<'_>, nodes: &mut Nodes, name: &str, host: &str) -> String {
+pub(crate) fn newcomer(
+    net: &crate::support::harness::Net<'_>,
+    nodes: &mut Nodes,
+    name: &str,
+    host: &str,
+) -> String {
     let address = prepare(net, name, host);
     for is_last in [false, true] {
         nodes.0.push(start(net, name));

@@ -23,7 +23,10 @@ const FIRST_POLL_LIMIT: Duration = Duration::from_millis(400);
 #[derive(Clone)]
 pub(super) struct Gateway {
     pub(super) index: usize,
+    /// The connection for polls.
     pub(super) route: Route,
+    /// The connection for the page's calls, so that no poll queues behind a large block.
+    pub(super) relayed: Route,
     pub(super) places: Arc<Semaphore>,
     /// When a poll last found the gateway silent, and why. `None` if it has answered since.
     pub(super) silence: watch::Sender<Option<(Instant, String)>>,
@@ -101,11 +104,12 @@ impl Cluster {
 
     /// Adds the gateway at `address`.
     pub(super) fn add(&self, address: &str) -> Result<Gateway> {
-        let route = self.relay.route(address)?;
+        let (route, relayed) = (self.relay.route(address)?, self.relay.route(address)?);
         let name = self.roster().name_at(route.url());
         let heard = &mut self.lock().heard;
         let places = Arc::new(Semaphore::new(CALLS_PER_GATEWAY));
-        let gateway = Gateway { index: heard.len(), route, places, silence: watch::Sender::new(None) };
+        let gateway =
+            Gateway { index: heard.len(), route, relayed, places, silence: watch::Sender::new(None) };
         heard.push(Heard {
             gateway: gateway.clone(),
             name,

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// The time from the start of one poll to the start of the next.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long polls go on after the last call of a page.
-const LINGER: Duration = Duration::from_secs(3);
+const LINGER: Duration = Duration::from_secs(5);
 
 /// A time in which pages ask without a rest.
 #[derive(Clone, Copy)]

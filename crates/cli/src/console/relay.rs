@@ -103,17 +103,19 @@ impl Call {
     }
 
     async fn answers(self, request: Bytes) -> Result<Answers, Status> {
-        let open = async {
-            let place = self.gateway.places.clone().acquire_owned().await.expect("the semaphore stays open");
-            Ok((place, self.gateway.route.stream(self.method, request, MAX_ANSWER_BYTES).await?))
-        };
-        let (place, answers) = self.unless_ended(open).await?;
-        let most = if self.method == SUBSCRIBE { usize::MAX } else { 1 };
+        let (route, places) = (&self.gateway.relayed, self.gateway.places.clone());
+        let place = async { Ok(places.acquire_owned().await.expect("the semaphore must stay open")) };
+        let place = self.unless_ended(place).await?;
+        if self.method != SUBSCRIBE {
+            let answer = self.unless_ended(route.ask(self.method, request, MAX_ANSWER_BYTES)).await?;
+            return Ok(stream::iter([Ok(answer)]).boxed());
+        }
+        let answers = self.unless_ended(route.stream(self.method, request, MAX_ANSWER_BYTES)).await?;
         let answers = stream::try_unfold((self, place, answers), |(call, place, mut answers)| async move {
             let next = call.unless_ended(async { answers.next().await.transpose() }).await?;
             Ok(next.map(|answer| (answer, (call, place, answers))))
         });
-        Ok(answers.take(most).boxed())
+        Ok(answers.boxed())
     }
 }
 

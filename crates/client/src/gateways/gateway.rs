@@ -123,10 +123,9 @@ impl Gateway {
         self.api_on(&self.streams, Some(meter))
     }
 
-    /// The API for messages that stay encoded. `is_bulk` selects the connection for streams.
-    pub(crate) fn raw_api(&self, is_bulk: bool) -> Grpc<InterceptedService<Metered, Credentials>> {
-        let channel = self.metered(if is_bulk { &self.streams } else { &self.channel }, None);
-        Grpc::new(InterceptedService::new(channel, self.credentials.clone()))
+    /// The API for messages that stay encoded.
+    pub(crate) fn raw_api(&self) -> Grpc<InterceptedService<Metered, Credentials>> {
+        Grpc::new(InterceptedService::new(self.metered(&self.channel, None), self.credentials.clone()))
     }
 
     fn metered(&self, channel: &Channel, meter: Option<&Meter>) -> Metered {
