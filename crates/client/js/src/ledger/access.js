@@ -12,7 +12,10 @@ const PUBLIC_METHODS = new Set(["GetStatus", "GetHandovers", "GetMark", "GetMemb
 export class Access {
   /** Whether the ledger is private. Operators can make a running ledger so. */
   isNeeded = false;
-  /** The time by the gateways' clocks, against which they check tokens. @type {() => Promise<number>} */
+  /**
+   * The time by the gateways' clocks, against which they check tokens.
+   * @type {() => Promise<number>}
+   */
   now = async () => Date.now();
   /** @type {{ untilMs: number, text: Promise<string> } | undefined} */
   #token;

@@ -20,7 +20,11 @@ const CERTIFICATE_RETRY_MS = 100;
 
 /**
  * Checks a gateway's block at `height`. If it has no certificate, `signers` is empty and the block is NOT proven.
- * @param {Core} core @param {Gateway} gateway @param {BlockMessage} answer @param {bigint} height @param {AbortSignal} signal
+ * @param {Core} core
+ * @param {Gateway} gateway
+ * @param {BlockMessage} answer
+ * @param {bigint} height
+ * @param {AbortSignal} signal
  * @returns {Promise<Block>}
  */
 export async function checkedBlock(core, gateway, answer, height, signal) {
@@ -31,7 +35,12 @@ export async function checkedBlock(core, gateway, answer, height, signal) {
   return { header, signers, transactions };
 }
 
-/** The proven header at `height`, if it has a certificate soon. @param {Core} core @param {bigint} height @param {AbortSignal} signal */
+/**
+ * The proven header at `height`, if it has a certificate soon.
+ * @param {Core} core
+ * @param {bigint} height
+ * @param {AbortSignal} signal
+ */
 export async function provenHeader(core, height, signal) {
   for (const end = performance.now() + PATIENCE_MS; ; await sleep(CERTIFICATE_RETRY_MS, signal)) {
     const [found] = (await readHeaders(core, { from: height, limit: 1 }, signal)).headers;

@@ -43,19 +43,32 @@ export class LedgerClient extends LedgerReader {
     return this.sender.key?.publicKey ?? null;
   }
 
-  /** A client that signs with `key`, and shares this one's gateways and trust. @param {Signer} key @returns {this} */
+  /**
+   * A client that signs with `key`, and shares this one's gateways and trust.
+   * @param {Signer} key
+   * @returns {this}
+   */
   withKey(key) {
     checkSigner(key);
     this.core.access.key ??= key;
     return new /** @type {any} */ (this.constructor)(this.core, key, this.sender.settings);
   }
 
-  /** Only signs, with the session's next number. @param {readonly Operation[]} operations @param {CallOptions} [options] */
+  /**
+   * Only signs, with the session's next number.
+   * @param {readonly Operation[]} operations
+   * @param {CallOptions} [options]
+   */
   async sign(operations, options = {}) {
     return this.sender.sign(this.sender.operations(operations), options);
   }
 
-  /** Like `sign`, for any application. @param {string} app @param {BytesLike} payload @param {CallOptions} [options] */
+  /**
+   * Like `sign`, for any application.
+   * @param {string} app
+   * @param {BytesLike} payload
+   * @param {CallOptions} [options]
+   */
   async signPayload(app, payload, options = {}) {
     return this.sender.sign(this.sender.request(app, payload), options);
   }
@@ -68,12 +81,21 @@ export class LedgerClient extends LedgerReader {
     return this.sender.attempt(this.sender.operations(operations), options);
   }
 
-  /** Like `attempt`, for any application. @param {string} app @param {BytesLike} payload @param {CallOptions} [options] */
+  /**
+   * Like `attempt`, for any application.
+   * @param {string} app
+   * @param {BytesLike} payload
+   * @param {CallOptions} [options]
+   */
   async attemptPayload(app, payload, options = {}) {
     return this.sender.attempt(this.sender.request(app, payload), options);
   }
 
-  /** It is always safe to submit the same transaction again. @param {SignedTransaction} signed @param {CallOptions} [options] */
+  /**
+   * It is always safe to submit the same transaction again.
+   * @param {SignedTransaction} signed
+   * @param {CallOptions} [options]
+   */
   async submit(signed, options = {}) {
     return this.sender.submit(signed, options);
   }
@@ -81,7 +103,8 @@ export class LedgerClient extends LedgerReader {
   /**
    * Submits an empty transaction with the number of another, and returns the outcome of the empty one. If that is
    * `committed`, the other will never be executed. If it is `superseded`, its receipt shows which one was.
-   * @param {SignedTransaction | { session: bigint | number, number: bigint | number }} which @param {CallOptions} [options]
+   * @param {SignedTransaction | { session: bigint | number, number: bigint | number }} which
+   * @param {CallOptions} [options]
    */
   async cancel(which, options = {}) {
     const { session, number } = which instanceof SignedTransaction ? which.transaction : (which ?? {});
@@ -125,7 +148,13 @@ export class LedgerClient extends LedgerReader {
     return this.execute([op.put(key, value)], options);
   }
 
-  /** Sets a key that expires. @param {BytesLike} key @param {BytesLike} value @param {bigint | number} lastsMs @param {CallOptions} [options] */
+  /**
+   * Sets a key that expires.
+   * @param {BytesLike} key
+   * @param {BytesLike} value
+   * @param {bigint | number} lastsMs
+   * @param {CallOptions} [options]
+   */
   async putFor(key, value, lastsMs, options) {
     return this.execute([op.put(key, value), op.expire(key, lastsMs)], options);
   }
@@ -135,12 +164,22 @@ export class LedgerClient extends LedgerReader {
     return this.execute([op.putIfAbsent(key, value)], options);
   }
 
-  /** Null expects the key to be absent. @param {BytesLike} key @param {BytesLike | null} expected @param {BytesLike} value @param {CallOptions} [options] */
+  /**
+   * Null expects the key to be absent.
+   * @param {BytesLike} key
+   * @param {BytesLike | null} expected
+   * @param {BytesLike} value
+   * @param {CallOptions} [options]
+   */
   async cas(key, expected, value, options) {
     return this.execute([op.cas(key, expected, value)], options);
   }
 
-  /** Commits even if the key is absent. @param {BytesLike} key @param {CallOptions} [options] */
+  /**
+   * Commits even if the key is absent.
+   * @param {BytesLike} key
+   * @param {CallOptions} [options]
+   */
   async delete(key, options) {
     return this.execute([op.delete(key)], options);
   }
@@ -150,7 +189,11 @@ export class LedgerClient extends LedgerReader {
     return this.execute([op.append(topic, entry)], options);
   }
 
-  /** Reads a key; by default `current`: linearizable and proven. @param {BytesLike} key @param {ReadOptions} [options] */
+  /**
+   * Reads a key; by default `current`: linearizable and proven.
+   * @param {BytesLike} key
+   * @param {ReadOptions} [options]
+   */
   async get(key, { guarantee = "current", ...options } = {}) {
     const name = keyBytes(key);
     if (guarantee === "ordered") return orderedValue(await this.execute([op.get(name)], options));
@@ -161,7 +204,11 @@ export class LedgerClient extends LedgerReader {
     );
   }
 
-  /** Like `get`, but returns only the value, or null. @param {BytesLike} key @param {ReadOptions} [options] */
+  /**
+   * Like `get`, but returns only the value, or null.
+   * @param {BytesLike} key
+   * @param {ReadOptions} [options]
+   */
   async value(key, options) {
     return (await this.get(key, options)).value;
   }

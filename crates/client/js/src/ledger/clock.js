@@ -36,7 +36,10 @@ export class Clock {
     return now > this.#ledgerMs ? now : this.#ledgerMs;
   }
 
-  /** Notes a time that the ledger has certainly reached. @param {bigint} timeMs */
+  /**
+   * Notes a time that the ledger has certainly reached.
+   * @param {bigint} timeMs
+   */
   observe(timeMs) {
     if (timeMs > this.#ledgerMs) this.#ledgerMs = timeMs;
   }
@@ -65,7 +68,11 @@ export class Clock {
     }
   }
 
-  /** Stops waiting once `needed` gateways agree with the local clock. @param {number} needed @param {AbortSignal} signal */
+  /**
+   * Stops waiting once `needed` gateways agree with the local clock.
+   * @param {number} needed
+   * @param {AbortSignal} signal
+   */
   async #statuses(needed, signal) {
     const { gateways, trust } = this.#core;
     /** @type {Inbox<Status | null>} */
@@ -90,7 +97,11 @@ export class Clock {
     return found;
   }
 
-  /** Believes only what `needed` gateways say. @param {Status[]} statuses @param {number} needed */
+  /**
+   * Believes only what `needed` gateways say.
+   * @param {Status[]} statuses
+   * @param {number} needed
+   */
   #adopt(statuses, needed) {
     const offsets = statuses.map(offset).sort((a, b) => a - b);
     const [atLeast, atMost] = [offsets[offsets.length - needed], offsets[needed - 1]];

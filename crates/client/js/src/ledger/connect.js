@@ -64,7 +64,10 @@ export async function prepare(options) {
   return [new Core(Trust.of(genesis), parts), key, { sessions, validForMs }];
 }
 
-/** A genesis, or a ledger id. @param {ConnectOptions["genesis"]} given */
+/**
+ * A genesis, or a ledger id.
+ * @param {ConnectOptions["genesis"]} given
+ */
 async function pin(given) {
   if (given instanceof Genesis) return given;
   if (isBytes(given) && given.length === 32) return new Uint8Array(given);

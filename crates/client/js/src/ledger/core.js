@@ -41,7 +41,11 @@ export function asDuration(ms, what) {
   throw new InputError(`${what} must be a number of milliseconds, 0 or more, not ${String(ms)}`);
 }
 
-/** Returns the gateway at `address`, which it adds unless it is known. @param {Parts} parts @param {string} address */
+/**
+ * Returns the gateway at `address`, which it adds unless it is known.
+ * @param {Parts} parts
+ * @param {string} address
+ */
 export function addGateway({ gateways, transport, access }, address) {
   const channel = transport.open(address);
   const known = gateways.find((one) => one.address === channel.address);
@@ -103,7 +107,10 @@ export class Core {
     return honestFirst(this.gateways);
   }
 
-  /** Notes a header that a certificate has proven. @param {Header} header */
+  /**
+   * Notes a header that a certificate has proven.
+   * @param {Header} header
+   */
   observe(header) {
     if (header.height > this.height) this.height = header.height;
     this.clock.observe(header.timeMs);

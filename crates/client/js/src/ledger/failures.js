@@ -4,7 +4,10 @@ import { NoAnswerError } from "../wire/grpc.js";
 
 /** @typedef {NoAnswerError | ProofError} Failure */
 
-/** Whether an error is a gateway's fault, so that another gateway may do better. @param {unknown} error */
+/**
+ * Whether an error is a gateway's fault, so that another gateway may do better.
+ * @param {unknown} error
+ */
 export function isFailure(error) {
   return error instanceof NoAnswerError || error instanceof ProofError;
 }
@@ -22,14 +25,20 @@ export function isAgreed(count, gateways, faults) {
   return count > faults || (count === gateways && count > 0);
 }
 
-/** Whether a gateway has refused a block because it has pruned it, or joined after it. @param {Error} error */
+/**
+ * Whether a gateway has refused a block because it has pruned it, or joined after it.
+ * @param {Error} error
+ */
 export function saysRemoved(error) {
   return (
     hasStatus(error, "OUT_OF_RANGE") || (hasStatus(error, "NOT_FOUND") && /has removed block [1-9]/.test(error.message))
   );
 }
 
-/** The gateways' errors in one line, with each reason once, and the answers before the silences. @param {Error[]} errors */
+/**
+ * The gateways' errors in one line, with each reason once, and the answers before the silences.
+ * @param {Error[]} errors
+ */
 export function summary(errors) {
   const isSilence = (/** @type {Error} */ error) => Number(error instanceof NoAnswerError && error.isSilence);
   /** @type {Map<string, Set<string>>} */

@@ -106,7 +106,9 @@ export class Gateway {
         return;
       } catch (thrown) {
         signal.throwIfAborted();
-        const error = this.#failure(scope.signal.reason ?? thrown);
+        const error = this.#failure(
+          thrown instanceof NoAnswerError && thrown.isBroken ? thrown : (scope.signal.reason ?? thrown),
+        );
         const needsToken = error.status === "UNAUTHENTICATED" && !headers.authorization && this.#access.demand();
         if (!mayRepeat || !(error.isBroken || needsToken)) throw error;
       } finally {
@@ -115,7 +117,11 @@ export class Gateway {
     }
   }
 
-  /** An error that names this gateway. @param {NoAnswerError["status"]} status @param {string} why */
+  /**
+   * An error that names this gateway.
+   * @param {NoAnswerError["status"]} status
+   * @param {string} why
+   */
   error(status, why) {
     return this.#named(new NoAnswerError(status, why));
   }

@@ -37,31 +37,39 @@ const BLOCKS_AT_ONCE = 4;
 export async function readHeaders(core, { from, limit, prefer }, signal) {
   const known = core.height;
   /** @type {HeaderPage[]} */
-  const doubted = [];
+  const pages = [];
   /** @param {Gateway} gateway @param {AbortSignal} signal */
   async function ask(gateway, signal) {
     const page = await provenPage(core, gateway, from, limit, signal);
     const isBehind = from === 0n ? top(page) < known : top(page) === 0n && from <= known;
-    // Nothing proves that there is no block. Unless the caller has chosen the gateway, f + 1 must say so.
-    const isUnconfirmed = top(page) === 0n && !prefer && doubted.length < core.faults;
-    if (!isBehind && !isUnconfirmed) return page;
-    doubted.push(page);
+    // Nothing proves that there is no newer block. Unless the caller has chosen the gateway, f + 1 are heard.
+    const isUnconfirmed = (from === 0n || top(page) === 0n) && !prefer && pages.length < core.faults;
+    pages.push(page);
+    if (!isBehind && !isUnconfirmed) return;
     throw gateway.error("FAILED_PRECONDITION", "it has no newer block");
   }
   const result = await race(core, ask, signal, { prefer });
-  if ("found" in result) return result.found;
-  if (doubted.length > 0) return doubted.reduce((best, page) => (top(page) > top(best) ? page : best));
-  throw conclusion(result.failures, core.gateways.length, core.faults);
+  if ("failures" in result && pages.length === 0) throw conclusion(result.failures, core.gateways.length, core.faults);
+  return pages.reduce((best, page) => (top(page) > top(best) ? page : best));
 }
 
 /** @param {HeaderPage} page */
 const top = (page) => page.headers.at(-1)?.header.height ?? 0n;
 
-/** @param {Core} core @param {Gateway} gateway @param {bigint} from @param {number} limit @param {AbortSignal} signal */
+/**
+ * @param {Core} core
+ * @param {Gateway} gateway
+ * @param {bigint} from
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ */
 async function provenPage(core, gateway, from, limit, signal) {
   /** @type {ProvenHeader[]} */
   const headers = [];
-  /** The headers that wait for a certificate. @type {{ header: Header, blockBytes: bigint }[]} */
+  /**
+   * The headers that wait for a certificate.
+   * @type {{ header: Header, blockBytes: bigint }[]}
+   */
   const run = [];
   /** @param {Headers} answer @param {number} most */
   async function check(answer, most) {
@@ -95,7 +103,11 @@ async function provenPage(core, gateway, from, limit, signal) {
 
 /**
  * Checks that a certificate proves a run of headers, and returns its signers.
- * @param {Core} core @param {Gateway} gateway @param {Header[]} run @param {Certificate} certificate @param {AbortSignal} signal
+ * @param {Core} core
+ * @param {Gateway} gateway
+ * @param {Header[]} run
+ * @param {Certificate} certificate
+ * @param {AbortSignal} signal
  */
 export async function certify(core, gateway, run, certificate, signal) {
   await core.learn(gateway, certificate.epoch, signal);
@@ -117,7 +129,13 @@ async function fetchHeaders(gateway, from, limit, signal) {
   }
 }
 
-/** What GetHeaders would answer, from a node of an earlier version. @param {Gateway} gateway @param {bigint} from @param {bigint} limit @param {AbortSignal} signal */
+/**
+ * What GetHeaders would answer, from a node of an earlier version.
+ * @param {Gateway} gateway
+ * @param {bigint} from
+ * @param {bigint} limit
+ * @param {AbortSignal} signal
+ */
 async function headersOfBlocks(gateway, from, limit, signal) {
   const { certified } = await gateway.call("GetStatus", {}, signal);
   const first = from > 0n ? from : certified > limit ? certified - limit + 1n : 1n;

@@ -92,7 +92,10 @@ function isRefusal(failure) {
   return hasStatus(failure, "NOT_FOUND", "OUT_OF_RANGE", "FAILED_PRECONDITION", "UNAUTHENTICATED");
 }
 
-/** How much longer to wait for slow gateways, if enough others have answered since `begun`. @param {number} begun */
+/**
+ * How much longer to wait for slow gateways, if enough others have answered since `begun`.
+ * @param {number} begun
+ */
 export function stragglerWaitMs(begun) {
   return Math.min(Math.max(4 * (performance.now() - begun), 20), 500);
 }

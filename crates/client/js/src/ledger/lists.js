@@ -92,7 +92,9 @@ export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = 
         return askLocal(core, gateway, { [kind === "keys" ? "kvList" : "topicPage"]: scan }, signal, check);
       }
     });
-  return core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS, prefer: previous && core.gateways[previous.gateway] });
+  // Only the gateway of the previous page holds its state, so that one gets more time.
+  const hedgeMs = previous ? 5 * LIST_HEDGE_MS : LIST_HEDGE_MS;
+  return core.firstValid(ask, signal, { hedgeMs, prefer: previous && core.gateways[previous.gateway] });
 }
 
 /** @template {keyof Items} Kind @param {Kind} kind @param {Scan} scan @param {ReadLocalResponse} page */
@@ -137,7 +139,13 @@ export class Listing {
   isSnapshot = true;
   #iterate;
 
-  /** @param {Core} core @param {Kind} kind @param {Scan} scan @param {CallOptions} options @param {(item: Items[Kind]) => T} pick */
+  /**
+   * @param {Core} core
+   * @param {Kind} kind
+   * @param {Scan} scan
+   * @param {CallOptions} options
+   * @param {(item: Items[Kind]) => T} pick
+   */
   constructor(core, kind, scan, options, pick) {
     this.#iterate = () => this.#items(core, kind, scan, options, pick);
   }
@@ -152,22 +160,32 @@ export class Listing {
     return all;
   }
 
-  /** @param {Core} core @param {Kind} kind @param {Scan} scan @param {CallOptions} options @param {(item: Items[Kind]) => T} pick */
+  /**
+   * @param {Core} core
+   * @param {Kind} kind
+   * @param {Scan} scan
+   * @param {CallOptions} options
+   * @param {(item: Items[Kind]) => T} pick
+   */
   async *#items(core, kind, scan, options, pick) {
     const atLeast = await core.within(options, (signal) => core.readIndex.height(signal));
     /** @type {Page<Items[Kind]> | undefined} */
     let previous;
-    do {
-      const [asked, from] = [
-        { ...scan, after: previous?.next ?? scan.after },
-        { atLeast, previous },
-      ];
-      /** @type {Page<Items[Kind]>} */
-      const page = await core.within(options, (signal) => readPage(core, kind, asked, signal, from));
-      this.isSnapshot = !previous || (this.isSnapshot && page.height === previous.height);
-      if (!previous || page.height > this.height) this.height = page.height;
-      previous = page;
-      for (const item of page.items) yield pick(item);
-    } while (previous.next);
+    // Empty pages share one timeout, or a gateway could send them for ever.
+    const nextItems = async (/** @type {AbortSignal} */ signal) => {
+      do {
+        const asked = { ...scan, after: previous?.next ?? scan.after };
+        const page = await readPage(core, kind, asked, signal, { atLeast, previous });
+        this.isSnapshot = !previous || (this.isSnapshot && page.height === previous.height);
+        if (!previous || page.height > this.height) this.height = page.height;
+        previous = page;
+      } while (previous.next && previous.items.length === 0);
+      return previous;
+    };
+    for (;;) {
+      const { items, next } = await core.within(options, nextItems);
+      for (const item of items) yield pick(item);
+      if (!next) return;
+    }
   }
 }

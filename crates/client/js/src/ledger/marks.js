@@ -24,7 +24,10 @@ export class ReadIndex {
   #begun = 0;
   #ended = 0;
   #height = 0n;
-  /** The last failure of each gateway. @type {Map<Gateway, Error>} */
+  /**
+   * The last failure of each gateway.
+   * @type {Map<Gateway, Error>}
+   */
   #failures = new Map();
   #core;
 
@@ -37,7 +40,10 @@ export class ReadIndex {
     return this.#core.gateways.length >= this.#core.trust.members.quorum;
   }
 
-  /** The read index from a round that begins after this call. @param {AbortSignal} signal */
+  /**
+   * The read index from a round that begins after this call.
+   * @param {AbortSignal} signal
+   */
   async height(signal) {
     const wanted = this.#begun + 1;
     try {
@@ -102,7 +108,12 @@ export class ReadIndex {
     return this.#core.trust === trust ? [...marks.values()].sort((a, b) => Number(a - b)).at(quorum - 1) : undefined;
   }
 
-  /** A verified mark of the latest known epoch. @param {Gateway} gateway @param {Uint8Array} nonce @param {AbortSignal} signal */
+  /**
+   * A verified mark of the latest known epoch.
+   * @param {Gateway} gateway
+   * @param {Uint8Array} nonce
+   * @param {AbortSignal} signal
+   */
   async #mark(gateway, nonce, signal) {
     const core = this.#core;
     try {

@@ -34,7 +34,10 @@ export class Numbers {
     this.#isShared = isShared;
   }
 
-  /** Takes a number, which counts as in flight until `leave`. @param {AbortSignal} signal */
+  /**
+   * Takes a number, which counts as in flight until `leave`.
+   * @param {AbortSignal} signal
+   */
   async take(signal) {
     await this.#turns.enter(signal);
     try {
@@ -60,7 +63,10 @@ export class Numbers {
     this.#count(taken, -1);
   }
 
-  /** Notes that the ledger has executed a transaction with this number. @param {SessionNumber} taken */
+  /**
+   * Notes that the ledger has executed a transaction with this number.
+   * @param {SessionNumber} taken
+   */
   used({ session, number }) {
     if (session !== this.#session) return;
     this.#open.delete(number);
@@ -85,7 +91,11 @@ export class Numbers {
     return BigInt(this.#core.trust.genesis.params.sessionWindow);
   }
 
-  /** Waits while the window is held back by a transaction in flight. @param {SessionNumber} taken @param {AbortSignal} signal */
+  /**
+   * Waits while the window is held back by a transaction in flight.
+   * @param {SessionNumber} taken
+   * @param {AbortSignal} signal
+   */
   async #fits({ session, number }, signal) {
     // The ledger forgets an idle session, and then expects its numbers to begin at 0 again.
     if (Date.now() - this.#usedAt > Number(this.#core.trust.genesis.params.evictAfterMs) / 2) return false;
@@ -103,7 +113,12 @@ export class Numbers {
     }
   }
 
-  /** Null if no gateway answers. @param {bigint} session @param {bigint} number @param {AbortSignal} outer */
+  /**
+   * Null if no gateway answers.
+   * @param {bigint} session
+   * @param {bigint} number
+   * @param {AbortSignal} outer
+   */
   async #lowestUnused(session, number, outer) {
     const [core, query] = [this.#core, { session: { sender: this.#sender, session } }];
     /** @type {bigint | null} */

@@ -24,27 +24,40 @@ import { decodeOutputs, describeFailure } from "../format/results.js";
  * @property {SignedTransaction} signed
  */
 /** @typedef {{ txid: Uint8Array, code: string, why: string, signed: SignedTransaction }} Stopped */
-/** All operations took effect. @typedef {Executed & { kind: "committed" }} Committed */
+/**
+ * All operations took effect.
+ * @typedef {Executed & { kind: "committed" }} Committed
+ */
 /**
  * The ledger executed the transaction, and none of its operations took effect.
  * @typedef {Executed & Stopped & { kind: "failed", reason: string, operation: Operation | null }} Failed
  */
 /**
  * The transaction `usedBy` took its number, so it will never be executed. The receipt is that of `usedBy`.
- * @typedef {Stopped & { kind: "superseded", usedBy: Uint8Array, height: bigint, timeMs: bigint, receipt: Receipt }} Superseded
+ * @typedef {Stopped & { kind: "superseded", usedBy: Uint8Array, height: bigint, timeMs: bigint,
+ *   receipt: Receipt }} Superseded
  */
 /**
  * It was not executed in time, and never will be, as the block at `height` proves.
  * @typedef {Stopped & { kind: "expired", height: bigint, timeMs: bigint, proof: Expiry }} Expired
  */
-/** It has a flaw that the client has confirmed. @typedef {Stopped & { kind: "rejected" }} Rejected */
+/**
+ * It has a flaw that the client has confirmed.
+ * @typedef {Stopped & { kind: "rejected" }} Rejected
+ */
 /**
  * At least f + 1 gateways, or all, refuse it. That is no proof: it may still be executed.
  * @typedef {Stopped & { kind: "refused", gateways: string[] }} Refused
  */
-/** The call ended first. It is safe to submit `signed` again. @typedef {Stopped & { kind: "unknown" }} Unknown */
+/**
+ * The call ended first. It is safe to submit `signed` again.
+ * @typedef {Stopped & { kind: "unknown" }} Unknown
+ */
 /** @typedef {Committed | Failed | Superseded | Expired | Rejected | Refused | Unknown} Outcome */
-/** No gateway has sent a receipt for the id. @typedef {Omit<Unknown, "signed"> & { signed: null }} NotFound */
+/**
+ * No gateway has sent a receipt for the id.
+ * @typedef {Omit<Unknown, "signed"> & { signed: null }} NotFound
+ */
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 /** @type {Record<string, string>} */
@@ -55,20 +68,32 @@ const FAILURES = {
   "lease-lost": "the lease # has ended",
 };
 
-/** A copy of an id that prints as hex. @param {Uint8Array} id @returns {Uint8Array} */
+/**
+ * A copy of an id that prints as hex.
+ * @param {Uint8Array} id
+ * @returns {Uint8Array}
+ */
 export function printableId(id) {
   const shown = { value: () => hex(id) };
   return Object.defineProperties(id.slice(), { toString: shown, toJSON: shown, [INSPECT]: shown });
 }
 
-/** Gives an outcome a text that fits into a log line. @template {Outcome | NotFound} T @param {T} outcome @returns {T} */
+/**
+ * Gives an outcome a text that fits into a log line.
+ * @template {Outcome | NotFound} T
+ * @param {T} outcome
+ * @returns {T}
+ */
 function printable(outcome) {
   const shown = { value: () => `transaction ${outcome.txid} ${describeOutcome(outcome)}` };
   outcome.txid = printableId(outcome.txid);
   return Object.defineProperties(outcome, { toString: shown, [INSPECT]: shown });
 }
 
-/** Continues a sentence that begins with "the transaction". @param {Outcome | NotFound} outcome */
+/**
+ * Continues a sentence that begins with "the transaction".
+ * @param {Outcome | NotFound} outcome
+ */
 export function describeOutcome(outcome) {
   if (outcome.kind === "committed") return `committed in block ${outcome.height}`;
   if (outcome.kind === "failed") return `failed in block ${outcome.height}: ${outcome.why}`;
@@ -176,7 +201,10 @@ function remedy({ kind, txid, code }) {
   return kind === "expired" ? "it is safe to submit the same operations again" : advice(code);
 }
 
-/** Throws a `NotCommittedError` unless the transaction committed. @param {Outcome} outcome */
+/**
+ * Throws a `NotCommittedError` unless the transaction committed.
+ * @param {Outcome} outcome
+ */
 export function committed(outcome) {
   if (outcome.kind !== "committed") throw new NotCommittedError(outcome);
   return outcome;

@@ -41,7 +41,10 @@ export class LedgerReader {
     }));
   }
 
-  /** Adds a gateway, such as that of a new member, and returns its index. @param {string} address */
+  /**
+   * Adds a gateway, such as that of a new member, and returns its index.
+   * @param {string} address
+   */
   addGateway(address) {
     return addGateway(this.core, address).index;
   }
@@ -60,22 +63,38 @@ export class LedgerReader {
     return this.core.within(options, (signal) => this.core.gateway(gateway).call(method, request ?? {}, signal));
   }
 
-  /** The proven members of an epoch. @param {bigint | number} epoch @param {CallOptions} [options] */
+  /**
+   * The proven members of an epoch.
+   * @param {bigint | number} epoch
+   * @param {CallOptions} [options]
+   */
   async membersOf(epoch, options = {}) {
     return this.core.within(options, (signal) => provenMembers(this.core, asU64(epoch, "the epoch"), signal));
   }
 
-  /** A topic's `length` and running `hash`, proven. @param {BytesLike} name @param {CallOptions & Freshness} [options] */
+  /**
+   * A topic's `length` and running `hash`, proven.
+   * @param {BytesLike} name
+   * @param {CallOptions & Freshness} [options]
+   */
   async topic(name, options = {}) {
     return this.core.within(options, (signal) => provenTopic(this.core, topicBytes(name), options, signal));
   }
 
-  /** Who holds a lease, proven. `lease` is null if nobody does. @param {BytesLike} name @param {CallOptions & Freshness} [options] */
+  /**
+   * Who holds a lease, proven. `lease` is null if nobody does.
+   * @param {BytesLike} name
+   * @param {CallOptions & Freshness} [options]
+   */
   async lease(name, options = {}) {
     return this.core.within(options, (signal) => provenLease(this.core, leaseBytes(name), options, signal));
   }
 
-  /** What a public key may do, proven. @param {PublicKeyLike} key @param {CallOptions & Freshness} [options] */
+  /**
+   * What a public key may do, proven.
+   * @param {PublicKeyLike} key
+   * @param {CallOptions & Freshness} [options]
+   */
   async rights(key, options = {}) {
     return this.core.within(options, (signal) => provenRights(this.core, asPublicKey(key), options, signal));
   }
@@ -89,7 +108,11 @@ export class LedgerReader {
     return this.core.within(options, (signal) => provenNames(this.core, all, { ...options, guarantee }, signal));
   }
 
-  /** A verified block; by default the newest. @param {bigint | number} [height] @param {CallOptions} [options] */
+  /**
+   * A verified block; by default the newest.
+   * @param {bigint | number} [height]
+   * @param {CallOptions} [options]
+   */
   async block(height = 0n, options = {}) {
     return this.core.within(options, (signal) => readBlock(this.core, asU64(height, "the height"), signal));
   }
@@ -105,17 +128,30 @@ export class LedgerReader {
     return this.core.within(options, (signal) => readHeaders(this.core, wanted, signal));
   }
 
-  /** One page of a list, as one gateway reports it. @template {keyof Items} Kind @param {Kind} kind @param {CallOptions & PageOptions} [options] */
+  /**
+   * One page of a list, as one gateway reports it.
+   * @template {keyof Items} Kind
+   * @param {Kind} kind
+   * @param {CallOptions & PageOptions} [options]
+   */
   async page(kind, options = {}) {
     return this.core.within(options, (signal) => readPage(this.core, kind, asScan(kind, options), signal));
   }
 
-  /** The keys with a prefix, in order, as reported. @param {BytesLike} [prefix] @param {ListOptions} [options] */
+  /**
+   * The keys with a prefix, in order, as reported.
+   * @param {BytesLike} [prefix]
+   * @param {ListOptions} [options]
+   */
   keys(prefix = "", options = {}) {
     return new Listing(this.core, "keys", asScan("keys", { ...options, prefix }), options, (item) => item.key);
   }
 
-  /** Like `keys`, with values. @param {BytesLike} [prefix] @param {ListOptions} [options] */
+  /**
+   * Like `keys`, with values.
+   * @param {BytesLike} [prefix]
+   * @param {ListOptions} [options]
+   */
   items(prefix = "", options = {}) {
     const scan = asScan("keys", { ...options, prefix, values: true });
     return new Listing(this.core, "keys", scan, options, (item) => ({
@@ -124,7 +160,11 @@ export class LedgerReader {
     }));
   }
 
-  /** The names of the topics with a prefix, as reported. @param {BytesLike} [prefix] @param {ListOptions} [options] */
+  /**
+   * The names of the topics with a prefix, as reported.
+   * @param {BytesLike} [prefix]
+   * @param {ListOptions} [options]
+   */
   topics(prefix = "", options = {}) {
     return new Listing(this.core, "topics", asScan("topics", { ...options, prefix }), options, (item) => item.name);
   }
@@ -145,17 +185,26 @@ export class LedgerReader {
     };
   }
 
-  /** The members and the proposals to change them, as reported. @param {CallOptions} [options] */
+  /**
+   * The members and the proposals to change them, as reported.
+   * @param {CallOptions} [options]
+   */
   async members(options = {}) {
     return this.core.within(options, (signal) => reportedMembers(this.core, signal));
   }
 
-  /** The settings, and one page of a list, as reported. @param {CallOptions & AccessOptions} [options] */
+  /**
+   * The settings, and one page of a list, as reported.
+   * @param {CallOptions & AccessOptions} [options]
+   */
   async access(options = {}) {
     return this.core.within(options, async (signal) => reportedAccess(this.core, options, signal));
   }
 
-  /** Each gateway's `status`, or else the `error`. @param {CallOptions} [options] */
+  /**
+   * Each gateway's `status`, or else the `error`.
+   * @param {CallOptions} [options]
+   */
   async status(options = {}) {
     return this.core.within(options, (signal) => reportedStatus(this.core, signal));
   }

@@ -28,7 +28,12 @@ export function asTxid(txid) {
   throw new InputError("a transaction id has 32 bytes, or 64 hexadecimal digits");
 }
 
-/** Whether a transaction has the flaw that `code` names. @param {Trust} trust @param {SignedTransaction} signed @param {string} code */
+/**
+ * Whether a transaction has the flaw that `code` names.
+ * @param {Trust} trust
+ * @param {SignedTransaction} signed
+ * @param {string} code
+ */
 export async function hasFlaw(trust, signed, code) {
   if (code === "Q0403") return !equal(signed.transaction.ledger, trust.ledger);
   if (code === "Q0404") return sizeOf(signed.transaction) > trust.genesis.params.maxTxBytes;

@@ -54,7 +54,11 @@ export function reportedAccess(core, { list, after = null, limit = MAX_ITEMS, na
   return core.firstValid((gateway, signal) => core.ask(gateway, "GetAccess", request, signal, check), signal);
 }
 
-/** Each gateway's status, or why it sends none. @param {Core} core @param {AbortSignal} signal */
+/**
+ * Each gateway's status, or why it sends none.
+ * @param {Core} core
+ * @param {AbortSignal} signal
+ */
 export function reportedStatus(core, signal) {
   const asked = core.gateways.map(async (gateway) => {
     const { index, address } = gateway;
@@ -68,7 +72,12 @@ export function reportedStatus(core, signal) {
   return Promise.all(asked);
 }
 
-/** The proven members of an epoch. @param {Core} core @param {bigint} epoch @param {AbortSignal} signal */
+/**
+ * The proven members of an epoch.
+ * @param {Core} core
+ * @param {bigint} epoch
+ * @param {AbortSignal} signal
+ */
 export async function provenMembers(core, epoch, signal) {
   if (epoch > core.trust.epoch) await core.firstValid((gateway, signal) => core.learn(gateway, epoch, signal), signal);
   return core.trust.sets[Number(epoch)];

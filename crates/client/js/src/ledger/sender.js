@@ -1,5 +1,5 @@
 // Signs transactions with one key, and sees them through to their outcome.
-import { ClientError, InputError, LayoutError, ProofError, TooOldError } from "../errors.js";
+import { ClientError, InputError, LayoutError, TooOldError } from "../errors.js";
 import { asBytes, equal, quoted, utf8 } from "../format/bytes.js";
 import { Key } from "../format/keys.js";
 import { sessionKey } from "../format/leaves.js";
@@ -51,7 +51,10 @@ export class Sender {
     return this.#own;
   }
 
-  /** How many bytes a transaction's payload may have. @param {string} app */
+  /**
+   * How many bytes a transaction's payload may have.
+   * @param {string} app
+   */
   room(app) {
     const empty = this.#build({ app, payload: new Uint8Array() }, { session: 0n, number: 0n });
     return this.#core.trust.genesis.params.maxTxBytes - sizeOf(empty);
@@ -64,7 +67,12 @@ export class Sender {
     return this.request(app, encodeOperations(operations));
   }
 
-  /** Checks the size before a number is taken, which would stay unused. @param {string} app @param {BytesLike} given @returns {Request} */
+  /**
+   * Checks the size before a number is taken, which would stay unused.
+   * @param {string} app
+   * @param {BytesLike} given
+   * @returns {Request}
+   */
   request(app, given) {
     if (typeof app !== "string" || app === "" || utf8(app).length > MAX_APP_BYTES) {
       throw new InputError(`the application's name must be a string of 1 to ${MAX_APP_BYTES} bytes`);
@@ -83,7 +91,11 @@ export class Sender {
     });
   }
 
-  /** It throws only if the request can never be executed. @param {Request} request @param {CallOptions} options */
+  /**
+   * It throws only if the request can never be executed.
+   * @param {Request} request
+   * @param {CallOptions} options
+   */
   attempt(request, options) {
     return this.#inTurn(options, async (signal) => {
       /** @type {Outcome | undefined} */
@@ -180,7 +192,11 @@ export class Sender {
     return signed;
   }
 
-  /** The number counts as in flight until the caller leaves it. @param {Request} request @param {AbortSignal} signal */
+  /**
+   * The number counts as in flight until the caller leaves it.
+   * @param {Request} request
+   * @param {AbortSignal} signal
+   */
   async #signNext(request, signal) {
     const { numbers } = this.#signer;
     await abortable(this.#core.clock.synchronized(), signal);
@@ -227,7 +243,6 @@ export class Sender {
       await proof.verify(core.trust);
       return expired(proof);
     } catch (error) {
-      if (!(error instanceof ClientError || error instanceof ProofError || signal.aborted)) throw error;
       if (!(error instanceof TooOldError) || !this.#numbersOf(signed)) return refusal;
     }
     const empty = await abortable(this.#signed(EMPTY, signed.transaction), signal).catch(() => null);
@@ -240,7 +255,12 @@ export class Sender {
   }
 }
 
-/** What has ended a key's right to send, if a proof shows that. @param {Core} core @param {Uint8Array} key @param {AbortSignal} outer */
+/**
+ * What has ended a key's right to send, if a proof shows that.
+ * @param {Core} core
+ * @param {Uint8Array} key
+ * @param {AbortSignal} outer
+ */
 async function whyBarred(core, key, outer) {
   const options = { signal: outer, timeoutMs: PATIENCE_MS };
   const rights = await core.within(options, (signal) => provenRights(core, key, {}, signal)).catch(() => null);

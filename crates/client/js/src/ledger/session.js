@@ -17,7 +17,10 @@ import { Reader } from "../format/layout.js";
 
 export const randomSession = () => new Reader(randomBytes(8)).u64();
 
-/** A session with a random id, which no other tab or process shares. @returns {Session} */
+/**
+ * A session with a random id, which no other tab or process shares.
+ * @returns {Session}
+ */
 export function memorySession() {
   let [session, next] = [randomSession(), 0n];
   return {

@@ -2,7 +2,7 @@
 import { ProofError } from "../errors.js";
 import { NoAnswerError, printable } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
-import { isFailure, summary } from "./failures.js";
+import { summary } from "./failures.js";
 import { refused, rejected, unknown } from "./outcome.js";
 import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
 
@@ -40,7 +40,11 @@ export class Submission {
     this.#signed = signed;
   }
 
-  /** Returns `unknown` when `signal` is aborted. @param {AbortSignal} signal @returns {Promise<Outcome>} */
+  /**
+   * Returns `unknown` when `signal` is aborted.
+   * @param {AbortSignal} signal
+   * @returns {Promise<Outcome>}
+   */
   async send(signal) {
     const scope = new Scope(signal);
     try {
@@ -98,7 +102,12 @@ export class Submission {
     throw answer.unknown ? gateway.error("UNKNOWN", answer.unknown.why) : new ProofError("its answer has no outcome");
   }
 
-  /** One gateway may lie, so its refusal counts only if the client finds the same flaw. @param {Gateway} gateway @param {Refused} refusal @param {AbortSignal} signal */
+  /**
+   * One gateway may lie, so its refusal counts only if the client finds the same flaw.
+   * @param {Gateway} gateway
+   * @param {Refused} refusal
+   * @param {AbortSignal} signal
+   */
   async #onRefused(gateway, { code, retryAfterMs }, signal) {
     if (await hasFlaw(this.#core.trust, this.#signed, code)) return rejected(this.#signed, code);
     const mayBeBehind = code === OUTSIDE_WINDOW && performance.now() < this.#begun + WINDOW_DOUBT_MS;
@@ -115,8 +124,8 @@ export class Submission {
   #onResult({ gateway, outcome, error }) {
     this.#waiting.delete(gateway);
     if (outcome) return (gateway.recordSuccess(), outcome);
-    if (!isFailure(error)) throw error;
-    this.#failures.set(gateway, error);
+    // No error may end the call: another gateway may have the transaction, so the caller must get an outcome.
+    this.#failures.set(gateway, error instanceof Error ? error : new Error(String(error)));
     // A gateway that refuses this transaction may well take the next one.
     if (!this.#refusals.has(gateway)) gateway.avoid(this.#busy.delete(gateway));
     this.#nextAttempt = 0;

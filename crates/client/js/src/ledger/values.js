@@ -59,7 +59,13 @@ async function readLeaf(core, stateKey, freshness, signal) {
   return { leaf: read?.state.leaves[0].value ?? null, proof, ...placeOf(core, read, freshness) };
 }
 
-/** @param {Core} core @param {Uint8Array} key @param {Freshness} freshness @param {AbortSignal} signal @returns {Promise<Value>} */
+/**
+ * @param {Core} core
+ * @param {Uint8Array} key
+ * @param {Freshness} freshness
+ * @param {AbortSignal} signal
+ * @returns {Promise<Value>}
+ */
 export async function provenValue(core, key, freshness, signal) {
   const { leaf, ...place } = await readLeaf(core, kvKey(key), freshness, signal);
   return { ...(decodeValue(leaf, place.timeMs) ?? ABSENT), ...place };
@@ -74,7 +80,13 @@ export function orderedValue({ outputs: [output], height, timeMs, signers, recei
   return { ...ABSENT, ...found, guarantee: "ordered", height, timeMs, signers, proof: receipt, silentMs: 0n };
 }
 
-/** @param {Core} core @param {Uint8Array} key @param {bigint} atLeast @param {AbortSignal} signal @returns {Promise<Value>} */
+/**
+ * @param {Core} core
+ * @param {Uint8Array} key
+ * @param {bigint} atLeast
+ * @param {AbortSignal} signal
+ * @returns {Promise<Value>}
+ */
 export function localValue(core, key, atLeast, signal) {
   /** @param {ReadLocalResponse} answer @returns {Value} */
   function check({ entries: [entry], height, blockTimeMs, silentMs }) {
@@ -102,7 +114,13 @@ export async function provenLease(core, name, freshness, signal) {
   return { lease: decodeLease(leaf, place.timeMs), ...place };
 }
 
-/** The rights of several keys, by one proof. @param {Core} core @param {Uint8Array[]} keys @param {Freshness} freshness @param {AbortSignal} signal */
+/**
+ * The rights of several keys, by one proof.
+ * @param {Core} core
+ * @param {Uint8Array[]} keys
+ * @param {Freshness} freshness
+ * @param {AbortSignal} signal
+ */
 async function readRights(core, keys, freshness, signal) {
   const { genesis } = core.trust;
   const read = await readState(core, keys.flatMap(rightsKeys), freshness, signal);

@@ -28,7 +28,6 @@ const REMEDIES = [
   [/CERTIFICATE_REQUIRED/, "the gateway demands a client certificate: set tls.cert and tls.key"],
   [/ALERT_(UNKNOWN_CA|BAD_CERT|CERTIFICATE|DECRYPT)/, "the gateway does not accept the certificate in tls.cert"],
   [/WRONG_VERSION|PACKET_LENGTH/, "the gateway does not use TLS: use http://"],
-  [/^ERR_HTTP2_ERROR/, "if the gateway uses TLS, use https://"],
 ];
 
 /**
@@ -80,7 +79,11 @@ class Connection {
   #session;
   #calls = 0;
   #quietTicks = 0;
+  /** Whether nothing has arrived since the last call began. */
+  #isOwed = false;
   #hasAnswered = false;
+  /** Whether a server has accepted a plain connection, but has not spoken HTTP/2. */
+  #mayLackTls = false;
   /** @type {ReturnType<typeof setInterval> | undefined} */
   #ticker;
   /** @type {unknown} */
@@ -91,8 +94,11 @@ class Connection {
     const settings = { enablePush: false, initialWindowSize: STREAM_WINDOW };
     const session = connect(address, { secureContext, settings, maxSessionMemory: MAX_SESSION_MEMORY });
     session.on("error", (error) => (this.#error ??= error));
-    session.on("connect", () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW));
-    session.on("remoteSettings", () => (this.#quietTicks = 0));
+    session.on("connect", () => {
+      this.#mayLackTls = address.startsWith("http:");
+      if (!session.destroyed) session.setLocalWindowSize(CONNECTION_WINDOW);
+    });
+    session.on("remoteSettings", () => ([this.#quietTicks, this.#mayLackTls] = [0, false]));
     this.#session = session;
   }
 
@@ -101,6 +107,7 @@ class Connection {
   }
 
   close() {
+    this.#stopTicks();
     this.#session.destroy();
   }
 
@@ -110,10 +117,12 @@ class Connection {
     try {
       yield* this.#exchange(call);
     } catch (error) {
-      if (error instanceof NoAnswerError && (this.isUsable || !error.isSilence)) throw error;
-      throw Object.assign(new NoAnswerError("UNAVAILABLE", explain(this.#error ?? error)), {
-        isBroken: this.#hasAnswered,
-      });
+      if (Object(error).code === "ERR_HTTP2_OUT_OF_STREAMS") this.#session.close();
+      // A call that has timed out while a ping is overdue is worth repeating on a new connection.
+      if (call.signal.reason instanceof NoAnswerError && this.#quietTicks >= 2) this.#abandon();
+      if (error instanceof NoAnswerError && ((this.isUsable && !this.#mayLackTls) || !error.isSilence)) throw error;
+      const why = explain(this.#error ?? error) + (this.#mayLackTls ? "; if the gateway uses TLS, use https://" : "");
+      throw Object.assign(new NoAnswerError("UNAVAILABLE", why), { isBroken: this.#hasAnswered });
     } finally {
       this.#end();
     }
@@ -131,7 +140,7 @@ class Connection {
     const stream = this.#session.request({ ...headers, ...own });
     const cancel = () => (stream.close(constants.NGHTTP2_CANCEL), void stream.destroy());
     const undo = onAbort(signal, cancel);
-    const hear = () => ((this.#quietTicks = 0), (this.#hasAnswered = true), onProgress());
+    const hear = () => (this.#hear(), (this.#hasAnswered = true), onProgress());
     /** @type {Record<string, any>} */
     const said = {};
     stream.on("error", () => {});
@@ -155,15 +164,13 @@ class Connection {
 
   // Only open calls keep the process alive.
   #begin() {
-    if (this.#calls++ > 0) return;
-    this.#session.ref();
-    this.#quietTicks = 0;
-    this.#ticker = setInterval(() => this.#tick(), TICK_MS).unref();
+    if (this.#calls++ === 0) this.#session.ref();
+    this.#isOwed = true;
+    this.#ticker ??= setInterval(() => this.#tick(), TICK_MS).unref();
   }
 
   #end() {
     if (--this.#calls > 0) return;
-    clearInterval(this.#ticker);
     // An attempt to connect would keep the process alive in spite of `unref`.
     if (this.#session.connecting) this.close();
     else this.#session.unref();
@@ -171,13 +178,31 @@ class Connection {
 
   #tick() {
     const session = this.#session;
-    if (session.destroyed) return;
-    if (++this.#quietTicks >= DEAD_TICKS) session.destroy(new Error("it does not answer"));
-    else if (!session.connecting) session.ping((error) => error || (this.#quietTicks = 0));
+    // The ticks outlast calls that end early. Otherwise a series of short calls would never expose a dead connection.
+    if (session.destroyed || (this.#calls === 0 && !this.#isOwed)) this.#stopTicks();
+    else if (++this.#quietTicks >= DEAD_TICKS) this.#abandon();
+    else if (!session.connecting) session.ping((error) => error || this.#hear());
+  }
+
+  #hear() {
+    [this.#quietTicks, this.#isOwed] = [0, false];
+  }
+
+  #stopTicks() {
+    clearInterval(this.#ticker);
+    this.#ticker = undefined;
+  }
+
+  #abandon() {
+    [this.#error, this.#mayLackTls] = [this.#error ?? new Error("it is silent"), false];
+    this.close();
   }
 }
 
-/** The cause of a failed connection, and its remedy if it is a mistake with TLS. @param {any} error */
+/**
+ * The cause of a failed connection, and its remedy if it is a mistake with TLS.
+ * @param {any} error
+ */
 function explain(error) {
   const { code = "", reason, message } = error.cause ?? error;
   const remedy = REMEDIES.find(([codes]) => codes.test(code))?.[1];

@@ -61,7 +61,10 @@ export class NoAnswerError extends ClientError {
   }
 }
 
-/** Shortens a gateway's text, and escapes what could steer a terminal. @param {string} text */
+/**
+ * Shortens a gateway's text, and escapes what could steer a terminal.
+ * @param {string} text
+ */
 export function printable(text) {
   return escaped(text.slice(0, MAX_SHOWN_CHARS));
 }
@@ -84,12 +87,16 @@ export function checkStatus(status, message) {
   throw new NoAnswerError(name, why);
 }
 
-/** The error for an HTTP answer that is not gRPC. @param {number} status */
+/**
+ * The error for an HTTP answer that is not gRPC.
+ * @param {number} status
+ */
 export function httpError(status) {
   /** @type {Record<number, StatusName>} */
   const names = { 401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "UNIMPLEMENTED" };
   const name = names[status] ?? ([429, 502, 503, 504].includes(status) ? "UNAVAILABLE" : "UNKNOWN");
-  return new NoAnswerError(name, `it answers with HTTP status ${status}, and not with gRPC`);
+  const hint = status === 403 ? "; a node takes gRPC-web only from the origins in its api.origins" : "";
+  return new NoAnswerError(name, `it answers with HTTP status ${status}, and not with gRPC${hint}`);
 }
 
 /** @param {Uint8Array} message */

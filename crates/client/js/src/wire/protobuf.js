@@ -98,7 +98,11 @@ class Decoder {
     return this.#within(() => this.message(type));
   }
 
-  /** Reads a length, and lets `read` see only that many bytes. @template T @param {() => T} read */
+  /**
+   * Reads a length, and lets `read` see only that many bytes.
+   * @template T
+   * @param {() => T} read
+   */
   #within(read) {
     const [length, end] = [this.#uint32(), this.#end];
     this.#need(length);

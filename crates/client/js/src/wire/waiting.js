@@ -20,7 +20,11 @@ export class Scope {
     for (const parent of parents) if (parent) this.#undo.push(onAbort(parent, () => this.abort(parent.reason)));
   }
 
-  /** Aborts with `reason()` after `ms`, unless this is called again before. @param {number} ms @param {() => unknown} reason */
+  /**
+   * Aborts with `reason()` after `ms`, unless this is called again before.
+   * @param {number} ms
+   * @param {() => unknown} reason
+   */
   limit(ms, reason) {
     clearTimeout(this.#timer);
     if (ms <= MAX_DELAY_MS && !this.signal.aborted) this.#timer = setTimeout(() => this.abort(reason()), ms);
@@ -86,7 +90,10 @@ export async function sleep(ms, signal) {
   await new Inbox().next(ms, signal);
 }
 
-/** The results of concurrent work, in the order of their arrival, for one reader. @template T */
+/**
+ * The results of concurrent work, in the order of their arrival, for one reader.
+ * @template T
+ */
 export class Inbox {
   /** @type {T[]} */
   #items = [];
@@ -98,7 +105,11 @@ export class Inbox {
     this.#wake();
   }
 
-  /** The next item, or `undefined` if none comes within `ms`. @param {number} ms @param {AbortSignal} [signal] */
+  /**
+   * The next item, or `undefined` if none comes within `ms`.
+   * @param {number} ms
+   * @param {AbortSignal} [signal]
+   */
   async next(ms, signal) {
     signal?.throwIfAborted();
     if (this.#items.length === 0) {
@@ -125,7 +136,11 @@ export class Turns {
     this.#free = count;
   }
 
-  /** Waits for a turn, which the caller must `leave`. @param {AbortSignal} signal @returns {Promise<void>} */
+  /**
+   * Waits for a turn, which the caller must `leave`.
+   * @param {AbortSignal} signal
+   * @returns {Promise<void>}
+   */
   async enter(signal) {
     signal.throwIfAborted();
     if (this.#free > 0) return void this.#free--;

@@ -75,7 +75,10 @@ async function* post(address, call) {
   checkStatus(status, message);
 }
 
-/** Safari cannot iterate over a stream. @param {Response} response */
+/**
+ * Safari cannot iterate over a stream.
+ * @param {Response} response
+ */
 async function* chunksOf(response) {
   const reader = response.body?.getReader();
   for (let next; (next = await reader?.read()) && !next.done;) yield next.value;
