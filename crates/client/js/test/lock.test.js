@@ -7,7 +7,7 @@ import { lock } from "../src/lock/lock.js";
 import { InputError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError, generateKey, op } from "../src/node.js";
 import { refusal } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
-import { until } from "./support/testnet.js";
+import { TIMEOUT_MS, until } from "./support/testnet.js";
 
 const world = relayed({ options: [] });
 const txid = new Uint8Array(32);
@@ -125,6 +125,7 @@ test("a writer joins writes in the order of the calls, and an invalid one fails 
 
 test("a writer settles a lost transaction before it sends the next", async () => {
   const { ledger } = await world.connect({ timeoutMs: 3_000 });
+  await ledger.put("connected", "", { timeoutMs: TIMEOUT_MS });
   const writer = ledger.writer();
   for (const proxy of world.proxies) proxy.before.SubmitAndWait = () => Promise.reject(refusal("UNAVAILABLE"));
   const lost = await writer.append("settled", "lost").catch((error) => error);

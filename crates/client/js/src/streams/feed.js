@@ -21,7 +21,7 @@ const [MAX_UNPROVEN_BYTES, MAX_UNPROVEN_BLOCKS] = [32 << 20, 256];
  * @param {Gateway} gateway
  * @param {bigint} height
  * @param {AbortSignal} signal
- * @returns {AsyncGenerator<Block[], never>}
+ * @returns {AsyncGenerator<Block[], Block[]>}
  */
 export async function* provenRuns(core, gateway, height, signal) {
   const method = core.transport.streams === false ? "GetBlock" : "Subscribe";

@@ -7,7 +7,7 @@ import { ClientError, RemovedError } from "../errors.js";
 import { hasStatus, isAgreed, isFailure, saysRemoved, summary } from "../ledger/failures.js";
 import { honestFirst } from "../ledger/hedging.js";
 import { NoAnswerError } from "../wire/grpc.js";
-import { Inbox, Scope, sleep } from "../wire/waiting.js";
+import { Inbox, Scope, onAbort, sleep } from "../wire/waiting.js";
 import { provenRuns } from "./feed.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
@@ -60,7 +60,7 @@ export class BlocksError extends ClientError {
  * @typedef {object} Feed
  * @property {Gateway} gateway
  * @property {Scope} scope
- * @property {AsyncGenerator<Block[], never>} runs
+ * @property {AsyncGenerator<Block[], Block[]>} runs
  * @property {number} opened
  * @property {boolean} isReading
  *
@@ -151,6 +151,8 @@ export class Feeds {
   #open(gateway) {
     const [scope, opened] = [new Scope(this.#signal), performance.now()];
     const runs = provenRuns(this.#core, gateway, this.#height, scope.signal);
+    // An abort alone does not end a feed that rests between two runs, and its call would keep Node.js running.
+    onAbort(scope.signal, () => void runs.return([]).catch(() => {}));
     this.#feeds.push({ gateway, scope, runs, opened, isReading: false });
     this.#opened.set(gateway, opened);
     // Only what arrives from now on decides a race.

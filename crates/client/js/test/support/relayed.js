@@ -38,7 +38,7 @@ export function relayed(options) {
         onFalseAnswer: (lie) => lies.push(lie),
         ...others,
       });
-      return { ledger, lies, isIdle: () => [...calls].every((call) => call.signal.aborted) };
+      return { ledger, lies, isIdle: () => calls.size === 0 };
     },
   };
   before(async () => {
