@@ -24,7 +24,8 @@ export class Key {
   #secret;
 
   /**
-   * @param {CryptoKey} secret An Ed25519 key of WebCrypto that may sign.
+   * @param {Parameters<typeof crypto.subtle.sign>[1]} secret An Ed25519 `CryptoKey` that may sign. The types of Node.js
+   *   20 lack that name.
    * @param {Uint8Array} publicKey
    */
   constructor(secret, publicKey) {
