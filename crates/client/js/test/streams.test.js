@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fromUtf8, utf8 } from "../src/format/bytes.js";
-import { BlocksError, InputError, grpcWeb, op } from "../src/node.js";
+import { BlocksError, Header, InputError, encodeMessage, grpc, grpcWeb, op } from "../src/node.js";
 import { Expiries } from "../src/streams/expiries.js";
 import { picker } from "./support/ledger-model.js";
 import { flip, refusal, silence } from "./support/proxy.js";
@@ -101,6 +101,29 @@ test("a block without a certificate is held back until a later one proves it", a
     (proxy) => (proxy.lies.Subscribe = (block) => block.header.height === b.height && (block.certificate = null)),
   );
   assert.deepEqual(shown(await take(watch, 2)), ["held b", "held forged"]);
+});
+
+test("a stream holds only a bounded number of invented blocks", async () => {
+  const { height } = await world.direct.put("invented", "");
+  const template = await world.direct.call(0, "GetBlock", { height });
+  let most = 0;
+  async function* invent() {
+    let header = { ...template.header, height: 1n };
+    for (let count = 1; count <= 1_000; count++) {
+      most = Math.max(most, count);
+      yield encodeMessage("Block", { header, txs: template.txs });
+      header = { ...header, height: header.height + 1n, parent: Header.fromMessage(header).hash };
+    }
+  }
+  const open = (address) => {
+    const channel = grpc().open(address);
+    const invents = (call) => call.method === "Subscribe" && address === world.net.endpoints[0];
+    return { ...channel, call: (call) => (invents(call) ? invent() : channel.call(call)) };
+  };
+  const ledger = await world.net.connect({ transport: { open } });
+  const [first] = await take(ledger.blocks(1), 1);
+  assert.deepEqual(first.header.hash, (await world.direct.block(1)).header.hash);
+  assert.ok(most > 1 && most <= 256, `it read ${most}`);
 });
 
 test("pruned blocks and silence end a loop with their reason", async () => {

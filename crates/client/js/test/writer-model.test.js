@@ -5,6 +5,7 @@ import { setImmediate as idle } from "node:timers/promises";
 import { ClientError, InputError } from "../src/errors.js";
 import { fromUtf8 } from "../src/format/bytes.js";
 import { NotSentError, WriteError } from "../src/writer/results.js";
+import { Courier } from "../src/writer/sending.js";
 import { Writer } from "../src/writer/writer.js";
 import { BAD_DATA, BAD_LIFETIME, LedgerModel, picker, turns } from "./support/ledger-model.js";
 
@@ -191,4 +192,17 @@ test("a transaction that times out behind others is sent again", async () => {
   model.open();
   await Promise.all(writes);
   assert.deepEqual([resends.length, model.effects.length], [1, 2]);
+});
+
+test("only a block after a transaction's last moment settles it by time", async () => {
+  const doubt = { kind: "refused", signed: { transaction: { validUntilMs: 100n } } };
+  const settle = (blockMs, expiredMs) =>
+    new Courier({
+      timeMs: () => 200n,
+      execute: async () => ({ kind: "committed", receipt: {}, timeMs: blockMs }),
+      cancel: async () => ({ kind: "expired", code: "Q0405", timeMs: expiredMs }),
+    }).settle(doubt);
+  await settle(101n, 0n);
+  await settle(100n, 101n);
+  await assert.rejects(settle(100n, 100n), { name: "NotCommittedError" });
 });
