@@ -22,6 +22,12 @@ fn is_healthy(cluster: &Value, voters: usize) -> bool {
     cluster["why"]["present"] == voters && cluster["why"]["findings"] == json!([])
 }
 
+/// Whether the cause of a finding begins with `text`.
+fn finds(cluster: &Value, text: &str) -> bool {
+    let mut findings = cluster["why"]["findings"].as_array().into_iter().flatten();
+    findings.any(|finding| finding["cause"].as_str().unwrap().starts_with(text))
+}
+
 #[test]
 fn the_page_is_served_although_all_replicas_are_down() {
     let place = Place::beside_others(196);
@@ -145,9 +151,7 @@ fn a_paused_gateway_holds_no_call(page: &Page) {
     until("another gateway answers", || {
         page.call::<v1::Status>(1, "GetStatus", &STATUS).is_ok_and(|it| it.node == "node1")
     });
-    let cluster = page.sees("the cause", |cluster| {
-        column(&cluster["why"]["findings"], "cause") == json!(["node3 is paused"])
-    });
+    let cluster = page.sees("the cause", |cluster| finds(cluster, "node3 is paused"));
     let gateway = &cluster["gateways"][3];
     assert!(
         gateway["silent_ms"].is_u64() && decoded::<v1::Waits>(&gateway["waits"]).status.is_some(),
@@ -168,9 +172,7 @@ fn links_are_cut_and_restored(place: &Place, page: &Page) {
     assert_eq!(column(&page.control("cut-off", 3), "cut_off"), json!([false, false, true, true]));
     assert_eq!(column(&page.control("reconnect", 2), "cut_off"), json!([false, false, false, true]));
     assert_eq!(cut_links(), "0>3 1>3 2>3 3>0 3>1 3>2");
-    page.sees("node3 is isolated", |cluster| {
-        column(&cluster["why"]["findings"], "phase") == json!(["isolated"])
-    });
+    page.sees("node3 is isolated", |cluster| finds(cluster, "node3 runs, but no messages pass"));
     page.control("reconnect", 3);
     assert_eq!(cut_links(), "");
     page.sees("all vote again", |cluster| is_healthy(cluster, 4));

@@ -156,7 +156,7 @@ impl Controls {
         let dir = self.dir.display();
         failure.why("the testnet was started without --links").fix(
             match self.dir.join(quorate_testnet::DEV_MARKER).exists() {
-                true => "run `quorate dev` without --no-console, and without a command".to_owned(),
+                true => "stop the network, and add this option: quorate dev --links".to_owned(),
                 false => format!(
                     "restart the testnet: quorate testnet down {dir}; quorate testnet up {dir} --links"
                 ),

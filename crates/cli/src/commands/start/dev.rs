@@ -40,18 +40,34 @@ pub(crate) struct Dev {
     /// Once the network is ready, write the path of its directory to FILE
     #[arg(long, value_name = "FILE")]
     pub(crate) ready_file: Option<PathBuf>,
-    /// Serve no web console, and let the replicas talk directly, not over simulated links. A command
-    /// after -- implies this
+    /// Serve no web console. A command after -- implies this
     #[arg(long)]
     pub(crate) no_console: bool,
     /// Port of the web console. 0 chooses a free port
     #[arg(long, value_name = "PORT", default_value_t = 0, conflicts_with_all = ["no_console", "command"])]
     pub(crate) console_port: u16,
+    /// Simulate the links between replicas, so that they can be cut. This is the default with the
+    /// console and at most 10 replicas
+    #[arg(long)]
+    pub(crate) links: bool,
     /// Command to run once the network is ready; when the command ends, the network stops
     #[arg(last = true, value_name = "CMD")]
     pub(crate) command: Vec<String>,
 }
 
+impl Dev {
+    fn has_console(&self) -> bool {
+        !self.no_console && self.command.is_empty()
+    }
+
+    fn has_links(&self) -> bool {
+        self.links || (self.has_console() && self.n <= MAX_LINKED)
+    }
+}
+
+/// The most replicas that get simulated links by default. One thread carries the packets of all
+/// pairs, and holds up a larger network.
+const MAX_LINKED: u16 = 10;
 /// How long the new network may take to commit its first transaction.
 const READY_LIMIT: Duration = Duration::from_secs(30);
 /// How long a new dev network may take to start its supervisor process. If a network's directory is
@@ -86,10 +102,9 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     // The supervisor's thread carries the packets of all links, so the console gets its own threads.
-    let has_console = !options.no_console && options.command.is_empty();
-    let threads = has_console.then(|| crate::runtime::new(console::THREADS)).transpose()?;
+    let threads = options.has_console().then(|| crate::runtime::new(console::THREADS)).transpose()?;
     let done = runtime.block_on(async {
-        let supervisor = Supervisor::start(dir, &testnet, &[], has_console).await?;
+        let supervisor = Supervisor::start(dir, &testnet, &[], options.has_links()).await?;
         match supervisor.serve(session(context, options, dir, &testnet, threads.as_ref(), start)).await {
             Ok(done) => done,
             Err(Ended::Signal(number)) if number != 2 => Ok(128 + u8::try_from(number).unwrap_or(0)),
@@ -227,6 +242,29 @@ fn remove_stale(cache: &Path) {
             .is_ok_and(|at| at.elapsed().is_ok_and(|age| age < START_LIMIT));
         if path.join(DEV_MARKER).exists() && !control::is_up(&path) && !young {
             remove(&path);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Dev;
+    use clap::{Args, Command, FromArgMatches};
+
+    #[test]
+    fn the_console_brings_links_to_a_small_network() {
+        for (line, console, links) in [
+            ("dev", true, true),
+            ("dev -n 10", true, true),
+            ("dev -n 11", true, false),
+            ("dev -n 31 --links", true, true),
+            ("dev --no-console", false, false),
+            ("dev -- true", false, false),
+            ("dev --links -- true", false, true),
+        ] {
+            let matches = Dev::augment_args(Command::new("dev")).get_matches_from(line.split(' '));
+            let dev = Dev::from_arg_matches(&matches).expect("valid options");
+            assert_eq!((dev.has_console(), dev.has_links()), (console, links), "{line}");
         }
     }
 }
