@@ -1,0 +1,55 @@
+// Verifies the votes in the replicas' records. A record with one false vote is discarded whole, and its gateway named.
+
+import { ProofError, decodeStatement, hex, verifyStatement } from "../sdk/index.js";
+
+/** @typedef {{ member: number, statement: Uint8Array, signature: Uint8Array, atUs: bigint }} Seen */
+/** `us` is the reported time of sending or receipt. @typedef {import("../sdk/index.js").Statement & { member: number, us: number }} Vote */
+
+/** Checks each signature once, although every replica's record repeats it. */
+export class Votes {
+  /** @type {Map<string, Promise<import("../sdk/index.js").Statement>>} */
+  #checked = new Map();
+  #live;
+  #epoch;
+
+  /** @param {import("../live/live.js").Live} live @param {bigint} epoch Votes of other epochs are left out. */
+  constructor(live, epoch) {
+    this.#live = live;
+    this.#epoch = epoch;
+  }
+
+  /** @param {number} gateway @param {readonly Seen[]} record @returns {Promise<Vote[] | null>} */
+  async verified(gateway, record) {
+    /** @type {Vote[]} */
+    const votes = [];
+    // One after the other, so that a liar causes the work of one false vote at most.
+    for (const seen of record) {
+      try {
+        if (decodeStatement(seen.statement).epoch !== this.#epoch) continue;
+        votes.push({ ...(await this.#check(seen)), member: seen.member, us: Number(seen.atUs) });
+      } catch (error) {
+        if (!(error instanceof ProofError)) throw error;
+        this.#live.lies.add({ gateway: { index: gateway }, method: "GetActivity", check: error.message, answer: seen });
+        return null;
+      }
+    }
+    return votes;
+  }
+
+  /** @param {Seen} seen */
+  #check(seen) {
+    const name = `${seen.member} ${hex(seen.signature)} ${hex(seen.statement)}`;
+    const checked = this.#checked.get(name) ?? verifyStatement(this.#live.ledger.trust, seen);
+    this.#checked.set(name, checked);
+    return checked;
+  }
+}
+
+/** The first item of each member, in order of time. @template {{ member: number, us: number }} T @param {readonly T[]} items */
+export const firstOfEach = (items) =>
+  items
+    .toSorted((a, b) => a.us - b.us)
+    .filter((item, at, all) => all.findIndex(({ member }) => member === item.member) === at);
+
+/** The members that occur in `items`. @param {readonly { member: number }[]} items */
+export const sendersOf = (items) => [...new Set(items.map(({ member }) => member))].sort((a, b) => a - b);

@@ -1,0 +1,55 @@
+// The gateways that have sent provably false answers. Their notices last as long as the page.
+
+import { hex } from "../sdk/index.js";
+import { redraw } from "../ui/dom.js";
+
+/** The newest false answer of one gateway. @typedef {{ name: string, what: string, check: string, answer: string, times: number, isShown: boolean }} Lie */
+
+const WHAT = new Map([
+  ["SubmitAndWait", "receipt"],
+  ["GetOutcome", "receipt"],
+  ["ProveState", "value"],
+  ["GetMark", "read mark"],
+  ["GetHeaders", "header"],
+  ["GetBlock", "block"],
+  ["GetHandovers", "list of members"],
+  ["GetActivity", "vote"],
+]);
+/** How much of a false answer the page keeps. */
+const [MAX_BYTES, MAX_ITEMS, MAX_TEXT] = [256, 32, 30_000];
+
+/** @param {string} _ @param {unknown} value */
+function printable(_, value) {
+  if (value instanceof Uint8Array) return hex(value.subarray(0, MAX_BYTES)) + (value.length > MAX_BYTES ? "…" : "");
+  if (Array.isArray(value) && value.length > MAX_ITEMS) return [...value.slice(0, MAX_ITEMS), "…"];
+  return typeof value === "bigint" ? String(value) : (value ?? undefined);
+}
+
+export class Lies {
+  /** @type {Map<number, Lie>} */
+  #byGateway = new Map();
+  #nameOf;
+
+  /** @param {(gateway: number) => string} nameOf Names a gateway by its address, never by its own word. */
+  constructor(nameOf) {
+    this.#nameOf = nameOf;
+  }
+
+  /** @param {{ gateway: { index: number }, method: string, check: string, answer: unknown }} lie */
+  add({ gateway: { index }, method, check, answer }) {
+    const { times = 0, isShown = false } = this.#byGateway.get(index) ?? {};
+    const text = (JSON.stringify(answer, printable, 2) ?? "").slice(0, MAX_TEXT);
+    const what = WHAT.get(method) ?? "answer";
+    this.#byGateway.set(index, { name: this.#nameOf(index), what, check, answer: text, times: times + 1, isShown });
+    redraw();
+  }
+
+  /** @param {number} gateway */
+  has(gateway) {
+    return this.#byGateway.has(gateway);
+  }
+
+  all() {
+    return [...this.#byGateway.values()];
+  }
+}

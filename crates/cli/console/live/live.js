@@ -1,0 +1,74 @@
+// The state that all pages share, and the two loops that keep it current.
+
+import { connect, grpcWeb } from "../sdk/index.js";
+import { rewordErrors } from "../ui/task.js";
+import { Chain } from "./chain.js";
+import { Cluster } from "./cluster.js";
+import { Lies } from "./lies.js";
+import { Members } from "./members.js";
+import { repeat } from "./repeat.js";
+import { Sender } from "./sender.js";
+
+const POLL_MS = 250;
+/**
+ * A browser opens six connections to the program, for all tabs together. So the SDK holds no stream, lets no call wait
+ * long, and has three calls open at most. `Server` makes the fourth.
+ */
+const SHARING = { maxCalls: 3, maxWaitMs: 250, streams: false };
+const TIMEOUT_MS = 10_000;
+
+/** @param {number} gateway */
+const relayOf = (gateway) => `/api/gateways/${gateway}`;
+
+export class Live {
+  /** @param {import("./server.js").Server} server */
+  static async start(server) {
+    const setup = await server.setup();
+    const cluster = new Cluster(server);
+    const lies = new Lies((index) => {
+      const { name, address } = cluster.reports[index]?.gateway ?? setup.gateways[index];
+      return name ?? address;
+    });
+    const ledger = await connect({
+      genesis: setup.genesis,
+      endpoints: setup.gateways.map(({ index }) => relayOf(index)),
+      transport: grpcWeb({ headers: server.headers, ...SHARING }),
+      timeoutMs: TIMEOUT_MS,
+      onFalseAnswer: (lie) => lies.add(lie),
+    });
+    const live = new Live(ledger, cluster, lies);
+    if (setup.testnet && live.genesis.registry === "open") await live.sender.useThrowawayKey();
+    rewordErrors((text) => text.replace(/\/api\/gateways\/(\d+)/g, (_, index) => live.gatewayName(Number(index))));
+    void repeat(POLL_MS, () => live.#pollCluster());
+    void repeat(POLL_MS, () => live.chain.poll(cluster.answering().filter(({ gateway }) => !lies.has(gateway.index))));
+    return live;
+  }
+
+  /** @param {import("../sdk/index.js").Ledger} ledger @param {Cluster} cluster @param {Lies} lies */
+  constructor(ledger, cluster, lies) {
+    this.ledger = ledger;
+    this.genesis = ledger.trust.genesis;
+    this.cluster = cluster;
+    this.lies = lies;
+    this.chain = new Chain(ledger);
+    this.sender = new Sender(ledger);
+  }
+
+  /** The members of the last epoch that this browser has verified. */
+  get members() {
+    return new Members(this.ledger.trust);
+  }
+
+  /** Names a gateway by its address, never by its own word. @param {number} gateway */
+  gatewayName(gateway) {
+    const { name, address } = this.cluster.reports[gateway]?.gateway ?? {};
+    return name ?? address ?? "one replica";
+  }
+
+  async #pollCluster() {
+    await this.cluster.poll(this.members.names);
+    for (let index = this.ledger.gateways.length; index < this.cluster.reports.length; index++) {
+      this.ledger.addGateway(relayOf(index));
+    }
+  }
+}

@@ -1,0 +1,126 @@
+// One block: its signers, its transactions and, if it is recent, its diagram.
+
+import { agreementOf } from "../diagram/agreement.js";
+import { drawDiagram } from "../diagram/draw.js";
+import { readHeaders } from "../live/chain.js";
+import { oneLine } from "../proof/operations.js";
+import { signerTiles } from "../proof/steps.js";
+import { wholeHash } from "../ui/data.js";
+import { h } from "../ui/dom.js";
+import { button, card, empty, fields, heading, icon, link, linkButton, seal, table, verified } from "../ui/parts.js";
+import { to, wholeNumber } from "../ui/routes.js";
+import { Task } from "../ui/task.js";
+import { count, moment, number, shortHash } from "../ui/words.js";
+
+/** @typedef {import("../live/chain.js").Certified} Certified */
+/** @typedef {Awaited<ReturnType<import("../sdk/index.js").Ledger["block"]>>["transactions"]} Transactions */
+
+const PAGE = 15;
+
+/** @param {Certified} block @param {bigint} newest */
+function head(block, newest) {
+  const { header, signers, names, certifiedBy } = block;
+  const signed = h("b", null, `${signers.length} of ${count(names.length, "member")} signed`);
+  const what =
+    certifiedBy === header.height
+      ? " it"
+      : [" ", link(to.block(certifiedBy), `block ${number(certifiedBy)}`), ", which builds on it"];
+  const turning = [
+    linkButton(header.height > 1n && to.block(header.height - 1n), icon("back"), "Older"),
+    linkButton(header.height < newest && to.block(header.height + 1n), "Newer", icon("next")),
+  ];
+  const text = [signed, what, ". This browser checked their signatures against the pinned genesis."];
+  return heading(`Block ${number(header.height)}`, text, {
+    before: seal(block, "large"),
+    after: h("div.end", null, turning),
+  });
+}
+
+/** @param {Certified} block */
+function headerCard({ header }) {
+  const facts = fields([
+    ["Time", moment(header.timeMs)],
+    ["Epoch", number(header.epoch)],
+    ["Hash", wholeHash(header.hash)],
+    ["Parent", wholeHash(header.parent)],
+    ["Contents", wholeHash(header.transactionsRoot)],
+    ["Results", wholeHash(header.resultsRoot)],
+    ["State", wholeHash(header.stateRoot)],
+  ]);
+  return card("Header", verified(), facts);
+}
+
+/** A void transaction has no receipt in this block, so it leads nowhere. @param {Transactions[number]} executed @param {number} index */
+function row(executed, index) {
+  const { txid, result } = executed;
+  const outcome =
+    result.kind === "committed"
+      ? "committed"
+      : h("span.tag.warning", { title: result.failure ?? result.code }, result.kind);
+  const cells = [
+    h("span.soft", null, String(index)),
+    oneLine(executed),
+    h("code.soft", null, shortHash(txid)),
+    outcome,
+  ];
+  return { key: String(index), href: result.kind === "void" ? undefined : to.transaction(txid), cells };
+}
+
+/** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
+export function blockPage({ live, subject, signal }) {
+  const { ledger, chain } = live;
+  const height = wholeNumber(subject);
+  let first = 0;
+  const task = new Task(async () => {
+    if (!height) throw new Error("a block’s height is a whole number, 1 or more");
+    const [block] = (await readHeaders(ledger, { from: height, limit: 1, signal })).blocks;
+    if (!block) throw new Error(`no replica has sent block ${number(height)}, so the ledger may not be that long yet`);
+    const contents = new Task(async () => (await ledger.block(height, { signal, timeoutMs: 60_000 })).transactions);
+    return {
+      block,
+      contents,
+      diagram: new Task(() => live.cluster.polled.then(() => agreementOf(live, block, signal))),
+    };
+  });
+
+  /** @param {Transactions} all */
+  function transactionsCard(all) {
+    /** @param {import("../ui/dom.js").Child} title @param {number} index */
+    const turn = (title, index, isPossible = index >= 0 && index < all.length) =>
+      button(title, () => isPossible && (first = index), { "aria-disabled": !isPossible && "true" });
+    const turning = all.length > PAGE && h("div.end", null, turn("Previous", first - PAGE), turn("Next", first + PAGE));
+    const rows = all.slice(first, first + PAGE).map((executed, index) => row(executed, first + index));
+    return card(
+      all.length > 0 ? count(all.length, "transaction") : "No transactions",
+      [verified(), turning],
+      all.length > 0
+        ? table("transactions", ["Index", "Operation", "Id", "Result"], rows)
+        : empty("This block only fills a slot, or moves the ledger’s time."),
+    );
+  }
+
+  /** @param {NonNullable<typeof task.value>} found */
+  function view({ block, contents, diagram }) {
+    const drawn =
+      diagram.value && card(diagram.value.title, verified("Signatures verified"), drawDiagram(diagram.value));
+    const signers = card("Signers", verified(), signerTiles(block));
+    const stacks = [
+      [contents.show("the transactions", transactionsCard), drawn],
+      [headerCard(block), signers],
+    ];
+    return [
+      head(block, chain.height),
+      h(
+        "div.columns",
+        null,
+        stacks.map((cards) => h("div.stack", null, cards)),
+      ),
+    ];
+  }
+
+  return {
+    title: height ? `Block ${number(height)}` : "Block",
+    section: "Blocks",
+    view: () => task.show("this block", view),
+  };
+}

@@ -1,0 +1,71 @@
+// The proven history of a key or a topic, newest first. A search may take long, so it goes a step at a time.
+
+import { repeat } from "../live/repeat.js";
+import { hex } from "../sdk/index.js";
+import { value } from "../ui/data.js";
+import { h } from "../ui/dom.js";
+import { button, card, empty, notice, table, verified } from "../ui/parts.js";
+import { to } from "../ui/routes.js";
+import { Task, causeOf } from "../ui/task.js";
+import { age, moment, number } from "../ui/words.js";
+
+/** @typedef {import("../sdk/index.js").PastWrite | import("../sdk/index.js").PastEntry} Write */
+/** @typedef {AsyncIterable<Write> & { ended: string | null, completeFrom: bigint | null }} Search */
+
+/** One step reads this many blocks, or finds this many writes. */
+export const BLOCKS_AT_A_TIME = 2000;
+const WRITES_AT_A_TIME = 20;
+const PROGRESS_MS = 250;
+
+/**
+ * Returns the card's view.
+ * @param {Search} search @param {"block" | "entry"} unit What the search counts its progress in.
+ * @param {ReturnType<typeof import("../proof/sender.js").senderView>} sender @param {AbortSignal} signal
+ */
+export function historyCard(search, unit, sender, signal) {
+  /** @type {Write[]} */
+  const writes = [];
+  const task = new Task(async () => {
+    const enough = writes.length + WRITES_AT_A_TIME;
+    for await (const write of search) if (writes.push(write) >= enough) break;
+  });
+  // Draws the progress.
+  void repeat(PROGRESS_MS, async () => {}, signal);
+
+  /** @param {Write} write @param {number} index */
+  function row(write, index) {
+    const { value: written, height, timeMs, sender: key, txid } = write;
+    const how = write.how === "append" ? `entry ${number(write.place)}` : write.how.replace("IfAbsent", " if absent");
+    const when = age(timeMs);
+    const what = written ? value(written) : h("span.soft", null, how === "expire" ? "expired" : "deleted");
+    const time = h("span.soft", { title: moment(timeMs) }, when);
+    const cells = [h("b", null, number(height)), h("span.soft", null, how), what, sender(key, false), time];
+    return { key: `${index} ${hex(txid)}`, href: to.transaction(txid), cells };
+  }
+
+  function progress() {
+    const from = search.completeFrom === null ? "" : ` back to ${unit} ${number(search.completeFrom)}`;
+    if (task.isBusy) return `Searching${from}…`;
+    if (search.ended === "complete") return "This is the whole history.";
+    if (search.ended === "pruned") return `Searched${from}. The replicas keep no earlier blocks.`;
+    return [
+      from && `Searched${from}.`,
+      h(
+        "div.end",
+        null,
+        button("Search further back", () => task.run()),
+      ),
+    ];
+  }
+
+  return () =>
+    card(
+      "History",
+      writes.length > 0 && verified(),
+      writes.length > 0
+        ? table("writes", ["Block", "How", "Value", "Sender", "Age"], writes.map(row))
+        : !task.isBusy && !task.error && empty("No write was found."),
+      Boolean(task.error) && notice("fault", "The search has stopped.", causeOf(task.error)),
+      h("footer", null, progress()),
+    );
+}

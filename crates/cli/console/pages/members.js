@@ -1,0 +1,191 @@
+// Who runs the ledger and who may use it: members and epochs, which are verified, and the registry, which is reported.
+
+import { accessDeed, memberDeeds } from "../proof/governance.js";
+import { MAX_SHOWN, deedList } from "../proof/operations.js";
+import { hex, publicKeyText } from "../sdk/index.js";
+import { wholeHash } from "../ui/data.js";
+import { h } from "../ui/dom.js";
+import { button, card, empty, fields, heading, link, reported, table, verified } from "../ui/parts.js";
+import { to } from "../ui/routes.js";
+import { Task } from "../ui/task.js";
+import { count, list, moment, number, shortHash, shortKey } from "../ui/words.js";
+import { hearingCard } from "./hearing.js";
+
+/** @typedef {import("../live/live.js").Live} Live */
+/** @typedef {import("../sdk/index.js").Trust} Trust */
+
+const PAGE = 10;
+const MAX_EPOCHS = 10;
+const MODES = {
+  open: "any key may read and write",
+  closed: "anyone may read, and registered keys may write",
+  private: "only registered keys may read or write",
+};
+
+/** No signature covers an address, so the verified card shows none. @param {Trust} trust */
+function membersCard({ epoch, members }) {
+  const rows = members.members.map(({ name, vote }) => ({
+    key: name,
+    cells: [h("b", null, name), h("code.soft", { title: publicKeyText(vote) }, shortKey(vote))],
+  }));
+  return card(
+    `Members of epoch ${number(epoch)}`,
+    verified(),
+    table("pairs", ["Name", "Key that signs its votes"], rows),
+  );
+}
+
+/** @param {Trust} trust @param {number} epoch */
+function changeOf({ sets }, epoch) {
+  if (epoch === 0) return `${count(sets[0].members.length, "member")} in the genesis`;
+  const [before, after] = [sets[epoch - 1].members, sets[epoch].members];
+  /** @param {typeof before} these @param {typeof before} those */
+  const only = (these, those) =>
+    these.filter(({ name }) => !those.some((other) => other.name === name)).map(({ name }) => name);
+  /** @param {typeof before[number]} member */
+  const identity = ({ vote, transport, store }) => [vote, transport, store ?? new Uint8Array()].map(hex).join();
+  const renewed = after.filter((member) =>
+    before.some((old) => old.name === member.name && identity(old) !== identity(member)),
+  );
+  const changes = [
+    [only(after, before), "joined"],
+    [only(before, after), "left"],
+    [renewed.map(({ name }) => name), "got new keys or a new disk"],
+  ];
+  const told = changes.flatMap(([names, what]) => (names.length > 0 ? `${list([...names])} ${what}` : []));
+  return told.join("; ") || `tolerates ${count(sets[epoch].faults, "faulty member")}`;
+}
+
+/** @param {Trust} trust */
+function epochsCard(trust) {
+  const rows = trust.sets.map(({ after }, epoch) => {
+    const cells = [
+      [h("b", null, number(epoch)), h("span.soft", null, `\u2003${changeOf(trust, epoch)}`)],
+      h("span.soft", null, `from block ${number(after + 1n)}`),
+    ];
+    return { key: String(epoch), href: epoch > 0 ? to.block(after) : undefined, cells };
+  });
+  const earlier =
+    rows.length > MAX_EPOCHS &&
+    h("footer", null, `And ${count(rows.length - MAX_EPOCHS, "earlier epoch")}, all verified.`);
+  return card("Epochs", verified(), table("pairs", [], rows.reverse().slice(0, MAX_EPOCHS)), earlier);
+}
+
+/** @param {Live} live */
+const genesisCard = ({ genesis }) =>
+  card(
+    "The pinned genesis",
+    null,
+    fields([
+      ["Ledger", genesis.name],
+      ["Id", wholeHash(genesis.id)],
+      ["Created", moment(genesis.createdMs)],
+      ["Application", genesis.app],
+    ]),
+    h("footer", null, "Everything green follows from this id. Compare it with the one that the members gave you."),
+  );
+
+/** Returns the view of one list of the registry. @param {Live} live @param {"clients" | "operators"} list @param {AbortSignal} signal */
+function registryCard({ ledger }, list, signal) {
+  /** @type {Uint8Array | null} */
+  let after = null;
+  const task = new Task(() => ledger.access({ list, after, limit: PAGE, signal }));
+  /** @param {string} title @param {Uint8Array | null} from */
+  const turn = (title, from) => button(title, () => [(after = from), task.run()]);
+  /** @param {NonNullable<typeof task.value>} page */
+  function body(page) {
+    const rows = page[list].map((each) => {
+      const isFrozen = "record" in each && each.record?.frozen;
+      return {
+        key: hex(each.key),
+        href: to.client(each.key),
+        cells: [
+          each.name,
+          [isFrozen && [h("span.tag.warning", null, "Frozen"), " "], h("code.soft", null, shortKey(each.key))],
+        ],
+      };
+    });
+    const rule =
+      list === "clients"
+        ? `The ledger is ${page.registry}: ${MODES[page.registry]}.`
+        : `A change needs ${count(page.approvals, "approval")}.`;
+    const turning =
+      (after || page.next) && h("div.end", null, after && turn("First", null), page.next && turn("Next", page.next));
+    return [
+      rows.length > 0 ? table("pairs", [], rows) : empty(`No ${list} are registered.`),
+      h("footer", null, rule, turning),
+    ];
+  }
+  return () => card(list === "clients" ? "Clients" : "Operators", reported(), task.show(`the ${list}`, body));
+}
+
+/** Returns the view of the proposals that wait. @param {Live} live @param {AbortSignal} signal */
+function proposalsCard({ ledger }, signal) {
+  const task = new Task(async () => {
+    const [members, access] = await Promise.all([
+      ledger.members({ signal }),
+      ledger.access({ list: "proposals", limit: PAGE, signal }),
+    ]);
+    const all = [
+      ...members.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: memberDeeds(proposal.change) })),
+      ...access.proposals.map((proposal) => ({ ...proposal, deeds: proposal.changes.map(accessDeed) })),
+    ];
+    return { all, needed: members.approvals, hasMore: access.next !== null || members.proposals.length > PAGE };
+  });
+  /** @param {NonNullable<typeof task.value>} found */
+  function body({ all, needed, hasMore }) {
+    const proposals = all.map(({ id, deeds, approvals, untilMs }) => [
+      deedList(deeds.slice(0, MAX_SHOWN)),
+      h(
+        "p.aside-note",
+        null,
+        deeds.length > MAX_SHOWN && `And ${number(deeds.length - MAX_SHOWN)} more. `,
+        "Proposal ",
+        link(to.transaction(id), h("code", null, shortHash(id))),
+        ` has ${approvals.length} of ${count(needed, "approval")}, and ends on ${moment(untilMs)}.`,
+      ),
+    ]);
+    const command = [
+      hasMore ? "More wait. " : "",
+      h("code", null, "quorate proposal list"),
+      " also shows proposals to raise the rules.",
+    ];
+    return [
+      all.length > 0 ? proposals : empty("No proposal waits for approvals."),
+      h("footer", null, h("p", null, command)),
+    ];
+  }
+  return () => card("Proposals", reported(), task.show("the proposals", body));
+}
+
+/** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
+export function membersPage({ live, signal }) {
+  const [clients, operators, proposals] = [
+    registryCard(live, "clients", signal),
+    registryCard(live, "operators", signal),
+    proposalsCard(live, signal),
+  ];
+  function view() {
+    const [{ trust }, { names, quorum, faults }] = [live.ledger, live.members];
+    const tolerated =
+      faults > 0
+        ? `The ledger stays correct even if ${count(faults, "member lies", "members lie")}.`
+        : "The ledger tolerates no member that lies.";
+    const stacks = [
+      [membersCard(trust), epochsCard(trust), genesisCard(live), proposals()],
+      [hearingCard(live.cluster.replicas), operators(), clients()],
+    ];
+    return [
+      heading(`${count(names.length, "member keeps", "members keep")} this ledger.`, [
+        h("b", null, `A commit needs ${count(quorum, "signature")}.`),
+        ` ${tolerated}`,
+      ]),
+      h(
+        "div.columns.halves.loose",
+        null,
+        stacks.map((cards) => h("div.stack", null, cards)),
+      ),
+    ];
+  }
+  return { title: "Members", section: "Members", view };
+}

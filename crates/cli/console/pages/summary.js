@@ -1,0 +1,26 @@
+// One line about a block, for lists of blocks.
+
+import { oneLine } from "../proof/operations.js";
+import { h } from "../ui/dom.js";
+import { count } from "../ui/words.js";
+
+/** A full block takes about 10,000 hashes to verify, so a list reads only small ones. */
+const [MAX_TRANSACTIONS, MAX_BYTES] = [32, 32 * 1024];
+const TIMEOUT_MS = 1500;
+
+/** What the header alone says. @param {import("../live/chain.js").Certified} block */
+export function counted({ header: { transactionCount } }) {
+  return h("span.soft", null, transactionCount ? count(transactionCount, "transaction") : "no transactions");
+}
+
+/**
+ * Names the first operation of a small block. If that is not to be had soon, counts its transactions.
+ * @param {import("../sdk/index.js").Ledger} ledger @param {import("../live/chain.js").Certified} block @param {AbortSignal} signal
+ */
+export async function summaryOf(ledger, block, signal) {
+  const { height, transactionCount } = block.header;
+  if (transactionCount === 0 || transactionCount > MAX_TRANSACTIONS || block.blockBytes > MAX_BYTES)
+    return counted(block);
+  const whole = await ledger.block(height, { signal, timeoutMs: TIMEOUT_MS }).catch(() => null);
+  return whole ? oneLine(whole.transactions[0], transactionCount - 1) : counted(block);
+}

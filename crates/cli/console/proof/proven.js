@@ -1,0 +1,145 @@
+// The page of a verified proof of any kind: what it says, what it does not say, and its steps.
+
+import { describeFailure } from "../sdk/index.js";
+import { name, wholeHash, wholeValue } from "../ui/data.js";
+import { h } from "../ui/dom.js";
+import { card, cardHeader, fields, heading, link, linkButton, seal, verified } from "../ui/parts.js";
+import { to } from "../ui/routes.js";
+import { count, moment, number, ordinal, sentence, shortKey } from "../ui/words.js";
+import { MAX_SHOWN, deedList, deedsOf } from "./operations.js";
+import { leaseFields, rightsFields, topicFields, valueFields } from "./state.js";
+import { senderView } from "./sender.js";
+import { proofCard, signedBy } from "./steps.js";
+
+/** @typedef {import("../sdk/index.js").VerifiedProof} Proof */
+/** @typedef {import("../ui/dom.js").Child} Child */
+/** @typedef {ReturnType<typeof senderView>} SenderView */
+/** `limit` is what the proof leaves open, and `href` where the user can settle that. @typedef {{ title: Child, card: Child, limit: Child, href?: string }} Statement */
+
+/** @param {Extract<Proof, { kind: "receipt" | "expiry" }>} proof @param {SenderView} sender @param {string} title */
+function transactionCard(proof, sender, title) {
+  const { deeds, total } = deedsOf(proof, MAX_SHOWN);
+  const { height, timeMs, transactionCount } = proof.header;
+  const place = proof.kind === "receipt" && [
+    `${ordinal(proof.index + 1)} of ${number(transactionCount)} in `,
+    link(to.block(height), `block ${number(height)}`),
+  ];
+  const facts = fields([
+    ["More", total > deeds.length && count(total - deeds.length, "further operation")],
+    ["Sender", sender(proof.transaction.sender)],
+    ["Time", proof.kind === "receipt" && moment(timeMs)],
+    ["Place", place],
+    ["Id", wholeHash(proof.txid)],
+  ]);
+  return card(title, verified(), deedList(deeds), facts);
+}
+
+/** @param {Extract<Proof, { kind: "receipt" }>} proof @param {SenderView} sender @returns {Statement} */
+function receipt(proof, sender) {
+  const block = `in block ${number(proof.header.height)}.`;
+  const subject = deedsOf(proof, 1).deeds[0];
+  const isKv = proof.transaction.app === "kv" && subject?.href;
+  if (proof.result.kind !== "committed") {
+    const title = [h("em.inline", null, "Failed"), ` ${block}`];
+    return {
+      title,
+      card: transactionCard(proof, sender, "What it tried"),
+      limit: "This transaction changed nothing, but its sender may have tried again with another.",
+    };
+  }
+  const limit = [
+    "A later transaction may have changed ",
+    isKv ? subject.subject : "what this one did",
+    ". Only a quorum can prove the present state.",
+  ];
+  return {
+    title: `Committed ${block}`,
+    card: transactionCard(proof, sender, "What it did"),
+    limit,
+    href: isKv || undefined,
+  };
+}
+
+/** @param {Extract<Proof, { kind: "state" }>} proof @param {SenderView} sender @returns {Statement} */
+function state(proof, sender) {
+  const at = ` after block ${number(proof.header.height)}.`;
+  const limit = `It may have changed since ${moment(proof.header.timeMs)}. Only a quorum can prove the present state.`;
+  /** @param {Child} title @param {string | undefined} href @param {Child[]} body @returns {Statement} */
+  const told = (title, href, ...body) => ({
+    title: [title, at],
+    card: card(name(proof.key), verified(), body),
+    limit,
+    href,
+  });
+  if (proof.space === "topic")
+    return told(
+      `The topic had ${count(proof.topic.length, "entry", "entries")}`,
+      to.topic(proof.key),
+      topicFields(proof.topic),
+    );
+  if (proof.space === "lease")
+    return told(
+      `The lease was ${proof.lease ? "held" : "free"}`,
+      to.lease(proof.key),
+      proof.lease && leaseFields(proof.lease, sender),
+    );
+  const title = proof.value ? "The key had this value" : "The key had no value";
+  const box = proof.value && h("div.prose", null, wholeValue(proof.value));
+  return proof.space === "key"
+    ? told(title, to.key(proof.key), box, proof.value && valueFields(proof))
+    : told(title, undefined, box);
+}
+
+/** @param {Proof} proof @param {SenderView} sender @returns {Statement} */
+function statementOf(proof, sender) {
+  if (proof.kind === "receipt") return receipt(proof, sender);
+  if (proof.kind === "state") return state(proof, sender);
+  if (proof.kind === "expiry") {
+    return {
+      title: "Expired, and never executed.",
+      card: transactionCard(proof, sender, "What it would have done"),
+      limit: "Its sender may have done the same with another transaction.",
+    };
+  }
+  return {
+    title: `The key ${proof.rights.maySend ? "could" : "could not"} write after block ${number(proof.header.height)}.`,
+    card: card(h("code", null, shortKey(proof.key)), verified(), rightsFields(proof.rights)),
+    limit: `Operators may have changed its rights since ${moment(proof.header.timeMs)}.`,
+    href: to.client(proof.key),
+  };
+}
+
+/** @param {string} title @param {Child[]} body */
+const aside = (title, ...body) => h("section.card.aside", null, cardHeader(title, null), h("div.prose", null, body));
+
+/** Returns the view of a proof, whose file has `text`. @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal */
+export function provenView(ledger, signal) {
+  const [sender, steps] = [senderView(ledger, signal), proofCard()];
+  /** @param {Proof} proof @param {{ text: () => string, fileName: string, actions: Child }} file */
+  return (proof, { text, fileName, actions }) => {
+    const said = statementOf(proof, sender);
+    const failure = proof.kind === "receipt" && describeFailure(proof.result, proof.transaction.app);
+    const signed = [
+      failure && `${sentence(failure)} `,
+      h("b", null, `${proof.signers.length} of ${count(proof.members.length, "member")} signed`),
+      " this result. This browser checked their signatures against the pinned genesis.",
+    ];
+    const cards = [
+      said.card,
+      aside(
+        "What this does not prove",
+        h("p", null, said.limit),
+        said.href && linkButton(said.href, "Read the current state"),
+      ),
+      aside(
+        "Check it without this page",
+        h("p", null, "Anyone with the proof file and the genesis can repeat these checks offline."),
+        h("code.command", null, `quorate receipt verify ${fileName}`),
+      ),
+    ];
+    return [
+      heading(said.title, signed, { before: seal(signedBy(proof), "large"), after: h("div.end", null, actions) }),
+      h("div.columns.side-first.loose", null, h("div.stack", null, cards), steps(proof, text)),
+    ];
+  };
+}

@@ -1,0 +1,63 @@
+// Work whose result a page shows: under way, failed with its cause, or done.
+
+import { h, redraw } from "./dom.js";
+import { button, notice } from "./parts.js";
+import { sentence } from "./words.js";
+
+/** @typedef {import("./dom.js").Child} Child */
+
+/** @type {(text: string) => string} */
+let reword = (text) => text;
+
+/** Lets errors name gateways as the user knows them. @param {typeof reword} how */
+export const rewordErrors = (how) => void (reword = how);
+
+/** @param {unknown} error */
+export const causeOf = (error) => reword(sentence(error instanceof Error ? error.message : String(error)));
+
+/** @template T */
+export class Task {
+  /** @type {{ value: T } | null} */
+  #done = null;
+  /** @type {unknown} */
+  error = null;
+  isBusy = false;
+  #work;
+
+  /** Starts `work`. @param {() => Promise<T>} work */
+  constructor(work) {
+    this.#work = work;
+    void this.run();
+  }
+
+  get value() {
+    return this.#done?.value;
+  }
+
+  /** Does the work again. The last result stays until there is a new one, or the work fails. */
+  async run() {
+    if (this.isBusy) return;
+    this.isBusy = true;
+    try {
+      this.#done = { value: await this.#work() };
+      this.error = null;
+    } catch (error) {
+      this.#done = null;
+      this.error = error;
+    }
+    this.isBusy = false;
+    redraw();
+  }
+
+  /** @param {string} what What is being read, such as "the block". @param {(value: T) => Child} view @returns {Child} */
+  show(what, view) {
+    if (this.#done) return view(this.#done.value);
+    if (this.isBusy) return h("p.empty.busy", { role: "status" }, `Reading ${what}…`);
+    return notice(
+      "fault",
+      `Cannot show ${what}.`,
+      causeOf(this.error),
+      button("Try again", () => this.run()),
+    );
+  }
+}
