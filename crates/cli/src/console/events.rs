@@ -7,8 +7,10 @@ use std::time::Duration;
 
 /// A node keeps no more than this either.
 const MAX_EVENTS: usize = 256;
-/// A correct node's events are much smaller.
-const MAX_EVENT_BYTES: usize = 1_024;
+/// A correct node's largest event is a NEW-VIEW, which names a whole window of batches.
+const MAX_EVENT_BYTES: usize = 13 << 10;
+/// The limit for all events together.
+const MAX_BYTES: usize = 256 << 10;
 
 /// The events of one run of a node.
 #[derive(Default)]
@@ -40,7 +42,13 @@ impl Events {
                 self.kept.extend((event.encoded_len() <= MAX_EVENT_BYTES).then_some((cursor, event)));
             }
         }
-        self.kept.drain(..self.kept.len().saturating_sub(MAX_EVENTS));
+        let mut bytes = 0;
+        let fitting = self.kept.iter().rev().take(MAX_EVENTS).take_while(|(_, event)| {
+            bytes += event.encoded_len();
+            bytes <= MAX_BYTES
+        });
+        let surplus = self.kept.len() - fitting.count();
+        self.kept.drain(..surplus);
     }
 
     /// Lets the node's clock run on, after a report that came without activity.
@@ -89,5 +97,13 @@ mod tests {
         events.add(large, 2);
         assert_eq!((indexes(&events, 0).len(), indexes(&events, 1)), (MAX_EVENTS, vec![1_002]));
         assert!(events.after(0).unwrap().votes.is_empty());
+    }
+
+    #[test]
+    fn the_largest_new_views_are_kept_as_far_as_their_bytes_allow() {
+        let (mut events, mut new_views) = (Events::default(), activity(7, 1..=100));
+        new_views.events.iter_mut().for_each(|event| event.statement = vec![0; 12 << 10]);
+        events.add(new_views, 1);
+        assert_eq!(indexes(&events, 0), Vec::from_iter(80..=100));
     }
 }
