@@ -14,6 +14,9 @@ import { Timeline } from "./timeline.js";
 /** As many view events as a node keeps. */
 const MAX_EVENTS = 256;
 
+/** Replicas send each other a message several times a second, even on an idle ledger. */
+const SILENCE_MS = 1500n;
+
 /** @param {string} text */
 const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
@@ -38,6 +41,12 @@ export class Report {
 
   get status() {
     return this.waits?.status ?? null;
+  }
+
+  /** Whether the replica receives messages from `member`; null if it does not say. @param {number | null} member */
+  hears(member) {
+    const link = this.answers ? this.waits?.links.find((link) => link.member === member) : undefined;
+    return link ? link.connected && link.heardMs !== null && link.heardMs <= SILENCE_MS : null;
   }
 
   /** When `event` happened, on this page's clock. @param {ViewEvent} event */

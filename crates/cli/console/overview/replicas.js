@@ -95,7 +95,7 @@ export class ReplicasCard {
     const { name, report, timeline, process } = replica;
     const { tone, word } = timeline.condition;
     const links = report?.answers ? report.waits?.links : null;
-    const hears = links ? `${links.filter((link) => link.connected).length} of ${links.length}` : "–";
+    const hears = links ? `${links.filter(({ member }) => report?.hears(member)).length} of ${links.length}` : "–";
     const executed = report?.status ? number(report.status.executed) : "–";
     return h(
       "div.lane.replica",

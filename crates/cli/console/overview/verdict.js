@@ -29,7 +29,7 @@ function words(live) {
       : `${present} of ${count(all, "replica")} ${present === 1 ? "votes" : "vote"}`;
   /** @param {string} rest */
   const text = (rest) => [h("b", null, voters), `, and a commit needs ${members.quorum}. ${rest}`];
-  if (cluster.answering().length === 0) {
+  if (commits === "unknown") {
     return [
       h("em.fault", null, "No replica answers."),
       "What this browser has verified stays true, but the ledger may have moved on.",

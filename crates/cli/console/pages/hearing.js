@@ -6,15 +6,12 @@ import { card, reported } from "../ui/parts.js";
 
 /** @typedef {import("../live/cluster.js").Replica} Replica */
 
-/** Replicas send each other a message several times a second, even on an idle ledger. */
-const SILENCE_MS = 2000n;
-
 /** @param {Replica} listener @param {Replica} speaker @returns {[string, string, string]} The cell's style, text and title. */
 function heard({ name, report }, speaker) {
-  const link = report?.answers ? report.waits?.links.find(({ member }) => member === speaker.member) : undefined;
-  if (!link) return ["unknown", "?", `${name} does not report`];
+  const hears = report?.hears(speaker.member) ?? null;
+  if (hears === null) return ["unknown", "?", `${name} does not report`];
   const peer = report?.status?.peers.find(({ member }) => member === speaker.member);
-  if (!link.connected || link.heardMs === null || link.heardMs > SILENCE_MS) {
+  if (!hears) {
     return ["deaf", "no", `${name} does not hear ${speaker.name}${peer?.unreachable ? `: ${peer.unreachable}` : ""}`];
   }
   const ms = Number(peer?.rttUs ?? 0n) / 1000;
