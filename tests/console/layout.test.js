@@ -1,10 +1,12 @@
 // Every page at three widths, light and dark, on an empty ledger, a busy one and one without a quorum.
 // With SCREENSHOTS=FOLDER, each is also saved as a picture.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { generateKey, op, publicKeyText } from "../../crates/client/js/src/node.js";
-import { Testnet } from "../../crates/client/js/test/support/testnet.js";
+import { PROGRAM, Testnet } from "../../crates/client/js/test/support/testnet.js";
 import { go, launch, nextFrame, openTab, press, profile, shows } from "./support/browser.js";
 import { serve } from "./support/console.js";
 import { findOverlaps } from "./support/overlaps.js";
@@ -25,6 +27,16 @@ async function look(page, name) {
     }
   }
   await page.setViewportSize({ width: 1440, height: 900 });
+  return found;
+}
+
+async function visit(page, scene, pages) {
+  const found = [];
+  for (const [name, route] of Object.entries(pages)) {
+    await go(page, route);
+    await page.getByText("Searching").waitFor({ state: "detached" });
+    found.push(...(await look(page, `${scene}-${name}`)));
+  }
   return found;
 }
 
@@ -71,47 +83,68 @@ async function fill(net) {
   };
 }
 
+/** Looks at the ledger before `testnet up` has made its first block. The nodes run alone, as on a real ledger. */
+async function lookAtNoBlocks(net, members) {
+  const start = (index) =>
+    spawn(PROGRAM, ["node", "run", "--dir", `node${index}`], { cwd: net.directory, stdio: "ignore" });
+  const nodes = Array.from({ length: members }, (_, index) => start(index));
+  const ended = nodes.map((node) => once(node, "exit"));
+  const [served, context] = await Promise.all([serve(net, "console"), profile(browser)]);
+  try {
+    const page = await openTab(context, served.url);
+    await Promise.all([shows(page, ".verdict", `All ${members} replicas vote`), shows(page, ".empty", "no block yet")]);
+    const pages = {
+      overview: "",
+      blocks: "blocks",
+      data: "data",
+      key: "key/hello",
+      members: "members",
+      search: "search?text=hello",
+    };
+    return [...(await visit(page, `${members}-empty`, pages)), ...page.faults];
+  } finally {
+    for (const node of nodes) node.kill();
+    await Promise.all([context.close(), served.stop(), ...ended]);
+  }
+}
+
 for (const members of [4, 31]) {
   test(`nothing overflows or overlaps with ${members} members`, async (t) => {
-    const net = await Testnet.start({ options: ["--open", "-n", String(members)] });
-    const served = await serve(net, "console");
-    const context = await profile(browser);
+    const found = [];
+    const prepare = async (net) => found.push(...(await lookAtNoBlocks(net, members)));
+    const net = await Testnet.start({ options: ["--open", "-n", String(members)], prepare });
+    const [served, context] = await Promise.all([serve(net, "console"), profile(browser)]);
     t.after(() =>
       context
         .close()
         .then(served.stop)
         .then(() => net.stop()),
     );
-    const page = await openTab(context, served.url);
-    const found = [];
-    const visit = async (scene, pages) => {
-      for (const [name, route] of Object.entries(pages)) {
-        await go(page, route);
-        await page.getByText("Searching").waitFor({ state: "detached" });
-        found.push(...(await look(page, `${members}-${scene}-${name}`)));
-      }
-    };
-
-    await shows(page, "h2", "was agreed");
-    await visit("empty", { overview: "", blocks: "blocks", data: "data", search: "search?text=nothing" });
-
     const pages = await fill(net);
-    await visit("busy", pages);
+    const page = await openTab(context, served.url);
+    const lookAt = async (scene, pages) => found.push(...(await visit(page, `${members}-${scene}`, pages)));
+
+    await lookAt("busy", pages);
     await go(page, "");
     await page.getByRole("switch").click();
-    await shows(page, ".latest", "load/");
-    await visit("busy", { overview: "" });
+    await Promise.all([shows(page, ".latest", "load/"), shows(page, "h2", "was agreed")]);
+    await lookAt("busy", { overview: "" });
 
-    await press(page, "Kill node0");
-    await page.mouse.move(0, 0);
+    await page.getByRole("switch").click();
+    await page.locator(".replica:has(.tag.primary)").first().getByRole("button", { name: "Kill" }).click();
+    await page.locator(".tag", { hasText: "Down" }).waitFor();
+    await press(page, "Send a transaction");
     await shows(page, "h2", "became the primary");
-    await visit("changed", { overview: "" });
+    await lookAt("changed", { overview: "" });
 
-    for (let member = 1; member <= (members - 1) / 3; member++)
-      await net.run("testnet", "kill", String(members - member));
+    const running = (await net.connect().then((ledger) => ledger.status())).filter(({ status }) => status);
+    for (const { index } of running.slice(-(members - 1) / 3)) await net.run("testnet", "kill", String(index));
     await shows(page, "h1", "Nothing commits");
-    await visit("stalled", { overview: "", key: pages.key, members: pages.members });
-
+    await lookAt("stalled", { overview: "", key: pages.key, members: pages.members });
     assert.deepEqual([...found, ...page.faults], []);
+
+    // The search for overlaps can fail.
+    await page.locator("h1").evaluate((title) => Object.assign(title.style, { marginBottom: "-30px", width: "200vw" }));
+    assert.match((await page.evaluate(findOverlaps)).join(), /pixels wide.*lies on/);
   });
 }

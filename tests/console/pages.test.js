@@ -9,7 +9,7 @@ import { serve, within } from "./support/console.js";
 
 const MARKUP = '<img src=x onerror=alert(1)><i id="planted">';
 
-const net = await Testnet.start({ options: ["--private"] });
+const net = await Testnet.start({ options: ["--private", "--checkpoint-every", "16"] });
 const served = await serve(net, "console");
 const ledger = await net.connect();
 const browser = await launch();
@@ -45,7 +45,7 @@ test("the page writes with the key file that the user picks, which no request ca
   await press(page, "Send");
   await shows(page, "h1", "Committed in block");
   await shows(page, ".fields", /Senderclient qpk1/);
-  assert.equal(await net.run("kv", "get", "invoice/17"), "100\n");
+  assert.equal(await net.run("kv", "get", "invoice/17"), "100");
   const pem = (await net.read("keys/client.pem")).split("\n")[1];
   assert.ok(!bodies.some((body) => body.includes(pem) || body.includes(Buffer.from(pem, "base64").subarray(-32))));
 });
@@ -65,7 +65,7 @@ test("search finds each kind of thing", async () => {
     [publicKeyText((await generateKey()).publicKey), ".fields", /May readno/],
     ["invoice/", ".found", "invoice/17"],
     ["999999", "h2", "No matches"],
-    ["ab".repeat(32), "main:has(h1:text('abab')) h2", "No matches"],
+    ["ab".repeat(32), "main:has(h1:has-text('abab')) h2", "No matches"],
   ];
   for (const [text, selector, expected] of found) {
     await search(page, text);
@@ -169,7 +169,7 @@ test("hidden characters are escaped, and other bytes are hex", async () => {
 
 test("the page follows a change of members, and proves a receipt across it", async () => {
   await go(page, "members");
-  await operate("member", "rotate", "--dir", "node2");
+  await operate("member", "rotate", "--dir", "node2", "--wait");
   await shows(page, ".rows", /1.node2 got new keys/);
   await shows(page, "h2", "Members of epoch 1");
   await go(page, `transaction/${(await ledger.put("epoch", "1")).txid}`);
@@ -226,7 +226,7 @@ test("a damaged, foreign or huge file gets a quick message that names the cause"
       /forged.json proves nothing.* valid signatures of 0/,
     ],
     [file("foreign.json", receipts[0].text), /foreign.json belongs to another ledger/],
-    [file(`${MARKUP}.json`, MARKUP), /<img.* not a JSON object/],
+    [file(`${MARKUP}.json`, MARKUP), /<img.* cannot be checked. This is not a proof file/],
     [net.path("genesis.toml"), /genesis.toml cannot be checked.* is a genesis/],
     [net.path("huge.json"), /huge.json cannot be checked. It has 1,024 MiB/],
   ];

@@ -114,7 +114,7 @@ export async function viewChangeOf(live, view) {
     ["Suspect", REASONS.get(all.find(({ reason }) => reason)?.reason ?? "") ?? "The replicas give up on the primary."],
     [
       "View-change",
-      faults ? `${faults + 1} suspicions end the view, and ${faults} cannot.` : "One suspicion ends the view.",
+      faults ? `${faults + 1} suspicions end the view. Fewer are not enough.` : "One suspicion ends the view.",
     ],
     ["New-view", `${name} is next in turn, and keeps what was prepared.`],
     ["Pre-prepare", `${name} proposes the transactions that waited.`],
@@ -126,7 +126,7 @@ export async function viewChangeOf(live, view) {
       : senders.flat().includes(member)
         ? "No record"
         : "Silent";
-    return { name, note, tone: member === after ? "primary" : member === before ? "fault" : undefined };
+    return { name, note, tone: member === after ? "primary" : member === before && note ? "fault" : undefined };
   };
   /** @type {Diagram} */
   const diagram = {

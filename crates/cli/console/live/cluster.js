@@ -14,8 +14,8 @@ import { Timeline } from "./timeline.js";
 /** As many view events as a node keeps. */
 const MAX_EVENTS = 256;
 
-/** Replicas send each other a message several times a second, even on an idle ledger. */
-const SILENCE_MS = 1500n;
+/** As in `quorate why`. Replicas send each other messages even on an idle ledger. */
+const SILENCE_MS = 3000n;
 
 /** @param {string} text */
 const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));

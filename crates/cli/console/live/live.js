@@ -1,12 +1,13 @@
-// The state that all pages share, and the two loops that keep it current.
+// The state that all pages share, and the loops that keep it current. Each poll of the cluster draws the page.
 
 import { connect, grpcWeb } from "../sdk/index.js";
+import { redraw } from "../ui/dom.js";
 import { rewordErrors } from "../ui/task.js";
 import { Chain } from "./chain.js";
 import { Cluster } from "./cluster.js";
 import { Lies } from "./lies.js";
 import { Members } from "./members.js";
-import { repeat } from "./repeat.js";
+import { pause, repeat } from "./repeat.js";
 import { Sender } from "./sender.js";
 
 const POLL_MS = 250;
@@ -41,6 +42,7 @@ export class Live {
     rewordErrors((text) => text.replace(/\/api\/gateways\/(\d+)/g, (_, index) => live.gatewayName(Number(index))));
     void repeat(POLL_MS, () => live.#pollCluster());
     void repeat(POLL_MS, () => live.chain.poll(cluster.answering().filter(({ gateway }) => !lies.has(gateway.index))));
+    void repeat(POLL_MS, () => live.#followMembers());
     return live;
   }
 
@@ -70,5 +72,14 @@ export class Live {
     for (let index = this.ledger.gateways.length; index < this.cluster.reports.length; index++) {
       this.ledger.addGateway(relayOf(index));
     }
+    redraw();
+  }
+
+  /** A new epoch may have no block yet, from which the SDK would learn of it. */
+  async #followMembers() {
+    const next = this.ledger.trust.epoch + 1n;
+    if (!this.cluster.answering().some(({ status }) => status && status.epoch >= next)) return;
+    // A liar can claim any epoch. It then fails to prove it.
+    await this.ledger.membersOf(next).catch(() => pause(TIMEOUT_MS));
   }
 }

@@ -1,4 +1,4 @@
-import { redraw } from "../ui/dom.js";
+// Timing for loops that run as long as the user looks.
 
 /** @param {number} ms @returns {Promise<void>} */
 export const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -11,12 +11,11 @@ export async function visible() {
 }
 
 /**
- * Runs `work` at most every `everyMs`, never twice at a time, and only while the tab is visible. Draws the page after
- * each run.
+ * Runs `work` at most every `everyMs`, never twice at a time, and only while the tab is visible.
  * @param {number} everyMs @param {() => Promise<unknown>} work @param {AbortSignal} [signal]
  */
 export async function repeat(everyMs, work, signal) {
   for (await visible(); !signal?.aborted; await visible()) {
-    await Promise.all([work().catch(reportError).then(redraw), pause(everyMs)]);
+    await Promise.all([work().catch(reportError), pause(everyMs)]);
   }
 }

@@ -2,10 +2,31 @@
 
 import { h } from "../ui/dom.js";
 import { notice } from "../ui/parts.js";
-import { sentence } from "../ui/words.js";
+import { list, sentence } from "../ui/words.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../live/server.js").Finding} Finding */
+/** @typedef {import("../live/server.js").Process} Process */
+/** @typedef {"warning" | "fault"} Tone */
+
+/** A longer cause is too much for a bold title, and more replicas are counted, not named. */
+const [MAX_TITLE, MAX_NAMES] = [70, 4];
+
+/** What the testnet's controls do. Their remedy is a button. @type {{ holds: (process: Process) => boolean, state: string, advice: string, command?: string }[]} */
+const EFFECTS = [
+  {
+    holds: ({ state, ended }) => state === "down" && ended.includes("KILL"),
+    state: "down",
+    advice: "Press Start",
+    command: "start",
+  },
+  { holds: ({ state }) => state === "paused", state: "paused", advice: "Press Resume", command: "resume" },
+  {
+    holds: ({ state, cut_off }) => cut_off && state === "running",
+    state: "cut off",
+    advice: "Every message to or from the others is dropped. Press Reconnect",
+  },
+];
 
 /** Sets a command apart, if `text` ends with one. @param {string} text */
 function withCommand(text) {
@@ -14,17 +35,23 @@ function withCommand(text) {
   return [before ? `${sentence(before.trimEnd()).slice(0, -1)} ` : "Run ", h("code", null, command), "."];
 }
 
-/** @param {Finding} finding @param {Live} live */
-function explained({ replica, phase, cause, action }, { cluster }) {
-  const process = cluster.testnet?.replicas.find(({ name }) => name === replica);
-  const tone = cluster.why?.commits === "blocked" ? "fault" : "warning";
-  if (process?.state === "paused" && phase === "down") {
-    return notice(tone, `${replica} is paused.`, ["Press Resume, or run ", h("code", null, action), "."]);
-  }
-  if (process?.ended.includes("KILL") && phase === "down" && action.startsWith("quorate ")) {
-    return notice(tone, `${replica} is down.`, ["It was killed. Press Start, or run ", h("code", null, action), "."]);
-  }
-  return notice(tone, sentence(cause), withCommand(action));
+/** @param {Finding} finding @param {Tone} tone */
+function explained({ replica, cause, action }, tone) {
+  if (cause.length <= MAX_TITLE) return notice(tone, sentence(cause), withCommand(action));
+  return notice(tone, `${replica ?? "The ledger"} needs attention.`, [`${sentence(cause)} `, withCommand(action)]);
+}
+
+/** One notice for all replicas on which a control has had the same effect. @param {Process[]} processes @param {typeof EFFECTS[number]} effect @param {Tone} tone */
+function controlled(processes, { state, advice, command }, tone) {
+  if (processes.length === 0) return [];
+  const [{ name, index }] = processes;
+  const who = processes.length > MAX_NAMES ? `${processes.length} replicas` : list(processes.map(({ name }) => name));
+  if (processes.length > 1) return notice(tone, `${who} are ${state}.`, `${advice}.`);
+  return notice(
+    tone,
+    `${name} is ${state}.`,
+    command ? [`${advice}, or run `, h("code", null, `quorate testnet ${command} ${index}`), "."] : `${advice}.`,
+  );
 }
 
 /** @param {Live} live */
@@ -42,14 +69,12 @@ function hint({ cluster, members }) {
 /** @param {Live} live */
 export function advice(live) {
   const { why, testnet } = live.cluster;
-  const cutOff = testnet?.replicas.filter((replica) => replica.cut_off && replica.state !== "down") ?? [];
+  const tone = why?.commits === "blocked" ? "fault" : "warning";
+  const groups = EFFECTS.map(({ holds }) => testnet?.replicas.filter(holds) ?? []);
+  const others = why?.findings.filter(({ replica }) => !groups.flat().some(({ name }) => name === replica)) ?? [];
   const all = [
-    ...cutOff.map(({ name }) =>
-      notice("warning", `${name} is cut off.`, "It runs, but its links drop every message. Press Reconnect."),
-    ),
-    ...(why?.findings ?? [])
-      .filter(({ replica }) => !cutOff.some(({ name }) => name === replica))
-      .map((finding) => explained(finding, live)),
+    ...groups.flatMap((processes, at) => controlled(processes, EFFECTS[at], tone)),
+    ...others.map((finding) => explained(finding, tone)),
     ...(why?.not_seen ?? []).map((text) => notice("hint", "Not seen:", `${text}.`)),
   ];
   return all.length > 0 ? all : [hint(live)];

@@ -5,7 +5,7 @@ import { drawDiagram } from "../diagram/draw.js";
 import { lastViewChange, viewChangeOf } from "../diagram/view-change.js";
 import { repeat } from "../live/repeat.js";
 import { summaryOf } from "../pages/summary.js";
-import { h, isPointedAt } from "../ui/dom.js";
+import { h, isPointedAt, redraw } from "../ui/dom.js";
 import { button, card, empty, icon, seal, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { causeOf } from "../ui/task.js";
@@ -70,6 +70,7 @@ export class Latest {
     if (rows && this.#isHeld) return;
     if (rows) [this.#rows, this.#pointed] = [rows, undefined];
     if (block && diagram !== undefined) this.#agreement = { block, diagram, records };
+    if (rows || diagram !== undefined) redraw();
   }
 
   /** A view change that happens while the page is open takes the diagram's place. */

@@ -41,7 +41,8 @@ function span({ from, to, tone, word, view }, now, isLast) {
   const lasted = duration(Math.max(Math.round((to - from) / 1000), 1) * 1000).replace(".0 ", " ");
   const rest = view === undefined ? ` for ${lasted}` : ` of view ${view}`;
   const label = [word, width > ROOM_FOR_LABEL && h("tspan.wide", null, word === "Killed" ? `, down${rest}` : rest)];
-  const hasLabel = tone !== "backup" && width > ROOM_FOR_WORD / 2;
+  // The scale above names a view change, whose marks would cross the label.
+  const hasLabel = tone !== "backup" && word !== "View change" && width > ROOM_FOR_WORD / 2;
   return h(
     "svg.span",
     { class: tone, x: percent(start), width: percent(width), height: 24 },
@@ -69,7 +70,8 @@ export function rateTrack(counts, now) {
   const most = Math.max(4, ...shown.map(([, transactions]) => transactions));
   const width = (50 * BUCKET_MS) / WINDOW_MS;
   const bars = shown.map(([time, transactions]) => {
-    const height = Math.max((26 * transactions) / most, 2);
+    // By the square root, so that one burst does not flatten all other bars.
+    const height = Math.max(26 * Math.sqrt(transactions / most), 2);
     const x = percent(Math.min(place(time, now), 100 - width));
     return h("rect.bar", {
       key: time,

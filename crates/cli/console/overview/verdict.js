@@ -36,7 +36,12 @@ function words(live) {
     ];
   }
   if (commits === "blocked" || (spare < 0 && commits === "idle")) {
-    return [h("em.fault", null, "Nothing commits."), text("Nothing that has committed is lost.")];
+    const answer = cluster.replicas.filter(({ member, report }) => member !== null && report?.answers).length;
+    const rest =
+      answer > present
+        ? `${answer - present} more ${answer - present === 1 ? "is" : "are"} up, but cannot vote now.`
+        : "Nothing that has committed is lost.";
+    return [h("em.fault", null, "Nothing commits."), text(rest)];
   }
   const lost = commits === "idle" && lostPrimary(live);
   if (lost) {

@@ -94,7 +94,7 @@ export function blockPage({ live, subject, signal }) {
       all.length > 0 ? count(all.length, "transaction") : "No transactions",
       [verified(), turning],
       all.length > 0
-        ? table("transactions", ["Index", "Operation", "Id", "Result"], rows)
+        ? table("transactions", ["#", "Operation", "Id", "Result"], rows)
         : empty("This block only fills a slot, or moves the ledger’s time."),
     );
   }

@@ -1,6 +1,5 @@
 // The proven history of a key or a topic, newest first. A search may take long, so it goes a step at a time.
 
-import { repeat } from "../live/repeat.js";
 import { hex } from "../sdk/index.js";
 import { value } from "../ui/data.js";
 import { h } from "../ui/dom.js";
@@ -15,22 +14,19 @@ import { age, moment, number } from "../ui/words.js";
 /** One step reads this many blocks, or finds this many writes. */
 export const BLOCKS_AT_A_TIME = 2000;
 const WRITES_AT_A_TIME = 20;
-const PROGRESS_MS = 250;
 
 /**
  * Returns the card's view.
  * @param {Search} search @param {"block" | "entry"} unit What the search counts its progress in.
- * @param {ReturnType<typeof import("../proof/sender.js").senderView>} sender @param {AbortSignal} signal
+ * @param {ReturnType<typeof import("../proof/sender.js").senderView>} sender
  */
-export function historyCard(search, unit, sender, signal) {
+export function historyCard(search, unit, sender) {
   /** @type {Write[]} */
   const writes = [];
   const task = new Task(async () => {
     const enough = writes.length + WRITES_AT_A_TIME;
     for await (const write of search) if (writes.push(write) >= enough) break;
   });
-  // Draws the progress.
-  void repeat(PROGRESS_MS, async () => {}, signal);
 
   /** @param {Write} write @param {number} index */
   function row(write, index) {

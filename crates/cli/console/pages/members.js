@@ -31,7 +31,7 @@ function membersCard({ epoch, members }) {
   return card(
     `Members of epoch ${number(epoch)}`,
     verified(),
-    table("pairs", ["Name", "Key that signs its votes"], rows),
+    rows.length > PAGE ? table("pairs dense", [], rows) : table("pairs", ["Name", "Key that signs its votes"], rows),
   );
 }
 

@@ -86,12 +86,7 @@ export function keyPage(visit) {
     body: (read) =>
       read.value ? [h("div.prose", null, wholeValue(read.value)), valueFields(read)] : empty("The key has no value."),
     history: () =>
-      historyCard(
-        ledger.history(key, { maxBlocks: BLOCKS_AT_A_TIME, signal }),
-        "block",
-        senderView(ledger, signal),
-        signal,
-      ),
+      historyCard(ledger.history(key, { maxBlocks: BLOCKS_AT_A_TIME, signal }), "block", senderView(ledger, signal)),
   });
   return { title: label(key), section: "Data", view };
 }
@@ -108,7 +103,7 @@ export function topicPage(visit) {
     read: (/** @type {ReadOptions} */ options) => ledger.topic(topic, options),
     title: () => name(topic, MAX_NAME),
     body: topicFields,
-    history: () => historyCard(ledger.topicHistory(topic, { signal }), "entry", senderView(ledger, signal), signal),
+    history: () => historyCard(ledger.topicHistory(topic, { signal }), "entry", senderView(ledger, signal)),
   });
   return { title: label(topic), section: "Data", view };
 }

@@ -22,5 +22,8 @@ export async function summaryOf(ledger, block, signal) {
   if (transactionCount === 0 || transactionCount > MAX_TRANSACTIONS || block.blockBytes > MAX_BYTES)
     return counted(block);
   const whole = await ledger.block(height, { signal, timeoutMs: TIMEOUT_MS }).catch(() => null);
-  return whole ? oneLine(whole.transactions[0], transactionCount - 1) : counted(block);
+  if (!whole) return counted(block);
+  const failed = whole.transactions.filter(({ result }) => result.kind !== "committed").length;
+  const failures = failed > 0 && h("span.soft", null, transactionCount > 1 ? ` (${failed} failed)` : " (failed)");
+  return [oneLine(whole.transactions[0], transactionCount - 1), failures];
 }

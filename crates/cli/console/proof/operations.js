@@ -103,7 +103,7 @@ export function oneLine(executed, others = 0) {
     total,
   } = deedsOf(executed, 1);
   const more = others ? ` and ${number(others)} more` : total > 1 && ` and ${count(total - 1, "more operation")}`;
-  return h("span.soft", null, first ? [`${first.verb} `, first.subject] : "no operation", more);
+  return h("span.soft", null, first ? [`${first.verb} `, first.subject] : "an empty transaction", more);
 }
 
 /** @param {Deed[]} deeds */
