@@ -130,6 +130,17 @@ test("under load, Kill on the primary shows the next view and its diagram within
   assert.deepEqual(await unrecordedVotes(), []);
 });
 
+test("a replica that was down during a view change is no part of its diagram", async () => {
+  const start = page.getByRole("button", { name: "Start" });
+  const old = (await start.getAttribute("aria-label")).replace("Start ", "");
+  await shows(page, ".track", /Killed/);
+  await start.click();
+  await shows(page, "figure", "Followed later");
+  assert.equal(await page.locator(`[data-vote$=" ${old.at(-1)}"]`).count(), 0);
+  await shows(page, "h1", /^Transactions commit\.$/);
+  await press(page, `Kill ${old}`);
+});
+
 test("a second Kill stops the ledger, and Start revives it", async () => {
   const second = await primary();
   await press(page, `Kill ${second}`);

@@ -10,6 +10,8 @@ import { Votes, firstOfEach, sendersOf } from "./votes.js";
 /** `zeroUs` is when the replica last heard the old primary. @typedef {{ member: number, messages: Message[], zeroUs?: number }} Record */
 
 const KINDS = ["suspicion", "view-change", "new-view", "pre-prepare"];
+/** A message that arrives so long after its view has opened was no part of the change. */
+const LATE_US = 1_000_000n;
 const REASONS = new Map([
   ["request-timeout", "A transaction waits, and the primary does not order it."],
   ["silence", "A transaction waits, and the primary stays silent."],
@@ -60,9 +62,10 @@ async function readRecords(live, view) {
   /** @type {Record[]} */
   const records = [];
   for (const { member, gateway, events } of sources) {
-    const own = events.filter(
-      (event) => KINDS.includes(event.kind) && event.view === (event.kind === "suspicion" ? old : view),
-    );
+    const opened = events.find((event) => event.kind === "view-active" && event.view === view);
+    const own = events
+      .filter((event) => KINDS.includes(event.kind) && event.view === (event.kind === "suspicion" ? old : view))
+      .filter((event) => !opened || event.kind === "pre-prepare" || event.atUs < opened.atUs + LATE_US);
     const signed = await votes.verified(
       gateway,
       own.filter((event) => event.kind !== "suspicion"),
@@ -76,6 +79,12 @@ async function readRecords(live, view) {
     records.push({ member, messages, zeroUs: heard === null ? undefined : Number(heard) });
   }
   return { records, old };
+}
+
+/** Whether the others have the messages of `record` too late, as those of a replica that was down. @param {Record} record @param {Record[]} records */
+function isLatecomer(record, records) {
+  const others = records.filter((other) => other !== record).flatMap(({ messages }) => messages);
+  return others.some(({ kind }) => kind === "new-view") && !others.some(({ member }) => member === record.member);
 }
 
 /** @param {Diagram} diagram @param {Record} record */
@@ -104,7 +113,8 @@ function addLane({ arrows, stops }, { member, messages, zeroUs }) {
 /** Null unless the signatures bear out the reports. @param {Live} live @param {bigint} view @returns {Promise<Diagram | null>} */
 export async function viewChangeOf(live, view) {
   const { members } = live;
-  const { records, old } = await readRecords(live, view);
+  const { records: found, old } = await readRecords(live, view);
+  const records = found.filter((record) => !isLatecomer(record, found));
   const all = records.flatMap(({ messages }) => messages);
   const senders = KINDS.map((kind) => sendersOf(all.filter((message) => message.kind === kind)));
   if (senders[1].length <= members.faults) return null;
@@ -121,11 +131,9 @@ export async function viewChangeOf(live, view) {
   ];
   /** @param {string} name @param {number} member @returns {import("./draw.js").Lane} */
   const lane = (name, member) => {
-    const note = records.some((record) => record.member === member)
-      ? undefined
-      : senders.flat().includes(member)
-        ? "No record"
-        : "Silent";
+    const isOwn = (/** @type {Record} */ record) => record.member === member;
+    const absence = found.some(isOwn) ? "Followed later" : senders.flat().includes(member) ? "No record" : "Silent";
+    const note = records.some(isOwn) ? undefined : absence;
     return { name, note, tone: member === after ? "primary" : member === before && note ? "fault" : undefined };
   };
   /** @type {Diagram} */

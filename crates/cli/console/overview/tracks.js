@@ -47,13 +47,15 @@ function span({ from, to, tone, word, view }, now, isLast) {
     "svg.span",
     { class: tone, x: percent(start), width: percent(width), height: 24 },
     h("rect", { width: "100%", ...shape }),
-    hasLabel && h("text", { x: 9, y: 16, class: width < ROOM_FOR_WORD && "wide" }, label),
+    hasLabel && h("text", { x: 12, y: 16, class: width < ROOM_FOR_WORD && "wide" }, label),
   );
 }
 
 /** @param {import("../live/cluster.js").Replica[]} replicas @param {number} now */
 export function scaleTrack(replicas, now) {
-  const at = place(Math.max(0, ...replicas.flatMap(({ timeline }) => [...timeline.changes.values()])), now);
+  // A change is over long before a replica that was down follows it, so each counts from its first mark.
+  const marks = replicas.flatMap(({ timeline }) => [...timeline.changes]).sort(([, a], [, b]) => b - a);
+  const at = place(Math.max(0, ...new Map(marks).values()), now);
   const anchor = at > 85 ? "end" : at < 15 ? "start" : "middle";
   return h(
     "svg.track",
