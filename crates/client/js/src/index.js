@@ -1,5 +1,6 @@
 // The client for Quorate ledgers. Browsers can load this file as it is.
 /// <reference lib="esnext.disposable" preserve="true" />
+import { checkOptions } from "./format/options.js";
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
 import { lock } from "./lock/lock.js";
@@ -47,6 +48,7 @@ export class Ledger extends LedgerClient {
    * @param {bigint | number} [from] @param {StreamOptions} [options]
    */
   blocks(from = 1n, options = {}) {
+    checkOptions(options, ["lookBack", "signal"]);
     return blocks(this.core, from, options);
   }
 
@@ -55,11 +57,13 @@ export class Ledger extends LedgerClient {
    * @param {BytesLike} [prefix] @param {StreamOptions & { from?: bigint | number }} [options]
    */
   watch(prefix = "", options = {}) {
+    checkOptions(options, ["from", "lookBack", "signal"]);
     return watch(this.core, prefix, options);
   }
 
   /** The proven writes of a key, newest first. @param {BytesLike} key @param {HistoryOptions} [options] */
   history(key, options = {}) {
+    checkOptions(options, ["before", "downTo", "maxBlocks", "signal"]);
     return new KeyHistory(this.core, key, options);
   }
 
@@ -68,6 +72,7 @@ export class Ledger extends LedgerClient {
    * @param {BytesLike} topic @param {{ before?: bigint | number, signal?: AbortSignal }} [options]
    */
   topicHistory(topic, options = {}) {
+    checkOptions(options, ["before", "signal"]);
     return new TopicHistory(this.core, topic, options);
   }
 
@@ -92,7 +97,8 @@ export class Ledger extends LedgerClient {
    * that has failed.
    * @param {{ stopOnFailure?: boolean }} [options]
    */
-  writer(options) {
+  writer(options = {}) {
+    checkOptions(options, ["stopOnFailure"]);
     return new Writer(writerLedger(this.core, this.sender), options);
   }
 

@@ -79,6 +79,7 @@ for (const [target, options] of Object.entries(TARGETS)) {
     await cp(join(PACKAGE, "test/types"), project, { recursive: true });
     const examples = await blocks(PAGE, `js ${target}`);
     assert.ok(examples.length > 0);
+    if (target === "node") examples.push((await blocks(PAGE, "js")).join("\n"));
     const files = ["program.ts", `${target}.ts`, ...examples.map((_, at) => `${target}-example-${at}.ts`)];
     for (const [at, example] of examples.entries()) await writeFile(join(project, files[2 + at]), example);
     const compilerOptions = { ...options, target: "es2022", strict: true, skipLibCheck: false, noEmit: true };

@@ -93,7 +93,7 @@ test("HTTP/2 repeats a call whose connection breaks, and refuses what is not gRP
 
 test("mistakes in the TLS options are named at once", () => {
   assert.throws(() => grpc({ tls: { ca: "ca.pem" } }), /contents of a PEM file/);
-  assert.throws(() => grpc({ tls: { rejectUnauthorized: false } }), /no option rejectUnauthorized/);
+  assert.throws(() => grpc({ tls: { rejectUnauthorized: false } }), /no option "rejectUnauthorized"/);
   assert.throws(() => grpc({ tls: { cert: "-----BEGIN X" } }), /together/);
   assert.throws(() => grpc({ tls: { cert: "-----BEGIN X", key: "-----BEGIN X" } }), /cannot be used/);
 });

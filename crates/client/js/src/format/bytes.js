@@ -20,12 +20,14 @@ export function utf8(text) {
 }
 
 /**
- * The text that UTF-8 bytes spell, or null if they are not UTF-8.
- * @param {Uint8Array} bytes
+ * The text that UTF-8 bytes spell, or null if they are not UTF-8. Null, the value of an absent key, stays null.
+ * @param {BytesLike | null} bytes
  */
 export function fromUtf8(bytes) {
+  if (bytes === null) return null;
+  const checked = isBytes(bytes) ? bytes : asBytes(bytes, "the argument of fromUtf8");
   try {
-    return DECODER.decode(bytes);
+    return DECODER.decode(checked);
   } catch {
     return null;
   }

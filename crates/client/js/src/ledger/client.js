@@ -2,6 +2,7 @@
 import { InputError } from "../errors.js";
 import { asU64, equal, isBytes } from "../format/bytes.js";
 import { keyBytes, op } from "../format/operations.js";
+import { CALL, READ, checkOptions } from "../format/options.js";
 import { SignedTransaction } from "../format/transaction.js";
 import { asDuration } from "./core.js";
 import { committed } from "./outcome.js";
@@ -60,6 +61,7 @@ export class LedgerClient extends LedgerReader {
    * @param {CallOptions} [options]
    */
   async sign(operations, options = {}) {
+    checkOptions(options, CALL);
     return this.sender.sign(this.sender.operations(operations), options);
   }
 
@@ -70,6 +72,7 @@ export class LedgerClient extends LedgerReader {
    * @param {CallOptions} [options]
    */
   async signPayload(app, payload, options = {}) {
+    checkOptions(options, CALL);
     return this.sender.sign(this.sender.request(app, payload), options);
   }
 
@@ -78,6 +81,7 @@ export class LedgerClient extends LedgerReader {
    * @param {readonly Operation[]} operations @param {CallOptions} [options]
    */
   async attempt(operations, options = {}) {
+    checkOptions(options, CALL);
     return this.sender.attempt(this.sender.operations(operations), options);
   }
 
@@ -88,6 +92,7 @@ export class LedgerClient extends LedgerReader {
    * @param {CallOptions} [options]
    */
   async attemptPayload(app, payload, options = {}) {
+    checkOptions(options, CALL);
     return this.sender.attempt(this.sender.request(app, payload), options);
   }
 
@@ -97,6 +102,7 @@ export class LedgerClient extends LedgerReader {
    * @param {CallOptions} [options]
    */
   async submit(signed, options = {}) {
+    checkOptions(options, CALL);
     return this.sender.submit(signed, options);
   }
 
@@ -107,6 +113,7 @@ export class LedgerClient extends LedgerReader {
    * @param {CallOptions} [options]
    */
   async cancel(which, options = {}) {
+    checkOptions(options, CALL);
     const { session, number } = which instanceof SignedTransaction ? which.transaction : (which ?? {});
     if (which instanceof SignedTransaction && this.publicKey && !equal(which.transaction.sender, this.publicKey)) {
       throw new InputError("only the key that signed a transaction can cancel it");
@@ -118,9 +125,11 @@ export class LedgerClient extends LedgerReader {
    * The outcome of a transaction that any client has submitted. `waitMs` lets the gateways wait for it.
    * @param {Uint8Array | string} txid @param {CallOptions & { waitMs?: number }} [options]
    */
-  async outcome(txid, { waitMs = 0, signal, timeoutMs } = {}) {
-    const options = { signal, timeoutMs: timeoutMs ?? asDuration(waitMs, "waitMs") + this.core.timeoutMs };
-    const outcome = await this.core.within(options, (signal) => findOutcome(this.core, asTxid(txid), waitMs, signal));
+  async outcome(txid, options = {}) {
+    checkOptions(options, ["waitMs", ...CALL]);
+    const { waitMs = 0, signal, timeoutMs } = options;
+    const limits = { signal, timeoutMs: timeoutMs ?? asDuration(waitMs, "waitMs") + this.core.timeoutMs };
+    const outcome = await this.core.within(limits, (signal) => findOutcome(this.core, asTxid(txid), waitMs, signal));
     if (outcome.kind !== "unknown") await this.sender.forget(outcome);
     return outcome;
   }
@@ -194,9 +203,11 @@ export class LedgerClient extends LedgerReader {
    * @param {BytesLike} key
    * @param {ReadOptions} [options]
    */
-  async get(key, { guarantee = "current", ...options } = {}) {
+  async get(key, options = {}) {
+    checkOptions(options, READ);
+    const { guarantee = "current", signal, timeoutMs } = options;
     const name = keyBytes(key);
-    if (guarantee === "ordered") return orderedValue(await this.execute([op.get(name)], options));
+    if (guarantee === "ordered") return orderedValue(await this.execute([op.get(name)], { signal, timeoutMs }));
     return this.core.within(options, (signal) =>
       guarantee === "local"
         ? localValue(this.core, name, asU64(options.atLeast ?? 0n, "atLeast"), signal)

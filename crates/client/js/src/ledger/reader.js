@@ -2,6 +2,7 @@
 import { asU64 } from "../format/bytes.js";
 import { asPublicKey } from "../format/key-text.js";
 import { leaseBytes, topicBytes } from "../format/operations.js";
+import { CALL, READ, checkOptions } from "../format/options.js";
 import { readBlock } from "./blocks.js";
 import { addGateway } from "./core.js";
 import { MAX_HEADERS, readHeaders } from "./headers.js";
@@ -17,6 +18,8 @@ import { provenLease, provenNames, provenRights, provenTopic, readEntries } from
 /** @import { Freshness } from "./state.js" */
 /** @typedef {Parameters<typeof asPublicKey>[0]} PublicKeyLike */
 /** @typedef {CallOptions & Pick<PageOptions, "after" | "limit">} ListOptions `limit` is the size of a page. */
+
+const LIST = ["after", "limit", ...CALL];
 
 export class LedgerReader {
   /** @param {Core} core */
@@ -60,6 +63,7 @@ export class LedgerReader {
    * @param {number} gateway @param {M} method @param {Request<M>} request @param {CallOptions} [options]
    */
   async call(gateway, method, request, options = {}) {
+    checkOptions(options, CALL);
     return this.core.within(options, (signal) => this.core.gateway(gateway).call(method, request ?? {}, signal));
   }
 
@@ -69,6 +73,7 @@ export class LedgerReader {
    * @param {CallOptions} [options]
    */
   async membersOf(epoch, options = {}) {
+    checkOptions(options, CALL);
     return this.core.within(options, (signal) => provenMembers(this.core, asU64(epoch, "the epoch"), signal));
   }
 
@@ -78,6 +83,7 @@ export class LedgerReader {
    * @param {CallOptions & Freshness} [options]
    */
   async topic(name, options = {}) {
+    checkOptions(options, READ);
     return this.core.within(options, (signal) => provenTopic(this.core, topicBytes(name), options, signal));
   }
 
@@ -87,6 +93,7 @@ export class LedgerReader {
    * @param {CallOptions & Freshness} [options]
    */
   async lease(name, options = {}) {
+    checkOptions(options, READ);
     return this.core.within(options, (signal) => provenLease(this.core, leaseBytes(name), options, signal));
   }
 
@@ -96,6 +103,7 @@ export class LedgerReader {
    * @param {CallOptions & Freshness} [options]
    */
   async rights(key, options = {}) {
+    checkOptions(options, READ);
     return this.core.within(options, (signal) => provenRights(this.core, asPublicKey(key), options, signal));
   }
 
@@ -104,6 +112,7 @@ export class LedgerReader {
    * @param {Iterable<PublicKeyLike>} keys @param {CallOptions & Freshness} [options]
    */
   async names(keys, options = {}) {
+    checkOptions(options, READ);
     const [all, guarantee] = [Array.from(keys, asPublicKey), options.guarantee ?? "proven"];
     return this.core.within(options, (signal) => provenNames(this.core, all, { ...options, guarantee }, signal));
   }
@@ -114,6 +123,7 @@ export class LedgerReader {
    * @param {CallOptions} [options]
    */
   async block(height = 0n, options = {}) {
+    checkOptions(options, CALL);
     return this.core.within(options, (signal) => readBlock(this.core, asU64(height, "the height"), signal));
   }
 
@@ -122,7 +132,9 @@ export class LedgerReader {
    * with the index `gateway` is asked first.
    * @param {CallOptions & { from?: bigint | number, limit?: number, gateway?: number | null }} [options]
    */
-  async headers({ from = 0n, limit = MAX_HEADERS, gateway = null, ...options } = {}) {
+  async headers(options = {}) {
+    checkOptions(options, ["from", "limit", "gateway", ...CALL]);
+    const { from = 0n, limit = MAX_HEADERS, gateway = null } = options;
     const prefer = gateway === null ? undefined : this.core.gateway(gateway);
     const wanted = { from: asU64(from, "from"), limit: asLimit(limit, MAX_HEADERS), prefer };
     return this.core.within(options, (signal) => readHeaders(this.core, wanted, signal));
@@ -135,6 +147,7 @@ export class LedgerReader {
    * @param {CallOptions & PageOptions} [options]
    */
   async page(kind, options = {}) {
+    checkOptions(options, ["prefix", "values", ...LIST]);
     return this.core.within(options, (signal) => readPage(this.core, kind, asScan(kind, options), signal));
   }
 
@@ -144,6 +157,7 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   keys(prefix = "", options = {}) {
+    checkOptions(options, LIST);
     return new Listing(this.core, "keys", asScan("keys", { ...options, prefix }), options, (item) => item.key);
   }
 
@@ -153,6 +167,7 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   items(prefix = "", options = {}) {
+    checkOptions(options, LIST);
     const scan = asScan("keys", { ...options, prefix, values: true });
     return new Listing(this.core, "keys", scan, options, (item) => ({
       ...item,
@@ -166,6 +181,7 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   topics(prefix = "", options = {}) {
+    checkOptions(options, LIST);
     return new Listing(this.core, "topics", asScan("topics", { ...options, prefix }), options, (item) => item.name);
   }
 
@@ -175,6 +191,7 @@ export class LedgerReader {
    * @param {BytesLike} topic @param {CallOptions & { from?: bigint | number }} [options]
    */
   entries(topic, options = {}) {
+    checkOptions(options, ["from", ...CALL]);
     const [name, from] = [topicBytes(topic), asU64(options.from ?? 0n, "from")];
     const toArray = () => this.core.within(options, (signal) => readEntries(this.core, name, from, signal));
     return {
@@ -190,6 +207,7 @@ export class LedgerReader {
    * @param {CallOptions} [options]
    */
   async members(options = {}) {
+    checkOptions(options, CALL);
     return this.core.within(options, (signal) => reportedMembers(this.core, signal));
   }
 
@@ -198,6 +216,7 @@ export class LedgerReader {
    * @param {CallOptions & AccessOptions} [options]
    */
   async access(options = {}) {
+    checkOptions(options, ["list", "name", ...LIST]);
     return this.core.within(options, async (signal) => reportedAccess(this.core, options, signal));
   }
 
@@ -206,6 +225,7 @@ export class LedgerReader {
    * @param {CallOptions} [options]
    */
   async status(options = {}) {
+    checkOptions(options, CALL);
     return this.core.within(options, (signal) => reportedStatus(this.core, signal));
   }
 }

@@ -3,6 +3,7 @@
 import { InputError } from "../errors.js";
 import { fromUtf8, hex, quoted, typeName } from "../format/bytes.js";
 import { op } from "../format/operations.js";
+import { checkOptions } from "../format/options.js";
 import { describeOutcome } from "../ledger/outcome.js";
 import { Scope, sleep } from "../wire/waiting.js";
 import { LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError } from "./errors.js";
@@ -46,8 +47,10 @@ const CLOCK_INTERVAL_MS = 200;
  * @param {LockOptions} [options]
  * @returns {Promise<T>}
  */
-export async function lock(ledger, name, body, { lastsMs = 15_000, about = "", waitMs = Infinity, signal } = {}) {
+export async function lock(ledger, name, body, options = {}) {
   if (typeof body !== "function") throw new InputError(`the body of a lock must be a function, not ${typeName(body)}`);
+  checkOptions(options, ["lastsMs", "about", "waitMs", "signal"]);
+  const { lastsMs = 15_000, about = "", waitMs = Infinity, signal } = options;
   if (typeof waitMs !== "number" || !(waitMs >= 0)) throw new InputError("waitMs must be a number, 0 or more");
   const lease = new Lease(ledger, name, lastsMs, about);
   signal?.throwIfAborted();

@@ -2,6 +2,7 @@
 import { connect, constants } from "node:http2";
 import { createSecureContext } from "node:tls";
 import { InputError } from "../errors.js";
+import { checkOptions } from "../format/options.js";
 import { parseAddress } from "../wire/address.js";
 import { NoAnswerError, SERVICE, checkStatus, frame, frames, httpError } from "../wire/grpc.js";
 import { onAbort } from "../wire/waiting.js";
@@ -43,10 +44,10 @@ export function grpc({ tls = {} } = {}) {
 
 /** @param {Tls} tls */
 function secureContext(tls) {
+  checkOptions(tls, ["ca", "cert", "key"], "tls");
   /** @type {Record<string, Buffer>} */
   const files = {};
   for (const [name, pem] of Object.entries(tls)) {
-    if (!["ca", "cert", "key"].includes(name)) throw new InputError(`tls has no option ${name}: use ca, cert and key`);
     if (pem === undefined) continue;
     files[name] = Buffer.from(pem);
     if (!files[name].includes("-----BEGIN ")) throw new InputError(`tls.${name} must be the contents of a PEM file`);
