@@ -84,7 +84,7 @@ async function listed({ ledger, bytes, options }, list) {
   const more = {
     kind: "",
     href: address(`data/${list}`, { prefix: bytes }),
-    title: `All ${list} that begin like this`,
+    title: h("span.link", null, `All ${list} that begin like this`),
     isExact: false,
   };
   return next ? [...matches, more] : matches;

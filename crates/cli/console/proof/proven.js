@@ -21,7 +21,7 @@ function transactionCard(proof, sender, title) {
   const { deeds, total } = deedsOf(proof, MAX_SHOWN);
   const { height, timeMs, transactionCount } = proof.header;
   const place = proof.kind === "receipt" && [
-    `${ordinal(proof.index + 1)} of ${number(transactionCount)} in `,
+    transactionCount > 1 ? `${ordinal(proof.index + 1)} of ${number(transactionCount)} in ` : "alone in ",
     link(to.block(height), `block ${number(height)}`),
   ];
   const facts = fields([

@@ -61,6 +61,6 @@ export const shortKey = (key) => `${publicKeyText(key).slice(0, 8)}…${publicKe
 
 /** Begins `text` with a capital, and ends it with a full stop. A name at its start stays as it is. @param {string} text */
 export function sentence(text) {
-  const begun = /^[a-z]+[ ,]/.test(text) ? text.charAt(0).toUpperCase() + text.slice(1) : text;
+  const begun = /^[a-z-]+[ ,]/.test(text) ? text.charAt(0).toUpperCase() + text.slice(1) : text;
   return /[.!?]$/.test(begun) ? begun : `${begun}.`;
 }
