@@ -145,7 +145,7 @@ export async function agreementOf(live, block, signal) {
     arrows: own ? attested.map((from) => ({ column: 3, from, style: own.includes(from) ? "" : "late" })) : [],
     stops: [],
     signers: own,
-    times: "Reported times, in ms since the proposal",
+    times: "Reported times since the proposal",
     view,
     slot: header.height,
   };

@@ -48,7 +48,7 @@ export function drawDiagram(diagram) {
 const lineKeys = ({ slot, times }) => [
   h("span.key", null, "Signed vote"),
   slot ? h("span.key.late", null, "Not needed for the quorum") : h("span.key.suspicion", null, "Suspicion, not signed"),
-  h("span.end", null, times),
+  h("span.end", null, times, h("span.narrow", null, ", in ms")),
 ];
 
 /** @param {Diagram} diagram */

@@ -150,7 +150,7 @@ export async function viewChangeOf(live, view) {
     lanes: names.map(lane),
     arrows: [],
     stops: [],
-    times: `Reported times, in ms since ${names[before]} was last heard`,
+    times: `Reported times since ${names[before]} was last heard`,
     view,
   };
   for (const record of records) addLane(diagram, record);

@@ -37,8 +37,10 @@ function withCommand(text) {
 
 /** @param {Finding} finding @param {Tone} tone */
 function explained({ replica, cause, action }, tone) {
-  if (cause.length <= MAX_TITLE) return notice(tone, sentence(cause), withCommand(action));
-  return notice(tone, `${replica ?? "The ledger"} needs attention.`, [`${sentence(cause)} `, withCommand(action)]);
+  // A member’s name keeps its spelling.
+  const said = replica && cause.startsWith(replica) ? `${cause}.` : sentence(cause);
+  if (cause.length <= MAX_TITLE) return notice(tone, said, withCommand(action));
+  return notice(tone, `${replica ?? "The ledger"} needs attention.`, [`${said} `, withCommand(action)]);
 }
 
 /** One notice for all replicas on which a control has had the same effect. @param {Process[]} processes @param {typeof EFFECTS[number]} effect @param {Tone} tone */

@@ -95,7 +95,10 @@ export class ReplicasCard {
     const { name, report, timeline, process } = replica;
     const { tone, word } = timeline.condition;
     const links = report?.answers ? report.waits?.links : null;
-    const hears = links ? `${links.filter(({ member }) => report?.hears(member)).length} of ${links.length}` : "–";
+    // A private ledger shows its links only to a registered key.
+    const hears = links?.length
+      ? `${links.filter(({ member }) => report?.hears(member)).length} of ${links.length}`
+      : "–";
     const executed = report?.status ? number(report.status.executed) : "–";
     return h(
       "div.lane.replica",

@@ -41,7 +41,7 @@ export function historyCard(search, unit, sender) {
 
   function progress() {
     const from = search.completeFrom === null ? "" : ` back to ${unit} ${number(search.completeFrom)}`;
-    if (task.isBusy) return `Searching${from}…`;
+    if (task.isBusy) return writes.length > 0 ? `Searching${from}…` : "Searching…";
     if (search.ended === "complete") return "This is the whole history.";
     if (search.ended === "pruned") return `Searched${from}. The replicas keep no earlier blocks.`;
     return [

@@ -59,7 +59,7 @@ export const shortHash = (hash, start = 6) => `${hex(hash).slice(0, start)}…${
 /** The two ends of a public key. @param {Uint8Array} key */
 export const shortKey = (key) => `${publicKeyText(key).slice(0, 8)}…${publicKeyText(key).slice(-4)}`;
 
-/** Begins `text` with a capital, and ends it with a full stop. A name at its start stays as it is. @param {string} text */
+/** Begins `text` with a capital, and ends it with a full stop.  @param {string} text */
 export function sentence(text) {
   const begun = /^[a-z-]+[ ,]/.test(text) ? text.charAt(0).toUpperCase() + text.slice(1) : text;
   return /[.!?]$/.test(begun) ? begun : `${begun}.`;
