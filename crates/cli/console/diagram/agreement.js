@@ -4,7 +4,7 @@ import { Members } from "../live/members.js";
 import { hex } from "../sdk/index.js";
 import { list, number } from "../ui/words.js";
 import { MAX_LANES } from "./draw.js";
-import { Votes, firstOfEach, sendersOf } from "./votes.js";
+import { VOTES_OF_MEMBER, Votes, firstOfEach, sendersOf } from "./votes.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../live/chain.js").Certified} Certified */
@@ -14,8 +14,6 @@ import { Votes, firstOfEach, sendersOf } from "./votes.js";
 /** The dots of a large ledger need no replica's own times, so a few records are enough. */
 const RECORDS_FOR_DOTS = 3;
 const TIMEOUT_MS = 2000;
-/** A slot has at most this many votes of each member: in two epochs, one of each kind. */
-const VOTES_OF_MEMBER = 10;
 
 /**
  * The verified votes for `block` in the record of each member that has any.

@@ -22,6 +22,20 @@ const REASONS = new Map([
   ["left-behind", "Some replicas have already left this view."],
 ]);
 
+/** @param {ViewEvent[]} events Those of one replica. */
+function withoutLate(events) {
+  const openings = new Map(
+    events
+      .filter(({ kind }) => kind === "view-active")
+      .map(({ view, atUs }) => [view, atUs])
+      .reverse(),
+  );
+  return events.filter(
+    ({ kind, view, atUs }) =>
+      kind === "suspicion" || kind === "pre-prepare" || atUs < (openings.get(view) ?? atUs) + LATE_US,
+  );
+}
+
 /** The events of the present epoch, for each member that has not lied. @param {Live} live */
 const eventsOf = ({ cluster, lies, members }) =>
   cluster.replicas.flatMap(({ member, report }) => {
@@ -29,11 +43,12 @@ const eventsOf = ({ cluster, lies, members }) =>
     const events = report.events.filter(
       (event) => event.epoch === members.epoch && event.member < members.names.length,
     );
-    return [{ member, gateway: report.gateway.index, events }];
+    return [{ member, gateway: report.gateway.index, events: withoutLate(events) }];
   });
 
 /**
  * The last view that more members asked for than may lie, by the reports. `mark` changes with the events on record.
+ * `viewChangeOf` verifies the events that count here, so a liar that invents a view is named, and hides no true one.
  * @param {Live} live
  */
 export function lastViewChange(live) {
@@ -65,7 +80,7 @@ async function readRecords(live, view) {
     const opened = events.find((event) => event.kind === "view-active" && event.view === view);
     const own = events
       .filter((event) => KINDS.includes(event.kind) && event.view === (event.kind === "suspicion" ? old : view))
-      .filter((event) => !opened || event.kind === "pre-prepare" || event.atUs < opened.atUs + LATE_US);
+      .filter((event) => !opened || event.kind !== "suspicion" || event.atUs < opened.atUs + LATE_US);
     const signed = await votes.verified(
       gateway,
       own.filter((event) => event.kind !== "suspicion"),
@@ -78,7 +93,17 @@ async function readRecords(live, view) {
     const messages = [...suspicions, ...signed.filter((vote) => vote.view === view)];
     records.push({ member, messages, zeroUs: heard === null ? undefined : Number(heard) });
   }
+  // Nobody signs a suspicion. So it counts only if its member went on to sign something.
+  const signers = sendersOf(records.flatMap(({ messages }) => messages).filter(({ kind }) => kind !== "suspicion"));
+  for (const record of records) record.messages = record.messages.filter(({ member }) => signers.includes(member));
   return { records, old };
+}
+
+/** The reason with which most records begin. @param {Record[]} records */
+function reasonOf(records) {
+  const reasons = records.flatMap(({ messages }) => messages.find(({ reason }) => reason)?.reason ?? []);
+  const times = (/** @type {string} */ reason) => reasons.filter((other) => other === reason).length;
+  return REASONS.get(reasons.toSorted((a, b) => times(b) - times(a))[0]) ?? "The replicas give up on the primary.";
 }
 
 /** Whether the others have the messages of `record` too late, as those of a replica that was down. @param {Record} record @param {Record[]} records */
@@ -121,7 +146,7 @@ export async function viewChangeOf(live, view) {
   const [before, after] = [members.primary(old), members.primary(view)];
   const [{ names, faults }, name] = [members, members.names[after]];
   const texts = [
-    ["Suspect", REASONS.get(all.find(({ reason }) => reason)?.reason ?? "") ?? "The replicas give up on the primary."],
+    ["Suspect", reasonOf(records)],
     [
       "View-change",
       faults ? `${faults + 1} suspicions end the view. Fewer are not enough.` : "One suspicion ends the view.",

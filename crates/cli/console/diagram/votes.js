@@ -1,9 +1,13 @@
 // Verifies the votes in the replicas' records. A record with one false vote is discarded whole, and its gateway named.
 
+import { Members } from "../live/members.js";
 import { ProofError, decodeStatement, hex, verifyStatement } from "../sdk/index.js";
 
 /** @typedef {{ member: number, statement: Uint8Array, signature: Uint8Array, atUs: bigint }} Seen */
 /** `us` is the reported time of sending or receipt. @typedef {import("../sdk/index.js").Statement & { member: number, us: number }} Vote */
+
+/** A slot has at most this many votes of each member: in two epochs, one of each kind. A liar can sign any number. */
+export const VOTES_OF_MEMBER = 10;
 
 /** Checks each signature once, although every replica's record repeats it. */
 export class Votes {
@@ -22,10 +26,12 @@ export class Votes {
   async verified(gateway, record) {
     /** @type {Vote[]} */
     const votes = [];
+    const members = new Members(this.#live.ledger.trust, this.#epoch);
     // One after the other, so that a liar causes the work of one false vote at most.
     for (const seen of record) {
       try {
         if (decodeStatement(seen.statement).epoch !== this.#epoch) continue;
+        if (votes.filter(({ member }) => member === seen.member).length === VOTES_OF_MEMBER) continue;
         votes.push({ ...(await this.#check(seen)), member: seen.member, us: Number(seen.atUs) });
       } catch (error) {
         if (!(error instanceof ProofError)) throw error;
@@ -33,7 +39,11 @@ export class Votes {
         return null;
       }
     }
-    return votes;
+    // A backup can sign a proposal too, but that means nothing.
+    return votes.filter(
+      ({ kind, view, member }) =>
+        (kind !== "pre-prepare" && kind !== "new-view") || member === members.primary(view ?? 0n),
+    );
   }
 
   /** @param {Seen} seen */

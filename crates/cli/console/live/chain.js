@@ -61,8 +61,12 @@ export class Chain {
     // In turn, so that no gateway can hold the page back by claiming blocks that it does not send.
     const report = ahead[this.#turn++ % ahead.length];
     const most = Math.min(MAX_HEADERS, Math.ceil(MAX_SIGNATURES / this.#ledger.trust.members.quorum));
-    const isNear = this.height > 0n && report?.status && report.status.certified - this.height < most;
-    const range = isNear ? { from: this.height + 1n, limit: most } : { limit: report ? most : KEPT };
+    // A liar's height must not make the page verify the newest blocks again and again.
+    const heights = reports.map(({ status }) => status?.certified ?? 0n).sort((a, b) => Number(b - a));
+    const reached = heights[this.#ledger.trust.members.faults] ?? heights.at(-1) ?? 0n;
+    const from = this.height > 0n && reached - this.height < most ? this.height + 1n : 0n;
+    // After a failure, the next blocks may have been pruned, or be too many for the link.
+    const range = report && !this.error ? { from, limit: most } : { limit: KEPT };
     try {
       this.#add(
         (await readHeaders(this.#ledger, { ...range, gateway: report?.gateway.index, timeoutMs: 5000 })).blocks,

@@ -1,6 +1,6 @@
 // What the replicas report about themselves. Nothing here is proven.
 
-import { decodeMessage } from "../sdk/index.js";
+import { decodeMessage, decodeStatement } from "../sdk/index.js";
 import { Timeline } from "./timeline.js";
 
 /** @typedef {import("../sdk/wire/messages.js").Waits} Waits */
@@ -13,12 +13,24 @@ import { Timeline } from "./timeline.js";
 
 /** As many view events as a node keeps. */
 const MAX_EVENTS = 256;
+const SIGNED = ["view-change", "new-view", "pre-prepare"];
 
 /** As in `quorate why`. Replicas send each other messages even on an idle ledger. */
 const SILENCE_MS = 3000n;
 
 /** @param {string} text */
 const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+
+/** Whether `event` is what its statement says, so that a check of the signature proves it. @param {ViewEvent} event */
+function fitsStatement({ kind, epoch, view, statement }) {
+  if (!SIGNED.includes(kind)) return true;
+  try {
+    const said = decodeStatement(statement);
+    return said.kind === kind && said.epoch === epoch && said.view === view;
+  } catch {
+    return false;
+  }
+}
 
 /** All that one address has said. */
 export class Report {
@@ -75,7 +87,9 @@ export class Report {
     this.#zeroMs = isSameClock ? Math.min(zeroMs, this.#zeroMs) : zeroMs;
     const known = run === this.run ? this.events : [];
     const last = known.at(-1)?.index ?? 0n;
-    this.events = [...known, ...events.filter((event) => event.index > last)].slice(-MAX_EVENTS);
+    this.events = [...known, ...events.filter((event) => event.index > last && fitsStatement(event))].slice(
+      -MAX_EVENTS,
+    );
     this.run = run;
   }
 }

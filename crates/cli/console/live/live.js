@@ -13,9 +13,9 @@ import { Sender } from "./sender.js";
 const POLL_MS = 250;
 /**
  * A browser opens six connections to the program, for all tabs together. So the SDK holds no stream, lets no call wait
- * long, and has three calls open at most. `Server` makes the fourth.
+ * long, and has three calls open at most. `Server` makes the fourth. A gateway that never answers cannot take all three.
  */
-const SHARING = { maxCalls: 3, maxWaitMs: 250, streams: false };
+const SHARING = { maxCalls: 3, maxCallsEach: 2, maxWaitMs: 250, streams: false };
 const TIMEOUT_MS = 10_000;
 
 /** @param {number} gateway */

@@ -11,6 +11,8 @@
 export const WINDOW_MS = 30_000;
 /** Polls that lie further apart than this, as in a hidden tab, say nothing about the time between them. */
 const GAP_MS = 3000;
+/** More marks than this would cover a lane, and a liar can report any number of view changes. */
+const MAX_CHANGES = 64;
 
 const STATES = new Map([
   ["starting", "Starting"],
@@ -66,6 +68,7 @@ export class Timeline {
     }
     for (const [view, time] of this.changes)
       if (time < now - WINDOW_MS || time > now + GAP_MS) this.changes.delete(view);
+    this.changes = new Map([...this.changes].slice(-MAX_CHANGES));
   }
 
   /** @param {Condition} condition @param {number} now */

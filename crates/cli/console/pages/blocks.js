@@ -26,14 +26,33 @@ export function blocksPage({ live: { ledger, chain }, query, signal }) {
     }
   }
 
+  /** The blocks from `from` up to `top`. A gateway may send fewer than it has. @param {bigint} from @param {bigint} top */
+  async function range(from, top) {
+    /** @type {import("../live/chain.js").Certified[]} */
+    const blocks = [];
+    for (let next = from; next <= top; next = blocks[0].header.height + 1n) {
+      const found = await readHeaders(ledger, { from: next, limit: Number(top - next) + 1, signal });
+      if (found.blocks.length === 0) break;
+      blocks.unshift(...found.blocks);
+    }
+    return blocks;
+  }
+
+  /** `oldest` is a gateway's word, so it counts only if no gateway sends the blocks below it. */
+  async function read() {
+    if (!top) return { blocks: (await readHeaders(ledger, { limit: PAGE, signal })).blocks, oldest: null };
+    const from = top > PAGE ? top - BigInt(PAGE - 1) : 1n;
+    try {
+      return { blocks: await range(from, top), oldest: null };
+    } catch (error) {
+      const { oldest } = await readHeaders(ledger, { limit: 1, signal });
+      if (oldest <= from) throw error;
+      return { blocks: await range(oldest, top), oldest };
+    }
+  }
+
   const task = new Task(async () => {
-    const newest = await readHeaders(ledger, { limit: top ? 1 : PAGE, signal });
-    const from = top && top - BigInt(PAGE - 1) > newest.oldest ? top - BigInt(PAGE - 1) : newest.oldest || 1n;
-    const page = !top
-      ? newest
-      : top < from
-        ? { ...newest, blocks: [] }
-        : await readHeaders(ledger, { from, limit: Number(top - from) + 1, signal });
+    const page = await read();
     void summarize(page.blocks);
     return page;
   });
@@ -59,31 +78,28 @@ export function blocksPage({ live: { ledger, chain }, query, signal }) {
     return { key: String(height), href: to.block(height), cells };
   }
 
-  /** @param {Awaited<ReturnType<typeof readHeaders>>} page */
+  /** @param {Awaited<ReturnType<typeof read>>} page */
   function list({ blocks, oldest }) {
     const [first, last] = [blocks[0]?.header.height, blocks.at(-1)?.header.height];
-    const isPruned = oldest > 1n && (last ?? top ?? 0n) <= oldest;
-    const pruned = `The replica that answered keeps no blocks below ${number(oldest)}.`;
+    const pruned = oldest !== null && `The replica that answered keeps no blocks below ${number(oldest)}.`;
     if (first === undefined || last === undefined)
       return card(
         "No blocks",
         null,
-        empty(
-          isPruned ? pruned : top ? "The ledger is not that long yet." : "The first transaction makes the first block.",
-        ),
+        empty(pruned || (top ? "The ledger is not that long yet." : "The first transaction makes the first block.")),
       );
     const newer = first + BigInt(PAGE) < chain.height ? address("blocks", { from: first + BigInt(PAGE) }) : "#/blocks";
     const turning = [
       top
         ? linkButton(newer, icon("back"), "Newer")
         : chain.height > first && button(count(chain.height - first, "new block"), () => task.run()),
-      linkButton(last > oldest && last > 1n && address("blocks", { from: last - 1n }), "Older", icon("next")),
+      linkButton(!pruned && last > 1n && address("blocks", { from: last - 1n }), "Older", icon("next")),
     ];
     return card(
       first === last ? `Block ${number(first)}` : `From ${number(first)} down to ${number(last)}`,
       [verified(), h("div.end", null, turning)],
       table("blocks", ["Block", "Contents", "Transactions", "Hash", "Time"], blocks.map(row)),
-      isPruned && h("footer", null, pruned),
+      pruned && h("footer", null, pruned),
     );
   }
 

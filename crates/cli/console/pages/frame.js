@@ -108,6 +108,16 @@ function notices({ cluster, lies }) {
   ];
 }
 
+/** If a view throws, the navigation and the notices must go on working. @param {Page} page */
+function viewOf(page) {
+  try {
+    return page.view();
+  } catch (error) {
+    reportError(error);
+    return notice("fault", "Cannot show this page.", causeOf(error));
+  }
+}
+
 /** @param {Live} live @param {Page & { key: string }} page */
 export function frame(live, page) {
   const { name, id } = live.genesis;
@@ -123,6 +133,6 @@ export function frame(live, page) {
   );
   return [
     topBar([h("nav", { "aria-label": "Pages" }, links), search(), pin]),
-    h("main", { tabindex: -1 }, notices(live), h("div.page", { key: page.key }, page.view())),
+    h("main", { tabindex: -1 }, notices(live), h("div.page", { key: page.key }, viewOf(page))),
   ];
 }

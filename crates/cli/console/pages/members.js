@@ -16,6 +16,8 @@ import { hearingCard } from "./hearing.js";
 
 const PAGE = 10;
 const MAX_EPOCHS = 10;
+/** No true name is longer. */
+const MAX_NAME = 255;
 const MODES = {
   open: "any key may read and write",
   closed: "anyone may read, and registered keys may write",
@@ -94,13 +96,13 @@ function registryCard({ ledger }, list, signal) {
   const turn = (title, from) => button(title, () => [(after = from), task.run()]);
   /** @param {NonNullable<typeof task.value>} page */
   function body(page) {
-    const rows = page[list].map((each) => {
+    const rows = page[list].slice(0, PAGE).map((each) => {
       const isFrozen = "record" in each && each.record?.frozen;
       return {
         key: hex(each.key),
         href: to.client(each.key),
         cells: [
-          each.name,
+          each.name.slice(0, MAX_NAME),
           [isFrozen && [h("span.tag.warning", null, "Frozen"), " "], h("code.soft", null, shortKey(each.key))],
         ],
       };
@@ -128,7 +130,7 @@ function proposalsCard({ ledger }, signal) {
     ]);
     const all = [
       ...members.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: memberDeeds(proposal.change) })),
-      ...access.proposals.map((proposal) => ({ ...proposal, deeds: proposal.changes.map(accessDeed) })),
+      ...access.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: proposal.changes.map(accessDeed) })),
     ];
     return { all, needed: members.approvals, hasMore: access.next !== null || members.proposals.length > PAGE };
   });

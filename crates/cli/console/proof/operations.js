@@ -14,6 +14,8 @@ import { governanceDeeds } from "./governance.js";
 
 /** The first operations of a transaction, which may have 1,024. */
 export const MAX_SHOWN = 20;
+/** A failed transaction can name a far longer key. None exists, and its address would take long to write. */
+const MAX_KEY_BYTES = 1024;
 
 /** @param {Output | undefined} output @returns {Child} */
 function found(output) {
@@ -69,7 +71,8 @@ function keyValueDeeds({ transaction, result }, limit) {
     const failure =
       hasFailed && h("span.failure", null, said && " – ", "failed", outputs[0] && [": ", found(outputs[0])]);
     const verb = operation.kind === "putIfAbsent" ? "put if absent" : operation.kind;
-    return { verb, subject: name(subject), href: href(subject), detail: (said || failure) && [said, failure] };
+    const page = subject.length <= MAX_KEY_BYTES ? href(subject) : undefined;
+    return { verb, subject: name(subject), href: page, detail: (said || failure) && [said, failure] };
   });
   return { deeds, total: operations.length };
 }

@@ -88,7 +88,8 @@ export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = 
       try {
         return await core.ask(gateway, "ReadList", request, signal, ({ page }) => check(checkEcho(request, page)));
       } catch (error) {
-        if (!hasStatus(error, "UNIMPLEMENTED") || kind === "leases") throw error;
+        if (!hasStatus(error, "UNIMPLEMENTED")) throw error;
+        if (kind === "leases") throw gateway.error("UNIMPLEMENTED", "its release cannot list leases");
         return askLocal(core, gateway, { [kind === "keys" ? "kvList" : "topicPage"]: scan }, signal, check);
       }
     });

@@ -43,6 +43,9 @@ export function reportedAccess(core, { list, after = null, limit = MAX_ITEMS, na
     if (!registry) throw new ProofError(`it reports the unknown mode ${quoted(answer.registry)}`);
     const next = answer.next.length > 0 ? answer.next : null;
     if (next && compare(next, page.after) <= 0) throw new ProofError("its list does not advance");
+    if ([...answer.clients, ...answer.operators].some(({ key }) => key.length !== 32)) {
+      throw new ProofError("it lists a key that is no public key");
+    }
     const clients = answer.clients.map((one) => ({
       ...one,
       record: one.record.length ? decodeKeyRecord(one.record) : null,

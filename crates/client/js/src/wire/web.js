@@ -9,6 +9,7 @@ import { Turns } from "./waiting.js";
  * @typedef {object} GrpcWebOptions
  * @property {Record<string, string>} [headers] Further headers for every call.
  * @property {number} [maxCalls] How many calls may be open at a time, to all gateways together. Others wait.
+ * @property {number} [maxCallsEach] The same for one gateway. Below `maxCalls`, no gateway can hold up the others.
  * @property {number} [maxWaitMs] The longest time for which a call may ask a gateway to wait.
  * @property {boolean} [streams] With `false`, the client polls for blocks and holds no lasting stream.
  */
@@ -21,9 +22,25 @@ const CONTENT_TYPE = "application/grpc-web+proto";
  * @param {GrpcWebOptions} [options]
  * @returns {Transport}
  */
-export function grpcWeb({ headers = {}, maxCalls = Infinity, maxWaitMs = Infinity, streams = true } = {}) {
+export function grpcWeb({
+  headers = {},
+  maxCalls = Infinity,
+  maxCallsEach = Infinity,
+  maxWaitMs = Infinity,
+  streams = true,
+} = {}) {
   if (!(maxCalls >= 1 && maxWaitMs >= 0)) throw new InputError("maxCalls must be 1 or more, and maxWaitMs 0 or more");
+  if (!(maxCallsEach >= 1)) throw new InputError("maxCallsEach must be 1 or more");
   const turns = new Turns(maxCalls);
+  /** @param {string} address @param {Turns} own @param {Call} call */
+  async function* inOwnTurn(address, own, call) {
+    await own.enter(call.signal);
+    try {
+      yield* inTurn(address, call);
+    } finally {
+      own.leave();
+    }
+  }
   /** @param {string} address @param {Call} call */
   async function* inTurn(address, call) {
     await turns.enter(call.signal);
@@ -41,7 +58,8 @@ export function grpcWeb({ headers = {}, maxCalls = Infinity, maxWaitMs = Infinit
     streams,
     open(given) {
       const address = /^\/(?![/\\])/.test(given) ? given.replace(/\/+$/, "") : parseAddress(given);
-      return { address, call: (call) => inTurn(address, call), close() {} };
+      const own = new Turns(maxCallsEach);
+      return { address, call: (call) => inOwnTurn(address, own, call), close() {} };
     },
   };
 }

@@ -1,0 +1,152 @@
+// One gateway sends nothing that is provably false, but tries to hide the truth, or to slow or stop the page.
+import assert from "node:assert/strict";
+import { after, afterEach, test } from "node:test";
+import { u64 } from "../../crates/client/js/src/format/layout.js";
+import { statementBytes } from "../../crates/client/js/src/format/statement.js";
+import { silence } from "../../crates/client/js/test/support/proxy.js";
+import { Testnet, until } from "../../crates/client/js/test/support/testnet.js";
+import { go, launch, nextFrame, openTab, press, profile, shows, verifiedHeight } from "./support/browser.js";
+import { serveThroughProxies } from "./support/console.js";
+
+const net = await Testnet.start();
+const served = await serveThroughProxies(net);
+const { proxies } = served;
+const [liar] = proxies;
+const ledger = await net.connect();
+const browser = await launch();
+const context = await profile(browser);
+await (await openTab(context, served.url)).close();
+for (const key of ["a", "b"]) await ledger.put(key, "1");
+const { height } = await ledger.put("price", "true");
+await until(async () => (await ledger.status()).every(({ status }) => status.certified === height));
+
+afterEach(async () => {
+  for (const proxy of proxies) proxy.reset();
+  const faults = context.pages().flatMap((page) => page.faults);
+  await Promise.all(context.pages().map((page) => page.close()));
+  assert.deepEqual(faults, []);
+});
+after(() =>
+  browser
+    .close()
+    .then(served.stop)
+    .then(() => net.stop()),
+);
+
+const open = (route) => openTab(context, `${served.origin}/#/${route}`);
+
+/** Makes `proxy` the only gateway that answers `method`, since a slow liar would not be heard. */
+function onlyAnswers(proxy, method, lie) {
+  for (const other of proxies) if (other !== proxy) other.before[method] = silence;
+  proxy.lies[method] = lie;
+}
+
+let lastIndex = 1_000_000n;
+/** A VIEW-CHANGE event without a signature. */
+function viewChange(member, view, atUs) {
+  const statement = statementBytes("view-change", ledger.trust.genesis.id, 0n, u64(view), new Uint8Array(72));
+  return { index: ++lastIndex, kind: "view-change", member, view, atUs, statement };
+}
+
+test("a gateway that keeps calls open never has all of the page's", async () => {
+  const page = await open("verify");
+  await page.evaluate(() => {
+    const [plain, open] = [fetch, new Set()];
+    globalThis.most = 0;
+    globalThis.fetch = (url, options) => {
+      const answer = plain(url, options);
+      if (url.includes("/gateways/0/")) globalThis.most = Math.max(globalThis.most, open.add(answer).size);
+      return answer.finally(() => open.delete(answer));
+    };
+  });
+  for (const method of ["ReadList", "GetAccess", "GetHeaders"]) liar.before[method] = silence;
+  await go(page, "search?text=pri");
+  await shows(page, ".found", "price");
+  assert.ok((await page.evaluate(() => globalThis.most)) < 3);
+});
+
+test("a claimed height does not make the page verify old blocks again", async () => {
+  liar.lies.GetWaits = ({ status }) => void (status.certified = 2n ** 63n);
+  const page = await open("");
+  await until(async () => (await verifiedHeight(page)) === Number(height));
+  let asked = 0;
+  liar.before.GetHeaders = ({ fromHeight }) => void (asked += Number(fromHeight === height + 1n));
+  await until(() => asked > 2);
+});
+
+test("a false oldest block and short answers hide no blocks", async () => {
+  onlyAnswers(liar, "GetHeaders", (answer) => void ((answer.oldest = 2n ** 63n), answer.headers.splice(1)));
+  const page = await open(`blocks?from=${height}`);
+  await shows(page, "h2", `From ${height} down to 1`);
+  assert.doesNotMatch(await page.locator(".page").innerText(), /keeps no blocks/);
+});
+
+test("a malformed key in a list does not stop the page", async () => {
+  for (const proxy of proxies) proxy.lies.GetAccess = ({ operators }) => operators.push({ name: "x", key: "short" });
+  const page = await open("members");
+  await shows(page, ".notice", "Cannot show the operators.");
+  await shows(page, ".lie", "no public key");
+});
+
+test("a view that throws leaves the navigation working", async () => {
+  const page = await open("verify");
+  await page.evaluate(() => (Date.prototype.toISOString = () => JSON.parse("no")) && null);
+  await page.getByRole("link", { name: "Members" }).click();
+  await shows(page, ".notice", "Cannot show this page.");
+  await page.getByRole("link", { name: "Verify a file" }).click();
+  await shows(page, "h1", "Verify a file");
+  assert.ok(page.faults.splice(0).length > 0);
+});
+
+test("a list shows one page, however much the gateway sends", async () => {
+  const operators = Array.from({ length: 500 }, (_, at) => ({
+    name: "x".repeat(1000),
+    key: new Uint8Array([...u64(BigInt(at)), ...new Uint8Array(24)]),
+  }));
+  onlyAnswers(liar, "GetAccess", (answer) => void Object.assign(answer, { operators }));
+  const page = await open("members");
+  await shows(page, ".card", "xxx");
+  assert.ok((await page.locator(".card", { hasText: "xxx" }).textContent()).length < 4000);
+});
+
+test("invented view changes do not fill a lane", async () => {
+  // With a new run, the console forgets these events after the test.
+  liar.lies.GetActivity = (answer) => {
+    const events = Array.from({ length: 200 }, () => viewChange(0, lastIndex, answer.nowUs));
+    Object.assign(answer, { run: 1n, events });
+  };
+  const page = await open("");
+  await page.locator(".mark").first().waitFor();
+  assert.ok((await page.locator(".mark").count()) <= 64);
+});
+
+test("invented events neither hide nor change the diagram of a view change", async () => {
+  const [{ status }] = await ledger.status();
+  const [member, view, spoiler] = [status.primary, status.view, proxies[status.primary === 0 ? 1 : 0]];
+  await net.run("testnet", "kill", String(member));
+  await ledger.put("after", "the change");
+  let answers = 0;
+  spoiler.before.GetActivity = (request) => void (request.slot === 0n && (request.after = 0n));
+  spoiler.lies.GetActivity = (answer, { slot }) => {
+    if (slot > 0n) return;
+    const { events, nowUs } = answer;
+    const real = events.filter(({ kind }) => kind === "view-change");
+    for (const event of events) event.reason &&= "misbehaviour";
+    events.push(
+      { index: ++lastIndex, kind: "suspicion", member, view, atUs: 1n, reason: "misbehaviour" },
+      // True signatures under a false view, and false ones that seem too late to be checked.
+      ...real.map((event) => ({ ...event, index: ++lastIndex, view: 98n })),
+      { index: ++lastIndex, kind: "view-active", view: 99n, atUs: 0n },
+      ...[1, 2, 3].map((asker) => viewChange(asker, 99n, nowUs + 2_000_000n)),
+    );
+    answer.run = 1n;
+    answers++;
+  };
+  const page = await open("");
+  await until(() => answers > 4);
+  await press(page, "Last view change");
+  await shows(page, "h2", /^How node\d became the primary/);
+  await nextFrame(page);
+  assert.doesNotMatch(await page.locator("figure").innerText(), /broken the protocol/);
+  assert.equal(await page.locator(`[data-vote="suspicion ${member}"], .lie`).count(), 0);
+});
