@@ -192,7 +192,7 @@ impl<'n> Snapshot<'n> {
     pub(super) fn uncertified_since(&self, before: &Self) -> Option<u64> {
         let certified = |snapshot: &Self| snapshot.statuses().map(|status| status.certified).max();
         let last = certified(self).filter(|last| Some(*last) == certified(before))?;
-        (before.highest_executed() > last).then_some(last + 1)
+        (before.highest_executed() > last).then(|| last + 1)
     }
 
     /// Whether `member` receives messages from `other`; `None` if `member` did not report on

@@ -466,3 +466,14 @@ fn a_certificate_that_expires_soon_is_a_finding() {
     snapshot.of(2).status.as_mut().unwrap().certificate_expires_ms = Some(30 * DAY_MS);
     assert_eq!(snapshot.found(Commits::Flow), [found("node2", "certificate")]);
 }
+
+#[test]
+#[expect(deprecated, reason = "older nodes send only the old fields")]
+fn the_largest_numbers_of_a_liar_do_not_overflow() {
+    let mut snapshot = healthy();
+    let status = snapshot.of(2).status.as_mut().unwrap();
+    (status.executed, status.certified, status.base) = (u64::MAX, u64::MAX, u64::MAX);
+    assert_eq!(snapshot.uncertified_since(&snapshot), None);
+    let results = crate::diagnosis::quorum::TwoResults { height: 9, sides: vec![vec!["node0"]] };
+    assert_eq!(snapshot.of_results(&results).phase, "results");
+}
