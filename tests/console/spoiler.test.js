@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, test } from "node:test";
 import { u64 } from "../../crates/client/js/src/format/layout.js";
 import { statementBytes } from "../../crates/client/js/src/format/statement.js";
-import { silence } from "../../crates/client/js/test/support/proxy.js";
+import { flip, silence } from "../../crates/client/js/test/support/proxy.js";
 import { Testnet, until } from "../../crates/client/js/test/support/testnet.js";
 import { go, launch, nextFrame, openTab, press, profile, shows, verifiedHeight } from "./support/browser.js";
 import { serveThroughProxies } from "./support/console.js";
@@ -90,7 +90,7 @@ test("a malformed key in a list does not stop the page", async () => {
 
 test("a view that throws leaves the navigation working", async () => {
   const page = await open("verify");
-  await page.evaluate(() => (Date.prototype.toISOString = () => JSON.parse("no")) && null);
+  await page.evaluate(() => void (Date.prototype.toISOString = () => JSON.parse("no")));
   await page.getByRole("link", { name: "Members" }).click();
   await shows(page, ".notice", "Cannot show this page.");
   await page.getByRole("link", { name: "Verify a file" }).click();
@@ -107,6 +107,19 @@ test("a list shows one page, however much the gateway sends", async () => {
   const page = await open("members");
   await shows(page, ".card", "xxx");
   assert.ok((await page.locator(".card", { hasText: "xxx" }).textContent()).length < 4000);
+});
+
+test("a finding quotes only the beginning of a long report", async () => {
+  liar.lies.GetWaits = ({ status }) => void Object.assign(status, { state: "halted", why: "long ".repeat(20_000) });
+  const page = await open("");
+  await shows(page, ".notice", "long long");
+  assert.ok((await page.locator(".replicas").textContent()).length < 10_000);
+});
+
+test("a replica of another ledger is not called a liar", async () => {
+  liar.lies.GetWaits = ({ status }) => flip(status.ledgerId);
+  onlyAnswers(liar, "GetHeaders", ({ headers }) => headers.forEach(({ header }) => flip(header.ledgerId)));
+  await shows(await open("blocks"), ".lie", "node0 serves another ledger.");
 });
 
 test("invented view changes do not fill a lane", async () => {

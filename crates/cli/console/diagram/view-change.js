@@ -24,12 +24,8 @@ const REASONS = new Map([
 
 /** @param {ViewEvent[]} events Those of one replica. */
 function withoutLate(events) {
-  const openings = new Map(
-    events
-      .filter(({ kind }) => kind === "view-active")
-      .map(({ view, atUs }) => [view, atUs])
-      .reverse(),
-  );
+  const actives = events.filter(({ kind }) => kind === "view-active").reverse();
+  const openings = new Map(actives.map(({ view, atUs }) => [view, atUs]));
   return events.filter(
     ({ kind, view, atUs }) =>
       kind === "suspicion" || kind === "pre-prepare" || atUs < (openings.get(view) ?? atUs) + LATE_US,

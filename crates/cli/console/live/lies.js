@@ -3,7 +3,7 @@
 import { hex } from "../sdk/index.js";
 import { redraw } from "../ui/dom.js";
 
-/** The newest false answer of one gateway. @typedef {{ name: string, what: string, check: string, answer: string, times: number, isShown: boolean }} Lie */
+/** The newest false answer of one gateway. @typedef {{ gateway: number, name: string, what: string, check: string, answer: string, times: number, isShown: boolean }} Lie */
 
 const WHAT = new Map([
   ["SubmitAndWait", "receipt"],
@@ -40,7 +40,15 @@ export class Lies {
     const { times = 0, isShown = false } = this.#byGateway.get(index) ?? {};
     const text = (JSON.stringify(answer, printable, 2) ?? "").slice(0, MAX_TEXT);
     const what = WHAT.get(method) ?? "answer";
-    this.#byGateway.set(index, { name: this.#nameOf(index), what, check, answer: text, times: times + 1, isShown });
+    this.#byGateway.set(index, {
+      gateway: index,
+      name: this.#nameOf(index),
+      what,
+      check,
+      answer: text,
+      times: times + 1,
+      isShown,
+    });
     redraw();
   }
 

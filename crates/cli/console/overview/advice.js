@@ -28,6 +28,10 @@ const EFFECTS = [
   },
 ];
 
+/** A finding quotes the replicas, and a liar's words could fill many screens. */
+const MAX_TEXT = 1000;
+const shortened = (/** @type {string} */ text) => (text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text);
+
 /** Sets a command apart, if `text` ends with one. @param {string} text */
 function withCommand(text) {
   const [, before = text, command] = /^(.*?(?:^|: ))(quorate [^;,]+)$/s.exec(text) ?? [];
@@ -36,7 +40,8 @@ function withCommand(text) {
 }
 
 /** @param {Finding} finding @param {Tone} tone */
-function explained({ replica, cause, action }, tone) {
+function explained({ replica, ...finding }, tone) {
+  const [cause, action] = [shortened(finding.cause), shortened(finding.action)];
   // A member’s name keeps its spelling.
   const said = replica && cause.startsWith(replica) ? `${cause}.` : sentence(cause);
   if (cause.length <= MAX_TITLE) return notice(tone, said, withCommand(action));

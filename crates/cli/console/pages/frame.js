@@ -60,8 +60,10 @@ function search() {
   );
 }
 
-/** @param {import("../live/lies.js").Lie} lie */
-function lieNotice(lie) {
+/** @param {import("../live/lies.js").Lie} lie @param {Live["cluster"]} cluster */
+function lieNotice(lie, cluster) {
+  // With a wrong genesis or address, an honest replica's answers fail the checks too.
+  const isStranger = cluster.reports[lie.gateway]?.gateway.error?.startsWith("it serves another ledger");
   const toggle = button(
     lie.isShown ? "Hide the false answer" : "Show the false answer",
     () => (lie.isShown = !lie.isShown),
@@ -72,7 +74,7 @@ function lieNotice(lie) {
     { key: lie.name, role: "alert" },
     notice(
       "fault",
-      `${lie.name} sent a false ${lie.what}.`,
+      isStranger ? `${lie.name} serves another ledger.` : `${lie.name} sent a false ${lie.what}.`,
       `${sentence(lie.check)} The console discarded it, and asks the others.${times}`,
       toggle,
     ),
@@ -103,7 +105,7 @@ function notices({ cluster, lies }) {
             "The console was started again. Open the address that it printed.",
           )
         : notice("fault", "This page is no longer live.", `${causeOf(cluster.error)} You can still verify files.`)),
-    all.slice(0, MAX_NOTICES).map(lieNotice),
+    all.slice(0, MAX_NOTICES).map((lie) => lieNotice(lie, cluster)),
     others.length > 0 && notice("fault", `${list(others)} also sent false answers.`, null),
   ];
 }
