@@ -34,6 +34,8 @@ const primary = () =>
     .first()
     .getAttribute("aria-label");
 
+const shownView = async () => Number(await page.locator(".figures dd").last().innerText());
+
 async function commitsGoOn() {
   const height = await verifiedHeight(page);
   await until(async () => (await verifiedHeight(page)) > height + 5);
@@ -118,11 +120,14 @@ test("Hold, hover and focus stop the list and the diagram", async () => {
 });
 
 test("under load, Kill on the primary shows the next view and its diagram within 5 s", async (t) => {
-  const [old, view] = [await primary(), Number(await page.locator(".figures dd").last().innerText())];
+  const [old, view] = [await primary(), await shownView()];
   await within(t, 5000, async () => {
     await press(page, `Kill ${old}`);
-    await shows(page, ".figures > div", new RegExp(`^View${view + 1}$`));
-    await shows(page, "h2", `How node${(view + 1) % 4} became the primary`);
+    // On a busy machine, the replicas may give up on the next primary too.
+    await until(async () => {
+      const [next, title] = [await shownView(), await page.locator("h2", { hasText: /How|try/ }).innerText()];
+      return next > view && title === `How node${next % 4} became the primary`;
+    });
   });
   await shows(page, "h1", "Transactions commit, with no replica to spare");
   await shows(page, ".notice", `${old} is down`);
@@ -134,9 +139,11 @@ test("a replica that was down during a view change is no part of its diagram", a
   const start = page.getByRole("button", { name: "Start" });
   const old = (await start.getAttribute("aria-label")).replace("Start ", "");
   await shows(page, ".track", /Killed/);
+  const figure = page.locator(`figure[data-view="${await shownView()}"]`);
   await start.click();
-  await shows(page, "figure", "Followed later");
-  assert.equal(await page.locator(`[data-vote$=" ${old.at(-1)}"]`).count(), 0);
+  // On a busy machine, another view change may replace the diagram.
+  await until(async () => (await figure.filter({ hasNotText: "Followed later" }).count()) === 0);
+  assert.equal(await figure.locator(`[data-vote$=" ${old.at(-1)}"]`).count(), 0);
   await shows(page, "h1", /^Transactions commit\.$/);
   await press(page, `Kill ${old}`);
 });

@@ -1,37 +1,16 @@
 // Proxies falsify the gateways' answers. With one liar, the page names it and shows the truth. With only liars, nothing
 // false turns green.
 import assert from "node:assert/strict";
-import { after, afterEach, test } from "node:test";
+import { test } from "node:test";
 import { utf8 } from "../../crates/client/js/src/node.js";
 import { flip, refusal } from "../../crates/client/js/test/support/proxy.js";
-import { Testnet, until } from "../../crates/client/js/test/support/testnet.js";
-import { launch, openTab, press, profile, shows, verifiedHeight } from "./support/browser.js";
-import { serveThroughProxies } from "./support/console.js";
+import { until } from "../../crates/client/js/test/support/testnet.js";
+import { press, shows, verifiedHeight } from "./support/browser.js";
+import { proxiedLedger } from "./support/proxied.js";
 
-const net = await Testnet.start();
-const served = await serveThroughProxies(net);
-const { proxies } = served;
-const ledger = await net.connect();
-const browser = await launch();
-const context = await profile(browser);
-await (await openTab(context, served.url)).close();
-const { txid, height } = await ledger.put("price", "true");
-await until(async () => (await ledger.status()).every(({ status }) => status.certified === height));
+const { proxies, written, open } = await proxiedLedger();
+const { txid, height } = written;
 
-afterEach(async () => {
-  for (const proxy of proxies) proxy.reset();
-  const faults = context.pages().flatMap((page) => page.faults);
-  await Promise.all(context.pages().map((page) => page.close()));
-  assert.deepEqual(faults, []);
-});
-after(() =>
-  browser
-    .close()
-    .then(served.stop)
-    .then(() => net.stop()),
-);
-
-const open = (route) => openTab(context, `${served.origin}/#/${route}`);
 const green = (page) => page.locator(".verified, .seal, .check, .signed");
 
 const KEY = { route: "key/price", truth: (page) => shows(page, ".card:has(.verified) .whole", /^true$/) };
@@ -123,6 +102,7 @@ test("replayed blocks do not lower the verified height, which shows its age", as
   await until(async () => (await verifiedHeight(page)) === Number(height));
   let replays = 0;
   for (const proxy of proxies) {
+    proxy.lies.GetWaits = ({ status }) => void (status.certified += 1000n);
     proxy.lies.GetHeaders = (answer) => void (replays++, answer.headers.splice(-2));
   }
   await until(() => replays > proxies.length);

@@ -1,39 +1,15 @@
 // One gateway sends nothing that is provably false, but tries to hide the truth, or to slow or stop the page.
 import assert from "node:assert/strict";
-import { after, afterEach, test } from "node:test";
+import { test } from "node:test";
 import { u64 } from "../../crates/client/js/src/format/layout.js";
 import { statementBytes } from "../../crates/client/js/src/format/statement.js";
 import { flip, silence } from "../../crates/client/js/test/support/proxy.js";
-import { Testnet, until } from "../../crates/client/js/test/support/testnet.js";
-import { go, launch, nextFrame, openTab, press, profile, shows, verifiedHeight } from "./support/browser.js";
-import { serveThroughProxies } from "./support/console.js";
+import { until } from "../../crates/client/js/test/support/testnet.js";
+import { go, nextFrame, press, shows, verifiedHeight } from "./support/browser.js";
+import { proxiedLedger } from "./support/proxied.js";
 
-const net = await Testnet.start();
-const served = await serveThroughProxies(net);
-const { proxies } = served;
-const [liar] = proxies;
-const ledger = await net.connect();
-const browser = await launch();
-const context = await profile(browser);
-await (await openTab(context, served.url)).close();
-for (const key of ["a", "b"]) await ledger.put(key, "1");
-const { height } = await ledger.put("price", "true");
-await until(async () => (await ledger.status()).every(({ status }) => status.certified === height));
-
-afterEach(async () => {
-  for (const proxy of proxies) proxy.reset();
-  const faults = context.pages().flatMap((page) => page.faults);
-  await Promise.all(context.pages().map((page) => page.close()));
-  assert.deepEqual(faults, []);
-});
-after(() =>
-  browser
-    .close()
-    .then(served.stop)
-    .then(() => net.stop()),
-);
-
-const open = (route) => openTab(context, `${served.origin}/#/${route}`);
+const { net, ledger, proxies, written, open } = await proxiedLedger();
+const [{ height }, [liar]] = [written, proxies];
 
 /** Makes `proxy` the only gateway that answers `method`, since a slow liar would not be heard. */
 function onlyAnswers(proxy, method, lie) {

@@ -13,8 +13,8 @@ const KEPT = 7;
 const [MAX_SIGNATURES, MAX_HEADERS] = [768, 256];
 /** The rate is the mean of `RATE_MS`, which end `LAG_MS` ago, since the newest blocks are still on their way. */
 const [RATE_MS, LAG_MS] = [3000, 900];
-/** While no replica reports a newer block, the page still asks this often: the reports may be missing. */
-const IDLE_MS = 2000;
+/** While too few replicas report to know whether there is a newer block, the page asks this often. */
+const UNSURE_MS = 2000;
 
 /** Verified headers, newest first. @param {Ledger} ledger @param {Parameters<Ledger["headers"]>[0]} options */
 export async function readHeaders(ledger, options) {
@@ -56,7 +56,8 @@ export class Chain {
   async poll(reports) {
     for (const time of this.counts.keys()) if (time < Date.now() - WINDOW_MS) this.counts.delete(time);
     const ahead = reports.filter(({ status }) => status && status.certified > this.height);
-    if (ahead.length === 0 && Date.now() - this.#askedAt < IDLE_MS) return;
+    const isSure = this.hasAnswer && reports.length >= this.#ledger.trust.members.quorum;
+    if (ahead.length === 0 && (isSure || Date.now() - this.#askedAt < UNSURE_MS)) return;
     this.#askedAt = Date.now();
     // In turn, so that no gateway can hold the page back by claiming blocks that it does not send.
     const report = ahead[this.#turn++ % ahead.length];
