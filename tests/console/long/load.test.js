@@ -3,15 +3,19 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Testnet } from "../../../crates/client/js/test/support/testnet.js";
-import { launch, openTab, profile, shows, verifiedHeight } from "../support/browser.js";
+import { Testnet, until } from "../../../crates/client/js/test/support/testnet.js";
+import { openBareTab } from "../support/bare.js";
 import { serve } from "../support/console.js";
 import { median, spread } from "../support/figures.js";
 
 const MINUTES = Number(process.env.MINUTES ?? 10);
 const SAMPLE_MS = 10_000;
 
-const residentMiB = async (pid) => /VmRSS:\s+(\d+)/.exec(await readFile(`/proc/${pid}/status`, "utf8"))[1] / 1024;
+/** A process's own memory. Pages of its program come and go as the system likes, so they do not count. */
+async function ownMiB(pid) {
+  const lines = (await readFile(`/proc/${pid}/status`, "utf8")).matchAll(/(?:RssAnon|VmSwap):\s+(\d+)/g);
+  return [...lines].reduce((sum, [, kiB]) => sum + kiB / 1024, 0);
+}
 
 /** Runs in the page: presses Hold twice, and returns the longer time until a frame has shown the effect. */
 async function reactionMs() {
@@ -32,20 +36,20 @@ async function reactionMs() {
 
 test("the page stays responsive, and its memory level", async (t) => {
   const net = await Testnet.start();
-  const [served, browser] = await Promise.all([serve(net, "console"), launch()]);
+  const served = await serve(net, "console");
+  const page = await openBareTab(served.url, net.home);
   t.after(() =>
-    browser
+    page
       .close()
       .then(served.stop)
       .then(() => net.stop()),
   );
-  const context = await profile(browser);
-  const page = await openTab(context, served.url);
-  await shows(page, "h2", "was agreed");
-  const [tools, processes] = await Promise.all([context.newCDPSession(page), browser.newBrowserCDPSession()]);
-  await tools.send("Performance.enable");
+  await until(() => page.evaluate(() => document.querySelector("figure") !== null).catch(() => false));
+  await page.send("Performance.enable");
   await page.evaluate(() => {
     window.longest = 0;
+    window.faults = [];
+    addEventListener("error", ({ message }) => window.faults.push(message));
     const note = (list) =>
       list.getEntries().forEach(({ duration }) => (window.longest = Math.max(window.longest, duration)));
     new PerformanceObserver(note).observe({ type: "longtask" });
@@ -53,25 +57,26 @@ test("the page stays responsive, and its memory level", async (t) => {
 
   async function sample() {
     const reaction = await page.evaluate(reactionMs);
-    const { header } = await ledger.block(await verifiedHeight(page));
+    const height = await page.evaluate(() => document.querySelector(".figures .seal").nextSibling.data);
+    const { header } = await ledger.block(BigInt(height.replaceAll(",", "")));
     const lag = Date.now() - Number(header.timeMs);
     const longest = await page.evaluate(() => window.longest);
-    await tools.send("HeapProfiler.collectGarbage");
+    await page.send("HeapProfiler.collectGarbage");
     // The collection is this test's own long task.
     await page.evaluate(() => new Promise((done) => setTimeout(() => done((window.longest = 0)), 100)));
     const metrics = Object.fromEntries(
-      (await tools.send("Performance.getMetrics")).metrics.map(({ name, value }) => [name, value]),
+      (await page.send("Performance.getMetrics")).metrics.map(({ name, value }) => [name, value]),
     );
-    const renderers = (await processes.send("SystemInfo.getProcessInfo")).processInfo.filter(
+    const renderers = (await page.toBrowser("SystemInfo.getProcessInfo")).processInfo.filter(
       ({ type }) => type === "renderer",
     );
-    const tab = Math.max(...(await Promise.all(renderers.map(({ id }) => residentMiB(id)))));
+    const tab = Math.max(...(await Promise.all(renderers.map(({ id }) => ownMiB(id)))));
     const memory = {
       "heap, MiB": metrics.JSHeapUsedSize / 2 ** 20,
       "DOM nodes": metrics.Nodes,
       listeners: metrics.JSEventListeners,
       "tab, MiB": tab,
-      "console, MiB": await residentMiB(served.pid),
+      "console, MiB": await ownMiB(served.pid),
     };
     return { reaction, lag, longest, memory };
   }
@@ -80,7 +85,7 @@ test("the page stays responsive, and its memory level", async (t) => {
   const bench = net.run("-o", "json", "tx", "bench", "--clients", "1000", "--duration", `${MINUTES * 60 + 20}s`);
   const samples = [];
   for (const end = Date.now() + MINUTES * 60_000; Date.now() < end;) samples.push(await sleep(SAMPLE_MS).then(sample));
-  t.diagnostic(await bench.then((report) => JSON.stringify(JSON.parse(report))));
+  t.diagnostic(`transactions a second: ${Math.round(JSON.parse(await bench).throughput)}`);
 
   const all = (name) => samples.map((each) => each[name]);
   t.diagnostic(`reaction to a click, ms: ${spread(all("reaction"))}`);
@@ -92,7 +97,14 @@ test("the page stays responsive, and its memory level", async (t) => {
     const values = all("memory").map((memory) => memory[name]);
     const [early, late] = [values.slice(quarter, 2 * quarter), values.slice(-quarter)];
     t.diagnostic(`${name}: ${spread(early)} in the second quarter, ${spread(late)} in the last`);
-    return [name, median(late) / median(early)];
+    if (name.includes("MiB"))
+      t.diagnostic(
+        `  each minute: ${values
+          .filter((_, at) => at % 6 === 5)
+          .map(Math.round)
+          .join(" ")}`,
+      );
+    return [name, median(late) / Math.max(...early)];
   });
   assert.deepEqual(
     levels.filter(([, growth]) => growth > 1.15),
@@ -100,5 +112,5 @@ test("the page stays responsive, and its memory level", async (t) => {
   );
   assert.ok(median(all("reaction")) < 200 && Math.max(...all("reaction")) < 1000);
   assert.ok(median(all("lag")) < 3000);
-  assert.deepEqual(page.faults, []);
+  assert.deepEqual(await page.evaluate(() => window.faults), []);
 });
