@@ -10,9 +10,12 @@ then, every client in the child raises an exception immediately instead of hangi
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import os
 import threading
+import time
+from pathlib import Path
 from typing import Protocol
 from weakref import WeakSet
 
@@ -30,6 +33,11 @@ _clients: WeakSet[_Suspendable] = WeakSet()
 # `_runs`: whether gRPC is running during the current fork. `_ran`: whether gRPC was running during
 # the fork that created this process.
 _runs = _ran = False
+# How the names of the threads of gRPC's C++ core begin, and how long they get to end.
+_CORE_THREADS = ("event_engine", "lifeguard", "grpc_")
+_CORE_TIMEOUT_S = 5.0
+# Threads of the core that did not end in that time. The program itself must be using gRPC.
+_lasting: set[str] = set()
 
 
 def watch(client: _Suspendable) -> None:
@@ -57,6 +65,28 @@ def _is_running() -> bool:
     return any("_poll_wrapper" in thread.name for thread in threading.enumerate())
 
 
+def _core_threads() -> set[str]:
+    """The ids of the threads of gRPC's core. Only Linux lists them."""
+    found = set()
+    for task in Path("/proc/self/task").glob("*"):
+        with contextlib.suppress(OSError):
+            if (task / "comm").read_text(errors="replace").startswith(_CORE_THREADS):
+                found.add(task.name)
+    return found
+
+
+def _await_core() -> None:
+    """Waits until gRPC's core has stopped, which it does in the background after its last connection closes.
+
+    A child that is forked earlier inherits locks that nobody will release.
+    """
+    end = time.monotonic() + _CORE_TIMEOUT_S
+    while (threads := _core_threads()) and not threads & _lasting:
+        if time.monotonic() > end:
+            _lasting.update(threads)
+        time.sleep(0.001)
+
+
 def _before() -> None:
     global _runs
     LOCK.acquire()
@@ -66,6 +96,8 @@ def _before() -> None:
         # That connection keeps gRPC running until the garbage collector frees the cycle.
         gc.collect()
     _runs = not all(suspended) or _is_running()
+    if not _runs:
+        _await_core()
 
 
 def _in_parent() -> None:

@@ -298,3 +298,20 @@ writer.append("forked", "at exit")
     code, errors = finish(start(net, program))
     assert code == 0, errors
     assert entries(client, "forked") == ["before", "child", "at exit"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists the threads of a process")
+def test_no_thread_of_grpc_runs_during_a_fork(net: Net) -> None:
+    program = """
+from quorate_client import forks
+for _ in range(30):
+    with ledger.writer() as writer:
+        writer.put("forked", "again")
+    assert forks._core_threads()
+    if os.fork() == 0:
+        os._exit(0)
+    assert not forks._core_threads()
+    os.wait()
+"""
+    code, errors = finish(start(net, program))
+    assert code == 0, errors
