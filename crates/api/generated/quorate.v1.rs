@@ -1009,7 +1009,8 @@ pub struct Status {
     /// A sentence that explains `members`, `faults` and `quorum`.
     #[prost(string, tag = "13")]
     pub quorum_text: ::prost::alloc::string::String,
-    /// What the replica is doing. One of: starting, normal, view-change, catching-up, learner, halted.
+    /// What the replica is doing. One of: starting, normal, view-change, catching-up, learner, halted,
+    /// standby.
     #[prost(string, tag = "14")]
     pub state: ::prost::alloc::string::String,
     /// Why the replica does not vote; empty if it does.
@@ -1100,6 +1101,48 @@ pub struct Status {
     /// The number of transactions in this replica's request pool. They wait to be executed.
     #[prost(uint64, tag = "67")]
     pub pool_requests: u64,
+    /// Present if the members of the epoch are a primary and a standby.
+    #[prost(message, optional, tag = "68")]
+    pub pair: ::core::option::Option<PairStatus>,
+    /// Whether this node's data directory was sealed for a reopening. Such a node is an archive: it
+    /// serves what it has, and never votes.
+    #[prost(bool, tag = "69")]
+    pub sealed: bool,
+    /// Present if this ledger was reopened from another one, and this node knows from which.
+    #[prost(message, optional, tag = "70")]
+    pub predecessor: ::core::option::Option<Predecessor>,
+}
+/// How far a pair's standby has followed its primary, as one of the two sees it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PairStatus {
+    /// A primary says one of:
+    /// - in-step: the standby has every acknowledged write.
+    /// - alone: the primary commits without the standby.
+    /// - handing-over: the primary waits for the member that will be the next primary.
+    /// A standby says `following` while it hears the primary, and otherwise `primary-away`.
+    #[prost(string, tag = "1")]
+    pub state: ::prost::alloc::string::String,
+    /// The standby's last block, as far as this node knows.
+    #[prost(uint64, tag = "2")]
+    pub stored: u64,
+    /// How many certified blocks only the primary has.
+    #[prost(uint64, tag = "3")]
+    pub unreplicated_blocks: u64,
+    /// The oldest block that this node has.
+    #[prost(uint64, tag = "4")]
+    pub first_block: u64,
+}
+/// The ledger from whose last state this ledger began.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Predecessor {
+    #[prost(bytes = "vec", tag = "1")]
+    pub ledger_id: ::prost::alloc::vec::Vec<u8>,
+    /// The last block of that ledger.
+    #[prost(uint64, tag = "2")]
+    pub end_height: u64,
+    /// The first block of this ledger.
+    #[prost(uint64, tag = "3")]
+    pub opening_height: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApplicationPanic {

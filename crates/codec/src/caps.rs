@@ -148,7 +148,8 @@ impl Caps {
             | Notice::Pong { .. }
             | Notice::Fetch(_)
             | Notice::Hello(_)
-            | Notice::Pruned { .. } => true,
+            | Notice::Pruned { .. }
+            | Notice::Stored { .. } => true,
         }
     }
 }

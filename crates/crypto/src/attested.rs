@@ -67,7 +67,16 @@ impl Claims<'_> {
             return Err(Malformed::OtherEpoch);
         }
         let member = self.members.get(signer).ok_or(Malformed::NotAMember)?;
-        let rule = match statement.kind() {
+        // P2, P3: a pair has no view change, and its standby signs nothing.
+        let kind = statement.kind();
+        if self.members.is_pair() && matches!(kind, StatementKind::ViewChange | StatementKind::NewView) {
+            return Err(Malformed::WrongKind);
+        }
+        let is_excused = mutant(Mutant::CountStandbyAttest) && kind == StatementKind::Attest;
+        if !self.members.counts(signer) && !is_excused {
+            return Err(Malformed::NotAMember);
+        }
+        let rule = match kind {
             // Clients also verify ATTESTs and CHECKPOINTs, and they may use any Ed25519 library.
             // Libraries disagree about edge cases, so require strict RFC 8032 signatures, which
             // every library accepts (M8).

@@ -13,6 +13,8 @@ pub(crate) struct LedgerConfig {
     /// How many operators must approve a membership change (G0).
     pub(crate) approvals: u16,
     pub(crate) allow_crash_only: bool,
+    /// Whether two members are a pair (P1).
+    pub(crate) standby: bool,
     pub(crate) parameters: Parameters,
     pub(crate) registry: RegistryMode,
     /// The name of the ledger's application.
@@ -28,6 +30,7 @@ impl LedgerConfig {
             members_hash: members_hash(&genesis.members_of_epoch_0(ledger)?),
             approvals: genesis.approvals,
             allow_crash_only: genesis.allow_crash_only,
+            standby: genesis.standby(),
             parameters: genesis.parameters.clone(),
             registry: genesis.registry,
             application: genesis.app.clone(),

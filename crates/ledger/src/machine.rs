@@ -143,7 +143,8 @@ impl Machine {
 
     /// The members of `epoch`, or `None` if that epoch has neither begun nor been scheduled.
     pub fn members(&self, epoch: Epoch) -> Option<Members> {
-        self.state.read().member_set(epoch)?.members(self.config.ledger, epoch).ok()
+        let members = self.state.read().member_set(epoch)?.members(self.config.ledger, epoch).ok()?;
+        Some(members.with_standby(self.config.standby))
     }
 
     /// The epoch to which the next block belongs.

@@ -4,6 +4,7 @@
 //! the TOML file do not affect the id.
 
 use quorate_crypto::{public_key_from_text, public_key_to_text};
+use quorate_types::limits::{GENESIS_FORMAT, STANDBY_GENESIS_FORMAT};
 use quorate_types::{Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, RegistryMode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -53,6 +54,20 @@ struct LedgerSection {
     faults: Option<u16>,
     #[serde(default)]
     allow_crash_only: bool,
+    /// Left out if false, since earlier programs refuse the key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    standby: bool,
+}
+
+/// The only part of a genesis file that every format has.
+#[derive(Deserialize)]
+struct Versioned {
+    ledger: Version,
+}
+
+#[derive(Deserialize)]
+struct Version {
+    format: u32,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -217,10 +232,31 @@ pub fn time_text(time: LedgerTime) -> String {
 /// If the text is not TOML, has an unknown key or has a malformed value. TOML errors name the line
 /// and the column.
 pub fn parse(text: &str) -> Result<Genesis, GenesisFileError> {
-    let file: File = toml::from_str(text)?;
-    if file.ledger.format != quorate_types::limits::GENESIS_FORMAT {
-        let why = format!("{} is not {}", file.ledger.format, quorate_types::limits::GENESIS_FORMAT);
-        return Err(GenesisFileError::Value { key: "ledger.format", why });
+    let wrong_format = |why| GenesisFileError::Value { key: "ledger.format", why };
+    let is_newer = |format| format > STANDBY_GENESIS_FORMAT;
+    let too_new = |format| {
+        wrong_format(format!(
+            "{format} is newer than this program knows ({STANDBY_GENESIS_FORMAT}): use a newer version"
+        ))
+    };
+    // A newer format may have keys that this program does not know, and they are not the cause.
+    let file: File = toml::from_str(text).map_err(|error| match toml::from_str(text) {
+        Ok(Versioned { ledger }) if is_newer(ledger.format) => too_new(ledger.format),
+        _ => error.into(),
+    })?;
+    match (file.ledger.format, file.ledger.standby) {
+        (GENESIS_FORMAT, false) | (STANDBY_GENESIS_FORMAT, true) => {}
+        (format, _) if is_newer(format) => return Err(too_new(format)),
+        (format, true) => {
+            return Err(wrong_format(format!(
+                "{format} is not {STANDBY_GENESIS_FORMAT}, which standby = true needs"
+            )));
+        }
+        (format, false) => {
+            return Err(wrong_format(format!(
+                "{format} is not {GENESIS_FORMAT}, the format without standby = true"
+            )));
+        }
     }
     let registry = RegistryMode::from_name(&file.registry.mode).ok_or_else(|| {
         let why = format!("{:?} is not \"closed\", \"open\" or \"private\"", file.registry.mode);
@@ -236,6 +272,7 @@ pub fn parse(text: &str) -> Result<Genesis, GenesisFileError> {
                 transport: key("member.transport", &member.transport)?,
                 peer: member.peer.clone(),
                 api: member.api.clone(),
+                standby: file.ledger.standby,
             })
         })
         .collect::<Result<Vec<_>, GenesisFileError>>()?;
@@ -270,10 +307,11 @@ pub fn print(genesis: &Genesis) -> String {
         ledger: LedgerSection {
             name: genesis.name.clone(),
             created: time_text(genesis.created),
-            format: quorate_types::limits::GENESIS_FORMAT,
+            format: genesis.format(),
             app: genesis.app.clone(),
             faults: Some(genesis.faults),
             allow_crash_only: genesis.allow_crash_only,
+            standby: genesis.standby(),
         },
         params: ParamsSection::of(&genesis.parameters),
         member: genesis

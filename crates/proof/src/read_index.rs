@@ -3,6 +3,7 @@
 
 use crate::trust::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
+use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Epoch, LedgerId, ReplicaId, Seq, Signature, layout::Writer};
 use std::collections::BTreeMap;
 
@@ -35,12 +36,15 @@ impl ReadMark {
     }
 
     /// Whether this mark has a valid signature that covers `nonce`. The signer must be a member of
-    /// the latest epoch that `trust` knows.
+    /// the latest epoch that `trust` knows, and not its standby (P2).
     pub fn verify(&self, trust: &TrustRoot, nonce: &Nonce) -> bool {
         let members = trust.members();
         let Some(member) = members.get(self.member).filter(|_| self.epoch == members.epoch()) else {
             return false;
         };
+        if !members.counts(self.member) && !mutant(Mutant::CountStandbyMark) {
+            return false;
+        }
         let message = Self::signed_bytes(&trust.ledger(), self.epoch, nonce, self.executed);
         let claim = Claim::new(member.vote, message, self.signature, Rule::Strict);
         Ed25519Verifier.verify(&[claim]) == [true]

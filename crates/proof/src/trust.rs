@@ -5,6 +5,7 @@ use quorate_crypto::{
     Claim, Ed25519Verifier, KeyError, Rule, Verifier, check_public_key, genesis_ledger_id, header_hash,
     members_hash, public_key_to_text,
 };
+use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, CertificateKind, Digest, Epoch, Genesis, Handover, Header, LedgerId, MemberSet,
     Members, NamedKey, PublicKey, ReplicaId, Seq, genesis::GenesisError,
@@ -195,7 +196,7 @@ impl TrustRoot {
         }
         self.check_certificate(certificate)?;
         let members = next.members(self.ledger, known.next()).map_err(|_| HandoverError::OtherMembers)?;
-        let members = members.opened_with(certificate.clone());
+        let members = members.with_standby(self.genesis().standby()).opened_with(certificate.clone());
         let hash = members_hash(&members);
         if hash != header.members_hash || next.after != header.height {
             return Err(HandoverError::OtherMembers);
@@ -340,6 +341,7 @@ impl TrustRoot {
         let mut signers = Vec::new();
         for (signer, signature) in certificate.signatures.iter().take(usize::from(members.count())) {
             if let Some(member) = members.get(*signer)
+                && (members.counts(*signer) || mutant(Mutant::CountStandbyAttest))
                 && seen.insert(*signer)
             {
                 signers.push(*signer);

@@ -349,6 +349,7 @@ fn genesis() -> Genesis {
         transport: key(id + 20).public_key(),
         peer: format!("192.0.2.{id}:7237"),
         api: format!("192.0.2.{id}:7238"),
+        standby: false,
     };
     Genesis {
         name: "example".to_owned(),

@@ -130,6 +130,7 @@ fn kind(message: &Message) -> &'static str {
             Notice::Fetch(_) => "fetch",
             Notice::Hello(_) | Notice::HelloReply(_) => "hello",
             Notice::Pruned { .. } => "pruned",
+            Notice::Stored { .. } => "stored",
         },
         Message::StateParts(_) => "state-parts",
         Message::StateLeaves(_) => "state-leaves",

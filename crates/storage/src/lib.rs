@@ -29,6 +29,7 @@
 //!   instead of `state`. So do older data directories, until their [`migration`].
 //! - `raise-proposals`: the proposals to raise the rules. The node's API keeps this file, and this
 //!   crate never reads it.
+//! - `LOST-VOTES`: the epochs in which peers proved that the log lacks votes; see [`lost_votes`].
 //! - `*.damaged`: the blocks and the state that a node last set aside because it could not start
 //!   from them. No program reads them.
 //! - `set-aside-*`: former contents of the directory; see [`directory::set_aside`].
@@ -42,6 +43,7 @@ mod frame;
 pub mod handovers;
 pub mod index;
 pub mod log;
+pub mod lost_votes;
 pub mod migration;
 pub mod recovery;
 pub mod simulated;

@@ -219,6 +219,7 @@ fn genesis(
         transport: keys.transport.public_key(),
         peer: place.to_string(),
         api: format!("http://{place}"),
+        standby: false,
     });
     Genesis {
         name: plan.name.clone(),

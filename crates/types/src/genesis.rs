@@ -59,6 +59,9 @@ pub struct GenesisMember {
     /// The URL of the member's client API. The URL does not affect the ledger id. Clients need not
     /// trust the server at this URL.
     pub api: String,
+    /// The genesis's key `standby`, which is the same for all members: see [`Genesis::standby`]. A
+    /// field of [`Genesis`] would break the programs that name all its fields.
+    pub standby: bool,
 }
 
 /// A registered key with a human-readable name.
@@ -364,7 +367,7 @@ impl Parameters {
 impl GenesisMember {
     /// A member without addresses.
     pub fn new(name: String, vote: PublicKey, transport: PublicKey) -> Self {
-        Self { name, vote, transport, peer: String::new(), api: String::new() }
+        Self { name, vote, transport, peer: String::new(), api: String::new(), standby: false }
     }
 }
 
@@ -389,6 +392,25 @@ impl Genesis {
         }
     }
 
+    /// Whether an epoch with exactly two members is a pair of a primary and a standby (P1).
+    pub fn standby(&self) -> bool {
+        self.members.iter().any(|member| member.standby)
+    }
+
+    /// Sets [`Genesis::standby`]. Call this after any change of `members`.
+    #[must_use]
+    pub fn with_standby(mut self, standby: bool) -> Self {
+        for member in &mut self.members {
+            member.standby = standby;
+        }
+        self
+    }
+
+    /// The version of the genesis format. It is the oldest that can represent this genesis.
+    pub fn format(&self) -> u32 {
+        if self.standby() { limits::STANDBY_GENESIS_FORMAT } else { limits::GENESIS_FORMAT }
+    }
+
     /// The domain tag of `canonical_bytes`.
     pub const TAG: &'static str = "quorate/genesis/v1";
 
@@ -398,11 +420,7 @@ impl Genesis {
     /// If a name is longer than 65,535 bytes. [`Genesis::check`] refuses such names.
     pub fn canonical_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
-        writer
-            .u32(limits::GENESIS_FORMAT)
-            .short(self.name.as_bytes())
-            .u64(self.created.0)
-            .short(self.app.as_bytes());
+        writer.u32(self.format()).short(self.name.as_bytes()).u64(self.created.0).short(self.app.as_bytes());
         writer.u16(self.faults).u8(u8::from(self.allow_crash_only));
         let p = &self.parameters;
         writer.u32(p.block_max_transactions).u32(p.block_max_bytes).u32(p.max_transaction_bytes);
@@ -420,6 +438,9 @@ impl Genesis {
             }
         }
         writer.u16(self.approvals).u8(self.registry.to_byte());
+        if self.standby() {
+            writer.u8(1);
+        }
         writer.finish()
     }
 
@@ -441,6 +462,14 @@ impl Genesis {
         self.check_keys()?;
         let n = u16::try_from(self.members.len()).unwrap_or(u16::MAX);
         crate::Quorums::declared(n, self.faults).map_err(GenesisError::Quorum)?;
+        if self.standby() && !self.allow_crash_only {
+            let why = "standby needs allow-crash-only, because a pair trusts its primary";
+            return Err(GenesisError::Parameter(why.to_owned()));
+        }
+        if self.standby() && self.operators.is_empty() {
+            let why = "standby needs an operator, because only operators can promote the standby";
+            return Err(GenesisError::Parameter(why.to_owned()));
+        }
         if self.faults == 0 && !self.allow_crash_only {
             return Err(GenesisError::CrashOnlyNotAllowed { n: self.members.len() });
         }
@@ -509,6 +538,6 @@ impl Genesis {
                 store: None,
             })
             .collect();
-        Members::new(ledger, Epoch::ZERO, self.faults, members)
+        Ok(Members::new(ledger, Epoch::ZERO, self.faults, members)?.with_standby(self.standby()))
     }
 }

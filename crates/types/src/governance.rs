@@ -131,7 +131,8 @@ pub enum Refusal {
     /// member, client or operator (A3), and a data directory that has ever belonged to a member
     /// (G5).
     KeyInUse,
-    /// The ledger would have too many members, or too few to tolerate `faults` faults.
+    /// The ledger would have too many members, or too few to tolerate `faults` faults. Or a pair
+    /// would lose its primary (P6).
     BadQuorum,
     /// The change would reduce `faults` to 0, and the genesis does not set `allow_crash_only` (Q6).
     CrashOnly,
@@ -515,7 +516,8 @@ impl MemberSet {
         Self { after: Seq::ZERO, faults: genesis.faults, seats: genesis.members.iter().map(seat).collect() }
     }
 
-    /// The [`Members`] of `epoch`, made from this set.
+    /// The [`Members`] of `epoch`, made from this set. A set does not say whether two members are a
+    /// pair: add that with [`Members::with_standby`].
     ///
     /// # Errors
     /// If the members are too few to tolerate `self.faults` faults, or exceed the member limit.

@@ -111,6 +111,8 @@ pub const RECENT_BLOCKS: usize = 512;
 /// The version of the genesis format. This version never changes, since it is hashed into the id of
 /// every existing ledger.
 pub const GENESIS_FORMAT: u32 = 1;
+/// The version of a genesis that sets `standby` (P1). Programs that know no pairs refuse it.
+pub const STANDBY_GENESIS_FORMAT: u32 = 2;
 /// The version of the wire format between replicas. Replicas send it at the start of each
 /// connection.
 pub const PEER_FORMAT: u32 = 1;

@@ -5,6 +5,7 @@ use crate::header::BlockCertificate;
 use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::layout::Writer;
 use crate::message::CheckpointProof;
+use crate::mutants::{Mutant, mutant};
 use crate::quorum::{QuorumError, Quorums};
 use bincode::{Decode, Encode};
 
@@ -33,7 +34,9 @@ pub struct Members {
     /// The certificate for the previous epoch's last block. Present only if this member set was
     /// read from a handover.
     closing: Option<BlockCertificate>,
+    /// The sizes for these members in a ledger without `standby`.
     quorums: Quorums,
+    has_standby: bool,
     members: Vec<Member>,
 }
 
@@ -58,6 +61,7 @@ impl Members {
             after: Seq::ZERO,
             closing: None,
             quorums: Quorums::declared(n, faults)?,
+            has_standby: false,
             members,
         })
     }
@@ -67,6 +71,32 @@ impl Members {
     #[must_use]
     pub fn opened_after(self, after: Seq) -> Self {
         Self { after, ..self }
+    }
+
+    /// Records whether the ledger's genesis sets `standby`. If it does, two members are a pair (P1).
+    #[must_use]
+    pub fn with_standby(self, has_standby: bool) -> Self {
+        Self { has_standby, ..self }
+    }
+
+    /// Whether the ledger's genesis sets `standby`.
+    pub fn has_standby(&self) -> bool {
+        self.has_standby
+    }
+
+    /// Whether the members are a primary and a standby (P1).
+    pub fn is_pair(&self) -> bool {
+        self.has_standby && self.count() == 2
+    }
+
+    /// The standby, if the members are a pair.
+    pub fn standby(&self) -> Option<ReplicaId> {
+        self.is_pair().then(|| ReplicaId::new(1 - self.primary_index(View::ZERO)))
+    }
+
+    /// Whether the signature of member `id` counts towards a quorum. Only a standby's does not (P2).
+    pub fn counts(&self, id: ReplicaId) -> bool {
+        self.standby() != Some(id)
     }
 
     /// The ledger that the members run.
@@ -112,7 +142,7 @@ impl Members {
 
     /// The quorum sizes of the epoch.
     pub fn quorums(&self) -> Quorums {
-        self.quorums
+        if self.is_pair() { Quorums::pair() } else { self.quorums }
     }
 
     /// The number of members.
@@ -141,11 +171,18 @@ impl Members {
     }
 
     /// The primary of a view, which is the member with index `(epoch + view) mod n`. See section N
-    /// of `docs/internals/protocol.md`.
+    /// of `docs/internals/protocol.md`. A pair's primary is always its first member (P2).
     pub fn primary(&self, view: View) -> ReplicaId {
+        ReplicaId::new(self.primary_index(view))
+    }
+
+    fn primary_index(&self, view: View) -> u16 {
+        if self.is_pair() {
+            return u16::from(mutant(Mutant::RotatePairPrimary) && self.epoch.get() % 2 == 1);
+        }
         let n = u64::from(self.count());
         let index = (self.epoch.get() % n + view.get() % n) % n;
-        ReplicaId::new(u16::try_from(index).expect("the index must be below the number of members"))
+        u16::try_from(index).expect("the index must be below the number of members")
     }
 
     /// The bytes that are hashed into a header's `members_hash` (M7): ledger, epoch, f, n, then

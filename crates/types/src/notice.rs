@@ -36,6 +36,15 @@ pub enum Notice {
         /// The first block that the answering replica still has.
         first: Seq,
     },
+    /// Tells a pair's primary the last block that the standby has durably (P3).
+    Stored {
+        /// The standby's epoch.
+        epoch: Epoch,
+        /// The height of the block.
+        height: Seq,
+        /// The hash of the block's header.
+        header: Digest,
+    },
 }
 
 /// Reports a replica's progress and the messages that it holds (R1). Peers respond with the

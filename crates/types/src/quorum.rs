@@ -13,6 +13,7 @@ pub struct Quorums {
     n: u16,
     f: u16,
     strong: u16,
+    is_pair: bool,
 }
 
 /// Why `n` members cannot form a cluster that tolerates `f` faults.
@@ -85,7 +86,18 @@ impl Quorums {
             "two quorums of {strong} in n={n}, f={f} may share no correct member"
         );
         assert!(strong <= n - f, "the correct members of n={n}, f={f} cannot form a quorum of {strong}");
-        Ok(Self { n, f, strong })
+        Ok(Self { n, f, strong, is_pair: false })
+    }
+
+    /// The quorum sizes of a pair, whose primary is the only quorum (P2). Sizes alone do not say
+    /// which of the two members that is: ask [`Members::counts`](crate::Members::counts).
+    pub const fn pair() -> Self {
+        Self { n: 2, f: 0, strong: 1, is_pair: true }
+    }
+
+    /// Whether the members are a primary and a standby (P1).
+    pub fn is_pair(&self) -> bool {
+        self.is_pair
     }
 
     /// The number of members.
@@ -111,12 +123,13 @@ impl Quorums {
     /// The size of a blocking set: if this many members do not vote, the remaining members are too
     /// few for a quorum. The size is u = n − q + 1, where q is the size of a quorum (Q3).
     pub fn blocking(&self) -> usize {
-        usize::from(self.n - self.strong) + 1
+        self.crashes() + 1
     }
 
-    /// How many members may be down at the same time without stopping the ledger.
+    /// How many members may be down at the same time without stopping the ledger, whichever they
+    /// are. This is 0 in a pair, which needs its primary.
     pub fn crashes(&self) -> usize {
-        usize::from(self.n - self.strong)
+        if self.is_pair { 0 } else { usize::from(self.n - self.strong) }
     }
 
     /// Whether the cluster tolerates crashes but no Byzantine member (Q6).
@@ -126,7 +139,11 @@ impl Quorums {
 
     /// Describes the quorum sizes in one human-readable sentence.
     pub fn explain(&self) -> String {
-        let Self { n, f, strong } = self;
+        let Self { n, f, strong, is_pair } = self;
+        if *is_pair {
+            return "a pair, crash-only: the standby may be down; commits need the primary's signature"
+                .to_owned();
+        }
         if self.is_crash_only() {
             return format!(
                 "{n} members, crash-only: no faulty member is tolerated, {} may be down; commits need {strong} signatures",

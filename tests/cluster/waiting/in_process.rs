@@ -56,6 +56,7 @@ fn make_keys(base: &Path, peers: &[SocketAddr]) -> Vec<GenesisMember> {
                 transport: transport.public_key(),
                 peer: peer.to_string(),
                 api: String::new(),
+                standby: false,
             }
         })
         .collect()

@@ -28,6 +28,7 @@ pub(crate) fn real_genesis() -> Genesis {
                 transport: key(id + 101),
                 peer: format!("127.0.0.1:{id}"),
                 api: String::new(),
+                standby: false,
             })
             .collect(),
         clients: vec![NamedKey { name: "client".to_owned(), key: key(201) }],

@@ -1,4 +1,4 @@
-//! Executes membership changes (G0, G1, G3, G5).
+//! Executes membership changes (G0, G1, G3, G5, P6).
 //!
 //! For each epoch, the state stores the member set and the height after which the epoch begins.
 //! Executing a membership change adds the members of the next epoch to the state. The change also
@@ -73,7 +73,8 @@ impl Epochs {
         let epoch = Epoch::new(next as u64);
         let members = sets[next]
             .members(config.ledger, epoch)
-            .expect("the quorum was checked when the members changed");
+            .expect("the quorum was checked when the members changed")
+            .with_standby(config.standby);
         let closes = sets.get(own + 1).map(|set| set.after);
         let seats = || sets.iter().flat_map(|set| &set.seats).map(|seat| &seat.member);
         let keys = seats().flat_map(|member| [member.vote, member.transport]).collect();
@@ -156,6 +157,10 @@ impl GovernanceCall<'_> {
     pub(super) fn recover(&self, ready: &Ready, state: &BlockState<'_>) -> Result<Changes, Refusal> {
         self.need_no_change(state)?;
         let mut set = self.current(state);
+        // P6: a primary that has lost its disk cannot end its epoch, so this can only be a mistake.
+        if self.is_pair(&set) && set.seats[0].member.vote == ready.vote {
+            return Err(Refusal::BadQuorum);
+        }
         let seat = set.seats.iter_mut().find(|seat| seat.member.vote == ready.vote);
         let seat = seat.ok_or(Refusal::NoSuchMember)?;
         self.check_ready(ready, &ready.vote, &ready.store)?;
@@ -245,6 +250,10 @@ impl GovernanceCall<'_> {
                 found.ok_or(Refusal::NoSuchMember)?
             }
         };
+        let takes_seat = change.add.as_ref().map(|joiner| &joiner.name) == change.remove.as_ref();
+        if self.is_pair(&set) && place == 0 && !takes_seat {
+            return self.promoted(change, set, state);
+        }
         let left = change.remove.as_ref().map(|_| set.seats.remove(place));
         if let Some(joiner) = &change.add {
             self.check_joiner(joiner, &set.seats, left.as_ref(), state)?;
@@ -257,6 +266,30 @@ impl GovernanceCall<'_> {
             set.seats.insert(place, seat);
         }
         self.check_quorum(&MemberSet { faults: change.faults, ..set.clone() })?;
+        Ok(set.seats)
+    }
+
+    fn is_pair(&self, set: &MemberSet) -> bool {
+        self.config.standby && set.seats.len() == 2
+    }
+
+    /// P6: the seats of the pair `set` after `change`, which removes the primary. The joiner must
+    /// be the standby, and then the two swap their seats.
+    fn promoted(
+        &self,
+        change: &Change,
+        mut set: MemberSet,
+        state: &BlockState<'_>,
+    ) -> Result<Vec<Seat>, Refusal> {
+        let standby = set.seats.remove(1);
+        let Member { name, vote, transport, .. } = &standby.member;
+        let is_standby =
+            |joiner: &&Joiner| (&joiner.name, &joiner.vote, &joiner.transport) == (name, vote, transport);
+        let joiner = change.add.as_ref().filter(is_standby).ok_or(Refusal::BadQuorum)?;
+        self.check_joiner(joiner, &set.seats, Some(&standby), state)?;
+        set.seats.insert(0, seat_of(joiner));
+        set.faults = change.faults;
+        self.check_quorum(&set)?;
         Ok(set.seats)
     }
 

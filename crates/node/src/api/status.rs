@@ -50,6 +50,9 @@ impl Service {
             (state.time().0, state.registry_mode(), spare_operator_keys(&state))
         };
         v1::Status {
+            pair: None,
+            sealed: false,
+            predecessor: None,
             node: shared.member_name(shared.me).to_owned(),
             member: u32::from(shared.me.get()),
             ledger_id: shared.trust.ledger().0.to_vec(),

@@ -128,7 +128,9 @@ impl<S: Signer> Replica<S> {
             Notice::HelloReply(reply) => self.on_hello_reply(now, from, &reply, out),
             Notice::Pruned { first } => self.on_pruned(from, first),
             // The replica ignores PING and PONG. The host uses them to measure round-trip times.
-            Notice::Ping { .. } | Notice::Pong { .. } => Verdict::Ignored(Ignored::Unasked),
+            Notice::Ping { .. } | Notice::Pong { .. } | Notice::Stored { .. } => {
+                Verdict::Ignored(Ignored::Unasked)
+            }
         }
     }
 

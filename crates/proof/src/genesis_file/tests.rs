@@ -18,6 +18,7 @@ pub(crate) fn example(n: u8) -> Genesis {
                 transport: key(id + 101),
                 peer: format!("127.0.0.1:{id}"),
                 api: String::new(),
+                standby: false,
             })
             .collect(),
         clients: vec![NamedKey { name: "client".to_owned(), key: key(201) }],

@@ -90,7 +90,8 @@ fn members_of<D: Disk>(
     }
     let handover = handovers.get(epoch.previous())?.ok_or_else(unknown)?;
     let members = handover.next.members(handover.header.ledger, epoch).map_err(|_| unknown())?;
-    Ok(members.opened_with(handover.certificate))
+    let standby = machine.members(Epoch::ZERO).ok_or_else(unknown)?.has_standby();
+    Ok(members.with_standby(standby).opened_with(handover.certificate))
 }
 
 /// Builds the handover for an epoch that has ended. `members` is that epoch's member set.

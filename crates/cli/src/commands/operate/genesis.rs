@@ -222,6 +222,7 @@ fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
         transport,
         peer: address.to_owned(),
         api: format!("{scheme}://{address}"),
+        standby: false,
     })
 }
 

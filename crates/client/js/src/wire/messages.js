@@ -78,7 +78,10 @@
  *   cpuSeconds: number, wallMs: bigint, ledgerTimeMs: bigint, pid: bigint, crashOnly: boolean, uptimeMs: bigint,
  *   alarms: string[], rules: RulesStatus[], applicationPanic: ApplicationPanic | null, twoResults: TwoResults | null,
  *   notReady: string, certificateExpiresMs: bigint | null, registry: string, spareOperatorKeys: number | null,
- *   stableCheckpoint: bigint, localCheckpoint: bigint, poolRequests: bigint, }} Status
+ *   stableCheckpoint: bigint, localCheckpoint: bigint, poolRequests: bigint, pair: PairStatus | null, sealed: boolean,
+ *   predecessor: Predecessor | null, }} Status
+ * @typedef {{ state: string, stored: bigint, unreplicatedBlocks: bigint, firstBlock: bigint, }} PairStatus
+ * @typedef {{ ledgerId: Uint8Array, endHeight: bigint, openingHeight: bigint, }} Predecessor
  * @typedef {{ application: string, txid: Uint8Array, height: bigint, message: string, }} ApplicationPanic
  * @typedef {{ application: string, active: number, known: number, }} RulesStatus
  * @typedef {{ height: bigint, sides: Side[], }} TwoResults
@@ -119,9 +122,9 @@
  *   CertifiedHeader: CertifiedHeader, GetHandoversRequest: GetHandoversRequest, Handovers: Handovers,
  *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,
  *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessClient: AccessClient,
- *   AccessOperator: AccessOperator, GetStatusRequest: GetStatusRequest, Status: Status,
- *   ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults, Side: Side,
- *   PeerStatus: PeerStatus, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
+ *   AccessOperator: AccessOperator, GetStatusRequest: GetStatusRequest, Status: Status, PairStatus: PairStatus,
+ *   Predecessor: Predecessor, ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults,
+ *   Side: Side, PeerStatus: PeerStatus, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
  *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
  *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
  *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis, }} Messages

@@ -339,3 +339,55 @@ fn a_malformed_payload_fails_and_changes_nothing() {
     assert_eq!(block.results[0], malformed);
     assert_eq!(council.ledger.machine.state().member_set(Epoch::ZERO), root);
 }
+
+/// A pair of the first two members of the test genesis, and its standby as a joiner.
+fn pair() -> (Council, Joiner) {
+    let mut genesis = Council::new().ledger.genesis;
+    genesis.members.truncate(2);
+    (genesis.faults, genesis.allow_crash_only) = (0, true);
+    let standby = &genesis.members[1];
+    let standby = Joiner { vote: standby.vote, transport: standby.transport, ..joiner(&standby.name, 40) };
+    let ledger = Ledger::of(genesis.with_standby(true), crate::built_in_applications());
+    (Council { ledger, numbers: BTreeMap::new() }, standby)
+}
+
+fn change(remove: Option<&str>, add: Option<Joiner>) -> Change {
+    Change { remove: remove.map(str::to_owned), add, faults: 0 }
+}
+
+#[test]
+fn a_promotion_swaps_the_seats_of_a_pair_and_of_nobody_else() {
+    let (mut council, standby) = pair();
+    let primary = council.ledger.genesis.members[0].name.clone();
+    let promotion = change(Some(&primary), Some(standby.clone()));
+    assert_eq!(council.decide(promotion.clone()), Ok(()));
+    assert_eq!(council.names(1), Some((K, vec![standby.name.clone(), primary])));
+    let members = council.ledger.machine.members(Epoch::new(1)).expect("the next members");
+    let first = members.get(members.primary(quorate_types::View::ZERO)).expect("a member");
+    assert_eq!((members.is_pair(), first.store), (true, Some(standby.store)));
+
+    let genesis = council.ledger.genesis.with_standby(false);
+    let ledger = Ledger::of(genesis, crate::built_in_applications());
+    assert_eq!(Council { ledger, numbers: BTreeMap::new() }.decide(promotion), Err(Refusal::BadName));
+}
+
+#[test]
+fn a_pair_loses_its_primary_only_to_the_standby_or_a_namesake() {
+    let (mut council, standby) = pair();
+    let primary = council.ledger.genesis.members[0].clone();
+    let impostor = Joiner { vote: key(60), ..standby };
+    for add in [None, Some(joiner("stranger", 50)), Some(impostor)] {
+        assert_eq!(council.decide(change(Some(&primary.name), add)), Err(Refusal::BadQuorum));
+    }
+    let ready = council.ready(&Joiner { vote: primary.vote, ..joiner("", 70) }).expect("a READY");
+    assert_eq!(council.ask(10, &Governance::Recover { ready }).1, Err(Refusal::BadQuorum));
+    assert_eq!(council.decide(change(Some(&primary.name), Some(joiner(&primary.name, 50)))), Ok(()));
+}
+
+#[test]
+fn a_third_member_ends_the_pair() {
+    let (mut council, _) = pair();
+    assert_eq!(council.decide(change(None, Some(joiner("third", 50)))), Ok(()));
+    let members = council.ledger.machine.members(Epoch::new(1)).expect("the next members");
+    assert_eq!((members.is_pair(), members.quorums().strong()), (false, 2));
+}

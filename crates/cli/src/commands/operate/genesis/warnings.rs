@@ -134,6 +134,7 @@ mod tests {
             transport: key(100 + number),
             peer: format!("10.0.0.{number}:7238"),
             api: format!("http://10.0.0.{number}:7238"),
+            standby: false,
         };
         let mut genesis =
             Genesis::new("trade", LedgerTime(NOW_MS), vec![member("alice", 1), member("bob", 2)]);

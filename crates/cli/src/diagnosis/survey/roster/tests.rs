@@ -16,6 +16,7 @@ fn trust() -> TrustRoot {
         transport: key(100 + at),
         peer: format!("host{at}:1"),
         api: format!("http://host{at}:1"),
+        standby: false,
     };
     let genesis = Genesis {
         name: "test".to_owned(),
