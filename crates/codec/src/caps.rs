@@ -14,6 +14,9 @@ use quorate_types::{
 pub struct Caps {
     members: usize,
     strong: usize,
+    /// The most signatures with a block or a state. The epoch's first state has the certificate of
+    /// the previous epoch, whose quorum may have been larger.
+    proof: usize,
     window: usize,
     batch_transactions: usize,
     /// The size of the largest valid message, in bytes.
@@ -52,6 +55,7 @@ impl Caps {
         let caps = Self {
             members: n,
             strong,
+            proof: members.closing().map_or(0, |closing| closing.signatures.len()).max(strong),
             window,
             batch_transactions: transactions,
             frame: small_frame.max(new_view).max(state_parts),
@@ -86,7 +90,7 @@ impl Caps {
             Message::BlockCertificate(certificate) => self.block_certificate(certificate),
             Message::Block(block) => {
                 let batch = block.block.batch.as_ref();
-                self.block_certificate(&block.certificate)
+                block.certificate.signatures.len() <= self.proof
                     && block.links.len() <= limits::LINK_WINDOWS as usize * self.window
                     && batch.is_none_or(|batch| batch.transactions.len() <= self.batch_transactions)
             }
@@ -94,7 +98,8 @@ impl Caps {
             Message::Evidence(pair) => self.statement(&pair.0.statement) && self.statement(&pair.1.statement),
             Message::Notice(notice) => self.notice(notice),
             Message::StateParts(state) => {
-                self.block_certificate(&state.certificate) && state.parts.len() <= limits::MAX_STATE_PARTS
+                state.certificate.signatures.len() <= self.proof
+                    && state.parts.len() <= limits::MAX_STATE_PARTS
             }
             // The leaves need no cap of their own, because the size of the whole message is capped.
             Message::StateLeaves(_) => true,

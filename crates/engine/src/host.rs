@@ -3,6 +3,7 @@
 //! this crate also call the core "the replica".
 
 mod clients;
+mod pair;
 mod state_transfer;
 
 use crate::action::Action;
@@ -16,7 +17,8 @@ use quorate_pbft::{
     Config, Effect, Ignored, Input, Installed, Outbox, Recovered, Replica, ReplicaStatus, Verdict, Waits,
 };
 use quorate_types::{
-    BlockCertificate, CertifiedBlock, Message, Monotonic, Notice, Now, ReplicaId, Seq, TransactionId, View,
+    BlockCertificate, CertifiedBlock, Message, Monotonic, Notice, Now, ReplicaId, Seq, StoreId,
+    TransactionId, View,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,6 +139,8 @@ pub struct Host<S> {
     transfer: Transfer,
     /// The proof of a fetched state that is not installed yet.
     fetched: Option<Box<StateProof>>,
+    /// The data directory on which this replica runs, if the caller has named it.
+    store: Option<StoreId>,
 }
 
 /// How far ahead the host sets its next deadline when nothing is pending.
@@ -158,6 +162,7 @@ impl<S: Signer> Host<S> {
             peers: PeerHealth::default(),
             transfer: Transfer::default(),
             fetched: None,
+            store: None,
         };
         (host, output)
     }
@@ -177,7 +182,10 @@ impl<S: Signer> Host<S> {
                 self.peers.connected(peer, true, now.monotonic);
                 self.input(now, Input::PeerConnected { peer }, &mut output);
             }
-            Event::PeerDown(peer) => self.peers.connected(peer, false, now.monotonic),
+            Event::PeerDown(peer) => {
+                self.peers.connected(peer, false, now.monotonic);
+                self.lose_partner(now, peer, &mut output);
+            }
             Event::Submits(submits) => self.on_submits(now, submits, &mut output),
             Event::Await { token, id } => self.on_await(token, id, &mut output),
             Event::Forget { token } => self.waiting.forget(token),
@@ -209,6 +217,7 @@ impl<S: Signer> Host<S> {
         }
         self.forget_proposed(now, &mut output);
         self.follow_timeouts(now, &mut output);
+        self.look_ahead(now, &mut output);
         self.watch_primary(now, &mut output);
         self.fetch_state(now, &mut output);
         output.actions.extend(self.transfer.take_records().map(Action::KeepTransfer));
@@ -325,10 +334,11 @@ impl<S: Signer> Host<S> {
         }
     }
 
-    /// Whether this replica is a backup that is waiting for the primary to order requests.
+    /// Whether this replica is a backup that is waiting for the primary to order requests. A
+    /// standby is none, since it could not replace the primary (P2).
     fn backup_waits(&self) -> bool {
         let status = &self.status;
-        status.waiting && status.active && status.primary != status.me
+        status.waiting && status.active && status.primary != status.me && status.pair.is_none()
     }
 
     /// When the next [`Event::Deadline`] is due. The deadline can move earlier only while the host

@@ -7,14 +7,15 @@ use crate::apps::kv::needs_later_rules;
 use crate::block::ExecutedBlock;
 use crate::config::LedgerConfig;
 use crate::governance::registry::{concerned_sender, is_registered, view_timeouts};
+use crate::leaves::Lookup;
 use crate::sessions;
 use crate::state::State;
 use crate::versions::version_in;
 use own_leaves::OwnLeaves;
 use quorate_state::tree::Changes;
 use quorate_types::{
-    AccessRequest, ErrorCode, LedgerTime, PublicKey, RuleSet, StateKey, Transaction, ViewTimeouts,
-    VoidReason, Wall, governance, operation, raise, rules,
+    AccessRequest, Epoch, ErrorCode, LedgerTime, MemberSet, PublicKey, RuleSet, StateKey, Transaction,
+    ViewTimeouts, VoidReason, Wall, governance, operation, raise, rules,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -138,6 +139,11 @@ impl AdmissionControl {
     /// behind the wall clock, so the result can be `true` for a key that has just expired.
     pub fn may_send(&self, sender: &PublicKey) -> bool {
         is_registered(&self.leaves, &self.config, sender, self.time)
+    }
+
+    /// The members of `epoch`, or `None` if that epoch has neither begun nor been scheduled.
+    pub fn member_set(&self, epoch: Epoch) -> Option<MemberSet> {
+        MemberSet::from_bytes(self.leaves.leaf(&StateKey::MemberSet(epoch))?).ok()
     }
 
     /// The view timeouts that apply from the next block on (V6).

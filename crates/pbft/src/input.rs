@@ -18,6 +18,7 @@ pub enum Input {
     /// The deadline that [`crate::Replica::next_deadline`] returned has been reached.
     Deadline,
     /// Requests are waiting, and the host has not heard from the current primary for too long (V1).
+    /// In a pair: the standby's link to the primary is down (P3).
     PrimarySilent,
     /// The host has heard from the primary again.
     PrimaryHeard,
@@ -32,6 +33,9 @@ pub enum Input {
     /// Operators have changed the view timeouts of the ledger (A9). Until it receives this input, a
     /// replica uses the timeouts in the genesis.
     ViewTimeouts(ViewTimeouts),
+    /// This replica is a pair's primary whose epoch closes, and no other store is the primary of a
+    /// next pair. So the last CHECKPOINT need not wait for the standby (P7).
+    StaysPrimary,
     /// The blocks up to `seq` are durable, so a restarted replica can recompute the state after
     /// block `seq` (K1).
     CheckpointDurable { seq: Seq },

@@ -13,7 +13,7 @@
 //!
 //! The top modules hold the replica's state, its inputs and outputs, and the rules for signing. The
 //! steps of the protocol are in four folders: [`normal`], [`view`], [`recovery`] and
-//! [`diagnostics`].
+//! [`diagnostics`]. [`pair`] has what differs if the members are a primary and a standby.
 //!
 //! # The normal case
 //!
@@ -84,6 +84,7 @@ mod measured;
 mod mistakes;
 mod normal;
 mod outbox;
+mod pair;
 mod peers;
 mod progress;
 mod recovery;
@@ -94,7 +95,7 @@ mod verdict;
 mod view;
 
 pub use config::{Config, Tuning};
-pub use diagnostics::status::{Phase, ReplicaStatus};
+pub use diagnostics::status::{PairStanding, PairState, Phase, ReplicaStatus};
 pub use diagnostics::two_results::TwoResults;
 pub use diagnostics::why::{SlotStep, SlotWait, ViewChangeWait, WaitTimer, Waits};
 pub use input::{ExecutedSlot, Input, Recovered};

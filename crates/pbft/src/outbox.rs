@@ -154,12 +154,27 @@ pub enum Report {
     /// V5: this replica must change to a higher view, but the view number is at its maximum. That
     /// can only happen if more than f members are faulty. This replica has stopped voting.
     ViewsExhausted,
-    /// D6: this replica has lost data: peers hold votes that it sent, but those votes are missing
+    /// D6, P5: this replica has lost data: peers hold votes that it sent, but those votes are missing
     /// from its log. From then on, the replica follows the ledger without voting.
     Amnesia,
     /// D6: at startup, this replica sent HELLO to ask whether its peers hold votes that are missing
     /// from its log. Enough peers have answered, so it may now vote.
     HelloComplete,
+    /// P4: this primary of a pair signs without waiting for its standby, whose last known block is
+    /// `stored`.
+    Alone {
+        stored: Seq,
+    },
+    /// P4: this primary was alone, and waits for its standby again.
+    AwaitsStandby {
+        stored: Seq,
+    },
+    /// N2, P3: the time of proposal `seq` is `ahead_ms` ahead of this standby's clock, which is more
+    /// than the allowed skew. Reported once, until a proposal has passed the check again.
+    PrimaryClockAhead {
+        seq: Seq,
+        ahead_ms: u64,
+    },
 }
 
 /// Why a view change began.

@@ -9,6 +9,7 @@ use crate::normal::checkpoint::Checkpoints;
 use crate::normal::request_pool::RequestPool;
 use crate::normal::slot::Slot;
 use crate::outbox::{Outbox, Report};
+use crate::pair::Role;
 use crate::peers::Peers;
 use crate::progress::Progress;
 use crate::recovery::handshake::StartupHandshake;
@@ -63,6 +64,7 @@ pub struct Replica<S> {
     pub(crate) last_empty: Option<Monotonic>,
     pub(crate) peers: Peers,
     pub(crate) handshake: StartupHandshake,
+    pub(crate) role: Role,
     /// Whether this replica follows the ledger without voting (L1).
     pub(crate) learner: bool,
     /// Whether this replica has stopped voting for ever (K4, N9).
@@ -150,6 +152,7 @@ impl<S: Signer> Replica<S> {
             last_empty: None,
             peers: Peers::default(),
             handshake: StartupHandshake::new(config.nonce),
+            role: Role::of(&config.members, config.me),
             learner: !config.may_vote,
             halted: false,
             disputed: Seq::ZERO,
@@ -175,6 +178,7 @@ impl<S: Signer> Replica<S> {
             Input::Executed(execution) => self.on_executed(now, execution, out),
             Input::SendersRemoved(senders) => self.on_senders_removed(&senders, out),
             Input::ViewTimeouts(timeouts) => self.on_view_timeouts(timeouts),
+            Input::StaysPrimary => self.on_stays_primary(),
             Input::CheckpointDurable { seq } => self.on_checkpoint_durable(seq, out),
             Input::StateFetched { seq } => self.on_state_fetched(seq, out),
             Input::Installed(installed) => self.on_installed(*installed, out),
@@ -193,6 +197,11 @@ impl<S: Signer> Replica<S> {
     ) -> Verdict {
         if from.index() >= usize::from(self.n()) || from == self.me() {
             return Verdict::Ignored(Ignored::WrongSender);
+        }
+        self.hear_primary(Some(now.monotonic));
+        // Take nothing from such a message: its record would hide the loss from the next start.
+        if self.finds_lost_votes(&message, out) {
+            return Verdict::Ignored(Ignored::TooFarAhead);
         }
         match message {
             CheckedMessage::Proposal { pre_prepare, .. } if pre_prepare.signer == self.me() => {
@@ -243,6 +252,8 @@ impl<S: Signer> Replica<S> {
                 Timer::Tick => self.on_tick(now, out),
                 Timer::Fetch => self.on_fetch_timer(now, out),
                 Timer::Gather => self.on_gather_timer(now),
+                // `settle_pair` compares the deadlines of a pair with the time after every input.
+                Timer::Pair => {}
                 Timer::Order => {
                     let _ = self.on_order_timeout(now, out);
                 }
@@ -254,6 +265,7 @@ impl<S: Signer> Replica<S> {
     /// Runs after every input and takes the steps that have become possible: view changes,
     /// execution, checkpoints, proposals and timers.
     fn settle(&mut self, now: Now, out: &mut Outbox) {
+        self.settle_pair(now, out);
         self.consider_view_change(now, out);
         let moved = std::mem::take(&mut self.window_moved);
         if moved {
@@ -339,6 +351,7 @@ impl<S: Signer> Replica<S> {
             needs_state: self.needs_state(),
             installing: self.installing.is_some(),
             may_serve_read_index: self.may_serve_read_index(),
+            pair: self.pair_standing(),
         }
     }
 
@@ -351,7 +364,9 @@ impl<S: Signer> Replica<S> {
             self.progress.executed() >= self.read_index_floor || mutant(Mutant::AttestAfterRestart);
         let goes_on = self.closes.is_none_or(|last| self.progress.executed() < last)
             || mutant(Mutant::ReportEndedEpoch);
-        self.can_vote() && remembers && goes_on
+        (self.can_vote() || (self.role.is_standby() && mutant(Mutant::CountStandbyMark)))
+            && remembers
+            && goes_on
     }
 
     fn phase(&self) -> Phase {
@@ -402,9 +417,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether this replica may sign statements. It may if it has completed the HELLO handshake
-    /// (D6), is not a learner (L1), and has not halted (K4).
+    /// (D6), is not a learner (L1), and has not halted (K4). A standby never may (P3).
     pub(crate) fn can_vote(&self) -> bool {
-        self.handshake.complete && !self.learner && !self.halted
+        self.handshake.complete && !self.learner && !self.halted && self.role.signs()
     }
 
     fn position(&self) -> Position {

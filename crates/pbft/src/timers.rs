@@ -31,10 +31,12 @@ pub(crate) enum Timer {
     /// The rate limit on state transfers again allows this replica to send to a peer. The replica
     /// can now answer the requests that it had postponed (T2).
     Supply,
+    /// A member of a pair has waited long enough for the other (P3, P4, P5).
+    Pair,
 }
 
 impl Timer {
-    const ALL: [Timer; 10] = [
+    const ALL: [Timer; 11] = [
         Self::Request,
         Self::NewView,
         Self::Status,
@@ -45,6 +47,7 @@ impl Timer {
         Self::Gather,
         Self::Order,
         Self::Supply,
+        Self::Pair,
     ];
 }
 

@@ -515,5 +515,8 @@ fn report_text(report: &Report) -> Option<String> {
         Report::ViewsExhausted => "has no view left".to_owned(),
         Report::Amnesia => "lost votes".to_owned(),
         Report::HelloComplete => "may sign".to_owned(),
+        Report::Alone { stored } => format!("goes on alone; the standby has {stored}"),
+        Report::AwaitsStandby { stored } => format!("waits for the standby, which has {stored}"),
+        Report::PrimaryClockAhead { seq, .. } => format!("finds the time of {seq} too far ahead"),
     })
 }

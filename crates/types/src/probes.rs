@@ -2,7 +2,7 @@
 //! probe. This shows that the code for each rare event has run. Only builds with the `probes`
 //! feature count the events. Releases never enable the feature.
 
-/// The names of all probes. Exactly one place in the code hits each probe.
+/// The names of the probes that ordinary clusters reach. Exactly one place in the code hits each probe.
 pub const ALL: &[&str] = &[
     "a NEW-VIEW has a null slot",
     "a slot of O is chosen among two views",
@@ -59,6 +59,19 @@ pub const ALL: &[&str] = &[
     "a block has a transaction of a removed client",
 ];
 
+/// The names of the probes that only a pair reaches.
+pub const OF_PAIRS: &[&str] = &[
+    "pair: the primary finds that its disk is outdated",
+    "pair: the standby is in a later epoch",
+    "pair: the primary stays alone for a while",
+    "pair: the primary waits for its standby again",
+    "pair: a block waits in vain",
+    "pair: the standby falls silent",
+    "pair: the primary starts alone",
+    "pair: a handover waits for the standby",
+    "pair: the primary's clock is ahead",
+];
+
 #[cfg(feature = "probes")]
 thread_local! {
     static HITS: std::cell::RefCell<std::collections::BTreeMap<&'static str, u64>> =
@@ -68,10 +81,10 @@ thread_local! {
 /// Counts one hit of the probe `name`.
 ///
 /// # Panics
-/// If `name` is not one of [`ALL`].
+/// If `name` is not one of [`ALL`] or [`OF_PAIRS`].
 #[cfg(feature = "probes")]
 pub fn hit(name: &'static str) {
-    assert!(ALL.contains(&name), "{name:?} is not a probe");
+    assert!(ALL.contains(&name) || OF_PAIRS.contains(&name), "{name:?} is not a probe");
     HITS.with_borrow_mut(|hits| *hits.entry(name).or_default() += 1);
 }
 

@@ -5,7 +5,7 @@ use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
 use quorate_crypto::{HashedTransaction, Signer, Verified};
 use quorate_ledger::{AdmissionControl, ExecutedBlock};
-use quorate_pbft::{ExecutedSlot, Input, Phase, Verdict};
+use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, ErrorCode, Now, PublicKey, Seq, TransactionId, TransactionResult, VoidReason, limits,
@@ -75,6 +75,10 @@ impl<S: Signer> Host<S> {
         match self.status.phase {
             Phase::Starting | Phase::Learner | Phase::Halted => return refused(ErrorCode::NotReady, 200),
             Phase::Normal | Phase::ViewChange | Phase::CatchingUp => {}
+        }
+        // P3: only the primary could order the transaction, so the client should try it directly.
+        if self.status.pair.is_some_and(|pair| pair.state == PairState::PrimaryAway) {
+            return refused(ErrorCode::NotReady, 200);
         }
         if !self.waiting.has_room() {
             return refused(ErrorCode::Busy, 100);

@@ -104,5 +104,21 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
              data directory is outdated: this node follows the ledger without voting"
         ),
         Report::HelloComplete => tracing::info!(event = "hello_complete", "peers answered: ready to vote"),
+        Report::Alone { stored } => tracing::warn!(
+            event = "alone",
+            %stored,
+            "this primary commits without its standby, so new writes are on one disk"
+        ),
+        Report::AwaitsStandby { stored } => tracing::info!(
+            event = "awaits_standby",
+            %stored,
+            "the standby keeps up again: writes are acknowledged once both disks have them"
+        ),
+        Report::PrimaryClockAhead { seq, ahead_ms } => tracing::error!(
+            event = "primary_clock_ahead",
+            %seq,
+            ahead_ms,
+            "the primary's clock is {ahead_ms} ms ahead of this standby's; set the clocks of both machines"
+        ),
     }
 }

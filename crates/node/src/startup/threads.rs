@@ -76,7 +76,8 @@ pub(crate) fn start(
     let Loaded { member, metrics, activity, directory, log, stores, handovers, transfer, resume } = loaded;
     let may_vote = may_vote(&member, &directory);
     let clocks = Clocks::start();
-    let (host, first) = start_host(config, &member, &stores.machine, resume, (may_vote, clocks.now()))?;
+    let (mut host, first) = start_host(config, &member, &stores.machine, resume, (may_vote, clocks.now()))?;
+    host.run_on(directory.store_id());
     activity.begin(member.trust.members(), &host.status());
     let caps = Caps::new(member.trust.members(), &member.trust.genesis().parameters);
     let shared = Arc::new(Shared::new(SharedParts {

@@ -1,6 +1,7 @@
 //! Invariants that a replica checks after every input (protocol section S). No message from a peer
 //! can violate them.
 
+use crate::pair::Primary;
 use crate::replica::Replica;
 use quorate_crypto::Signer;
 use quorate_types::limits;
@@ -65,6 +66,7 @@ impl<S: Signer> Replica<S> {
             ("peers without old blocks", self.peers.pruned_count(), n),
             ("requested batches", self.peers.requested_batches.len(), held),
             ("early messages", self.peers.most_future(), limits::FUTURE_MESSAGES_PER_PEER),
+            ("blocks that await a standby", self.role.primary().map_or(0, Primary::size), held),
             ("bytes of requests", self.pool.bytes(), limits::POOL_BYTES),
         ]
         .into_iter()

@@ -54,6 +54,33 @@ pub struct ReplicaStatus {
     /// restart, the executed height may be below a block that the replica has already attested. So
     /// the replica must first execute every slot that had a certificate in its log (N9, F2).
     pub may_serve_read_index: bool,
+    /// How the pair stands, if the members are one (P1).
+    pub pair: Option<PairStanding>,
+}
+
+/// How a pair stands, as one of its members sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct PairStanding {
+    pub state: PairState,
+    /// The standby's last block, as far as this replica knows. A primary that has not heard from
+    /// the standby since its start knows of none.
+    pub stored: Seq,
+}
+
+/// The primary tells one of the first three states, and the standby one of the last two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum PairState {
+    /// The primary waits for STORED, and the standby has every certified block (P4).
+    InStep,
+    /// The standby may lack certified blocks. A primary that is starting, is a learner or has
+    /// halted says this too, although it commits nothing: see [`Phase`].
+    Alone,
+    /// The primary has executed the epoch's last block, and another store is to take over (P7).
+    HandingOver,
+    /// The standby hears the primary.
+    Following,
+    /// The standby does not hear the primary, and refuses transactions (P3).
+    PrimaryAway,
 }
 
 /// What a replica is currently doing.

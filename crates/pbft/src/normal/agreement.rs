@@ -51,6 +51,7 @@ impl<S: Signer> Replica<S> {
         if let Some(verdict) = self.note_pre_prepare(seq, proposed, out) {
             return verdict;
         }
+        self.check_primary_clock(now, seq, batch.batch().time, out);
         let verdict = self.check_batch(now, seq, from, &batch, out);
         self.hold_batch(seq, batch);
         if verdict == Verdict::Accepted {
@@ -293,7 +294,11 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn advance(&mut self, seq: Seq, out: &mut Outbox) {
         self.advance_prepared(seq, out);
         self.advance_committed(seq, out);
-        self.fetch_missing_batch(seq, out);
+        // A pair's COMMIT leaves together with its proposal, and overtakes a large one. Asking at
+        // once would move each such batch twice, so a standby asks with its next STATUS (R1).
+        if !self.role.is_standby() {
+            self.fetch_missing_batch(seq, out);
+        }
     }
 
     /// N5, N6: records a new prepared certificate with its batch, then sends COMMIT.
@@ -413,10 +418,12 @@ impl<S: Signer> Replica<S> {
     /// After a restart, the replica may have forgotten votes that it sent in the reserved slots, so
     /// it must abstain in all of them. To keep that abstention short, it reserves only a few slots
     /// at a time, rather than the whole window. In a one-member cluster it reserves none, since no
-    /// peer is waiting for its votes.
+    /// peer is waiting for its votes. Nor in a pair, where no view change could end the abstention
+    /// (P5).
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
-        if !self.view.is_active() || !self.can_vote() {
+        let in_pair = self.role.is_pair() && !mutant(Mutant::ReserveInPair);
+        if !self.view.is_active() || !self.can_vote() || in_pair {
             return;
         }
         let (next, end) =

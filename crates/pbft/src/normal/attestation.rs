@@ -106,9 +106,14 @@ impl Attestations {
 
 impl<S: Signer> Replica<S> {
     /// Signs and broadcasts an ATTEST for an executed block, unless this replica already has the
-    /// block's certificate.
+    /// block's certificate, or waits for a standby (P4).
     pub(crate) fn attest(&mut self, seq: Seq, header: Digest, out: &mut Outbox) {
-        if self.check_certified(seq, header, out) && self.can_vote() && !self.is_disputed(seq) {
+        let signs = self.can_vote() || (self.role.is_standby() && mutant(Mutant::CountStandbyAttest));
+        if self.check_certified(seq, header, out)
+            && signs
+            && !self.is_disputed(seq)
+            && !self.holds_header(seq)
+        {
             let signed = self.safety.sign(Statement::Attest { seq, header }, out);
             let me = self.me();
             self.attestations.tallies.entry(seq).or_default().insert(me, (header, signed.signature));

@@ -103,6 +103,7 @@ impl<S: Signer> Replica<S> {
         {
             hit("the window is full");
         }
+        self.fill_closing_epoch(now, out);
         while self.may_propose() && self.has_more_to_propose() && self.has_enough_for_a_block() {
             let seq = self.next_proposal;
             let parameters = &self.config.parameters;
@@ -122,6 +123,19 @@ impl<S: Signer> Replica<S> {
             self.batch_timer.since = Some((now.monotonic, self.pool.count_within_share()));
             self.batch_timer.executed = false;
             self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
+        }
+    }
+
+    /// P7: a pair's primary proposes all remaining slots of a closing epoch at once, with the
+    /// requests that wait. A promotion cannot be undone, so the standby should have little time to
+    /// fail before it takes over.
+    fn fill_closing_epoch(&mut self, now: Now, out: &mut Outbox) {
+        while self.role.is_pair() && self.closes.is_some() && self.may_propose() {
+            let parameters = &self.config.parameters;
+            let (most, bytes) =
+                (parameters.block_max_transactions as usize, parameters.block_max_bytes as usize);
+            let transactions = self.pool.cut_batch(self.next_proposal, most, bytes);
+            self.propose_batch(HashedBatch::of(LedgerTime(now.wall.0), transactions), out);
         }
     }
 

@@ -60,13 +60,17 @@ impl<S: Signer> Replica<S> {
     }
 
     /// K1: signs and broadcasts a CHECKPOINT for `seq`. Does nothing unless `seq` is a checkpoint
-    /// height above the stable checkpoint, and its block is durable and undisputed.
+    /// height above the stable checkpoint, and its block is durable and undisputed. A pair's
+    /// primary may also have to wait for its standby (P4, P7).
     fn send_checkpoint(&mut self, seq: Seq, out: &mut Outbox) {
         let every = self.config.parameters.checkpoint_every;
         let due = seq > self.progress.stable_checkpoint()
             && seq <= self.progress.durable()
             && !self.is_disputed(seq);
         if !self.can_vote() || !due || !seq.is_checkpoint(every) {
+            return;
+        }
+        if self.holds_header(seq) || self.holds_handover(seq) {
             return;
         }
         let Some(header) = self.headers.get(&seq).copied() else { return };

@@ -31,6 +31,7 @@ impl<S: Signer> Replica<S> {
             let _ = self.view.unbind_request_timer();
         }
         self.attest(seq, header_hash, out);
+        self.send_stored(out);
         if seq.is_checkpoint(self.config.parameters.checkpoint_every) {
             out.push(Effect::MakeDurable { seq });
         }

@@ -24,7 +24,7 @@ pub(crate) struct StartupHandshake {
     replies: BTreeSet<ReplicaId>,
     /// True if this replica had not yet voted in this epoch when it started. A primary may then
     /// stay in its view. Otherwise a restarted primary must start a view change, unless it is the
-    /// only member (V11).
+    /// only member (V11) or leads a pair (P5).
     pub(crate) first_start: bool,
 }
 
@@ -56,11 +56,30 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// How many answers to HELLO are still missing: q−1 other members must answer (D6).
+    /// How many answers to HELLO are still missing: q−1 other members must answer (D6). A pair's
+    /// primary misses its standby's until it has also seen a STATUS, or goes on alone (P5).
     pub(crate) fn hello_missing(&self) -> u16 {
+        if self.awaits_standby() {
+            return 1;
+        }
         let needed =
             self.quorums().strong().saturating_sub(if mutant(Mutant::TooFewAnswersToHello) { 2 } else { 1 });
         u16::try_from(needed.saturating_sub(self.handshake.replies.len())).unwrap_or(u16::MAX)
+    }
+
+    /// Whether an answer to HELLO is still of use. A pair's primary that went on alone checks its
+    /// log against a late one (P5).
+    pub(crate) fn expects_hello_reply(&self) -> bool {
+        let is_late = self.role.primary().is_some() && self.handshake.replies.is_empty();
+        (!self.handshake.complete || is_late) && !self.learner
+    }
+
+    /// L1: makes this replica a learner, because its log lacks votes that it has sent.
+    pub(crate) fn lose_votes(&mut self, out: &mut Outbox) {
+        self.learner = true;
+        hit("a replica finds out that it forgot");
+        self.timers.cancel(Timer::Hello);
+        out.report(Report::Amnesia);
     }
 
     pub(crate) fn on_hello_timer(&mut self, now: Now, out: &mut Outbox) {
@@ -109,7 +128,7 @@ impl<S: Signer> Replica<S> {
         reply: &HelloReply,
         out: &mut Outbox,
     ) -> Verdict {
-        if reply.nonce != self.handshake.nonce || self.handshake.complete || self.learner {
+        if reply.nonce != self.handshake.nonce || !self.expects_hello_reply() {
             return Verdict::Ignored(Ignored::Unasked);
         }
         let shown = || reply.view.iter().chain(&reply.vote).chain(&reply.commits);
@@ -117,14 +136,11 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::Invalid);
         }
         if shown().any(|signed| self.has_forgotten(signed)) && !mutant(Mutant::VoteAfterLostDisk) {
-            self.learner = true;
-            hit("a replica finds out that it forgot");
-            self.timers.cancel(Timer::Hello);
-            out.report(Report::Amnesia);
+            self.lose_votes(out);
             return Verdict::Accepted;
         }
         self.handshake.replies.insert(from);
-        if self.hello_missing() == 0 {
+        if self.hello_missing() == 0 && !self.handshake.complete {
             self.complete_handshake(now, out);
         }
         Verdict::Accepted
@@ -159,7 +175,7 @@ impl<S: Signer> Replica<S> {
 
     /// D6: ends the handshake. Called once enough peers have answered. After the handshake, this
     /// replica may sign statements.
-    fn complete_handshake(&mut self, now: Now, out: &mut Outbox) {
+    pub(crate) fn complete_handshake(&mut self, now: Now, out: &mut Outbox) {
         self.handshake.complete = true;
         self.timers.cancel(Timer::Hello);
         out.report(Report::HelloComplete);
@@ -169,6 +185,7 @@ impl<S: Signer> Replica<S> {
             && self.view.is_active()
             && !self.handshake.first_start
             && self.n() > 1
+            && (!self.role.is_pair() || mutant(Mutant::AbdicateInPair))
             && !mutant(Mutant::KeepPrimaryAfterRestart)
         {
             // V11: a primary that has restarted gives up its role by starting a view change. The

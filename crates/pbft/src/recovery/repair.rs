@@ -88,6 +88,7 @@ impl<S: Signer> Replica<S> {
 
     /// R1: broadcasts STATUS, and asks again for batches that have not arrived.
     pub(crate) fn on_status_timer(&mut self, now: Now, out: &mut Outbox) {
+        self.send_stored(out);
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
         let tuning = &self.config.tuning;
         let next = if self.something_missing(now) { tuning.status_busy } else { tuning.status_idle };
@@ -112,6 +113,7 @@ impl<S: Signer> Replica<S> {
             || self.pool.len() > 0
             || self.attestations.certified() < self.progress.executed()
             || !self.checkpoints.tallies.is_empty()
+            || self.standby_lags()
     }
 
     pub(crate) fn on_notice(
@@ -127,10 +129,9 @@ impl<S: Signer> Replica<S> {
             Notice::Hello(hello) => self.on_hello(from, &hello, out),
             Notice::HelloReply(reply) => self.on_hello_reply(now, from, &reply, out),
             Notice::Pruned { first } => self.on_pruned(from, first),
+            Notice::Stored { height, header, .. } => self.on_stored(now, height, header, out),
             // The replica ignores PING and PONG. The host uses them to measure round-trip times.
-            Notice::Ping { .. } | Notice::Pong { .. } | Notice::Stored { .. } => {
-                Verdict::Ignored(Ignored::Unasked)
-            }
+            Notice::Ping { .. } | Notice::Pong { .. } => Verdict::Ignored(Ignored::Unasked),
         }
     }
 
@@ -142,6 +143,7 @@ impl<S: Signer> Replica<S> {
         if !self.handshake.complete {
             out.send(peer, Message::Notice(Notice::Hello(self.handshake.hello())));
         }
+        self.send_stored(out);
         out.send(peer, Message::Notice(Notice::Status(self.own_status())));
         Verdict::Accepted
     }
@@ -152,6 +154,7 @@ impl<S: Signer> Replica<S> {
         if status.slots.len() > limits::STATUS_SLOTS {
             return Verdict::Ignored(Ignored::Invalid);
         }
+        self.note_standby_status(from, status.executed, out);
         if status.epoch != self.epoch() {
             return self.on_status_of_other_epoch(now, from, &status, out);
         }

@@ -56,6 +56,7 @@ impl<S: Signer> Replica<S> {
         self.next_proposal = self.highest_proposed().max(self.progress.stable_checkpoint()).next();
         self.catching_up = self.progress.stable_checkpoint() > self.progress.executed();
         self.drop_overtaken_slots();
+        self.start_pair(now);
         self.start_handshake(now, out);
         self.store_opening(out);
         self.close_epoch(out);

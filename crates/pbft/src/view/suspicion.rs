@@ -38,14 +38,14 @@ impl Remainder {
 impl<S: Signer> Replica<S> {
     /// V1: records that this replica wants to leave the current view, for the reason `suspicion`.
     /// The replica tells its peers at once in a STATUS, and repeats the suspicion in each later
-    /// STATUS.
+    /// STATUS. In a pair nobody suspects, since there is no other view (P2).
     pub(crate) fn suspect(&mut self, suspicion: Suspicion, out: &mut Outbox) {
         let stronger = match self.view.suspicion() {
             None => true,
             Some(known @ (Suspicion::Abstention | Suspicion::LeftBehind)) => suspicion != known,
             Some(known) => suspicion == Suspicion::Misbehaviour && known != suspicion,
         };
-        if !self.view.is_active() || !self.can_vote() || !stronger {
+        if !self.view.is_active() || !self.can_vote() || !stronger || self.role.is_pair() {
             return;
         }
         self.view.suspect(suspicion);
@@ -83,6 +83,10 @@ impl<S: Signer> Replica<S> {
     /// requests to all members, so that the other members can see for themselves whether the
     /// primary proposes the requests.
     pub(crate) fn on_primary_silent(&mut self, now: Now, out: &mut Outbox) -> Verdict {
+        if self.role.is_pair() {
+            self.hear_primary(None);
+            return Verdict::Accepted;
+        }
         if self.is_primary() || self.catching_up || self.pool.oldest().is_none() {
             return Verdict::Ignored(Ignored::Unasked);
         }
@@ -177,9 +181,9 @@ impl<S: Signer> Replica<S> {
         self.obligation.map(TimedWork::Obligation)
     }
 
-    /// Whether this replica takes part in its view.
+    /// Whether this replica takes part in its view, and could help to end it.
     fn follows_primary(&self) -> bool {
-        self.view.is_active() && !self.catching_up && !self.halted
+        self.view.is_active() && !self.catching_up && !self.halted && !self.role.is_pair()
     }
 
     /// V10: whether this replica may blame the primary for delayed requests. The primary is not to

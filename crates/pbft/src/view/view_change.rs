@@ -18,7 +18,7 @@ use std::sync::Arc;
 impl<S: Signer> Replica<S> {
     /// V1, V5, V6: starts a view change if one is due. Called after every input.
     pub(crate) fn consider_view_change(&mut self, now: Now, out: &mut Outbox) {
-        if !self.can_vote() {
+        if !self.can_vote() || self.role.is_pair() {
             return;
         }
         while let Some((to, reason)) = self.view_to_start().filter(|_| self.can_vote()) {

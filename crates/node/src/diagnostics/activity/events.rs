@@ -168,7 +168,11 @@ impl Events {
             Report::EvidenceFound(evidence) => {
                 return self.push_once(Event { member: evidence.offender(), ..own("evidence", self.view) });
             }
-            Report::LocalCheckpoint { .. } | Report::HelloComplete => return,
+            Report::LocalCheckpoint { .. }
+            | Report::HelloComplete
+            | Report::Alone { .. }
+            | Report::AwaitsStandby { .. }
+            | Report::PrimaryClockAhead { .. } => return,
             Report::CatchingUp { .. } => "catching-up",
             Report::CaughtUp { .. } => "caught-up",
             Report::StateInstalled { .. } => "state-installed",

@@ -62,6 +62,7 @@ impl Replica {
             needs_state: false,
             installing: false,
             may_serve_read_index: true,
+            pair: None,
         };
         let activity = Activity::new(&members(0), status.me);
         activity.begin(&members(0), &status);

@@ -3,7 +3,7 @@
 use super::{
     CHECKPOINT_DURABLE, DEADLINE, EXECUTED, Executed, Frames, INSTALLED, InputFrame, MESSAGE, OutcomeFrame,
     PEER_CONNECTED, PRIMARY_HEARD, PRIMARY_SILENT, REQUESTS, RecordedInstall, ReplayError, SENDERS_REMOVED,
-    STATE_FETCHED, StartFrame, VIEW_TIMEOUTS, now, trusted,
+    STATE_FETCHED, STAYS_PRIMARY, StartFrame, VIEW_TIMEOUTS, now, trusted,
 };
 use quorate_codec::{Caps, DecodeError, decode, decode_message};
 use quorate_types::{
@@ -104,6 +104,7 @@ impl ShownInput {
             SENDERS_REMOVED => {
                 format!("{} senders lost their rights", decode::<Vec<PublicKey>>(payload)?.len())
             }
+            STAYS_PRIMARY => "no other store is the next primary".to_owned(),
             VIEW_TIMEOUTS => "the ledger's view timeouts changed".to_owned(),
             CHECKPOINT_DURABLE => format!("checkpoint {} is durable", decode::<Seq>(payload)?),
             STATE_FETCHED => format!("the state after block {} is fetched", decode::<Seq>(payload)?),

@@ -30,6 +30,7 @@ fn voting() -> ReplicaStatus {
         needs_state: false,
         installing: false,
         may_serve_read_index: true,
+        pair: None,
     }
 }
 
