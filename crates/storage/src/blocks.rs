@@ -19,6 +19,7 @@ mod salvage;
 mod sealing;
 mod search;
 pub(crate) mod small_file;
+mod survey;
 
 use crate::disk::Disk;
 use crate::frame::{FrameBinding, OVERHEAD, Position};
@@ -43,6 +44,7 @@ pub use mending::{Mended, mend};
 pub use old::{Keeper, OldBlock, Wanted};
 pub use places::remove_places;
 pub(crate) use salvage::{Known, salvage};
+pub(crate) use survey::Survey;
 
 /// When a block file has reached this size, the store begins a new one.
 pub(crate) const FILE_BYTES: usize = 64 * 1024 * 1024;

@@ -3,6 +3,7 @@
 
 mod marks;
 mod replacing;
+mod seal;
 
 use crate::disk::{Disk, RealDisk, replace_file};
 use quorate_ledger::UnknownRules;
@@ -15,6 +16,8 @@ use std::path::{Path, PathBuf};
 
 pub use marks::{RulesMark, newest_known};
 pub use replacing::{check_vacant, folders_set_aside, has_unfinished_restore, set_aside};
+pub(crate) use seal::owner_of;
+pub use seal::{Seal, name_successor, seal, seal_of};
 
 const META: &str = "META.toml";
 const LOCK: &str = "LOCK";

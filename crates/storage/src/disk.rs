@@ -2,6 +2,7 @@
 //! file system.
 
 mod handles;
+mod unchanged;
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -11,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 pub use handles::{Access, OpenFile, SharedDisk};
+pub(crate) use unchanged::Unchanged;
 
 /// A soft limit on how many files a [`RealDisk`] keeps open. While more files are open, it closes
 /// each file after syncing it.

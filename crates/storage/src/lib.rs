@@ -30,6 +30,7 @@
 //! - `raise-proposals`: the proposals to raise the rules. The node's API keeps this file, and this
 //!   crate never reads it.
 //! - `LOST-VOTES`: the epochs in which peers proved that the log lacks votes; see [`lost_votes`].
+//! - `SEALED`: what the directory was before it was sealed; see [`reopen`].
 //! - `*.damaged`: the blocks and the state that a node last set aside because it could not start
 //!   from them. No program reads them.
 //! - `set-aside-*`: former contents of the directory; see [`directory::set_aside`].
@@ -46,6 +47,7 @@ pub mod log;
 pub mod lost_votes;
 pub mod migration;
 pub mod recovery;
+pub mod reopen;
 pub mod simulated;
 mod simulated_disks;
 pub mod state;

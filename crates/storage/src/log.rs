@@ -12,6 +12,7 @@
 
 mod framing;
 mod opening;
+mod reading;
 mod segment;
 
 use crate::disk::Disk;
@@ -21,6 +22,8 @@ use quorate_pbft::Log;
 use quorate_types::{LedgerId, Record};
 use segment::{HEADER_BYTES, Header, name_of, number_of};
 use std::io;
+
+pub(crate) use reading::read;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;

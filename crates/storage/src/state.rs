@@ -11,6 +11,7 @@ pub(crate) mod folder;
 mod manifest;
 mod page_files;
 mod reader;
+mod scratch;
 
 use crate::disk::{Access, SharedDisk, replace_file};
 use crate::index::{self, Index};
@@ -29,6 +30,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub use check::StateCheck;
 pub use folder::is_damage;
 pub use reader::{OpenedState, StateReader, open_state};
+pub use scratch::Scratch;
+pub(crate) use scratch::{Borrowed, ScratchPages};
 
 /// The file in which a replica describes damage that it has found.
 const DAMAGE_MARK: &str = "damage";

@@ -3,6 +3,7 @@
 //! file to a state store.
 
 mod buckets;
+mod loading;
 mod reader;
 mod replacing;
 
