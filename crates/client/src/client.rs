@@ -43,7 +43,7 @@ fn deadline_after(timeout: Duration) -> Instant {
 /// Create a client with [`Client::builder`]. All methods take `&self`, so tasks can share a client.
 #[derive(Clone, Debug)]
 pub struct Client {
-    pool: Arc<Pool>,
+    pub(crate) pool: Arc<Pool>,
     key: Option<Ed25519Signer>,
     session: Arc<Session>,
     submitter: Arc<Submitter>,
@@ -101,7 +101,10 @@ impl Client {
     }
 
     /// Awaits `read`, and fails if it exceeds the timeout set by [`Client::with_timeout`].
-    async fn in_time<T>(&self, read: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
+    pub(crate) async fn in_time<T>(
+        &self,
+        read: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
         let Some(timeout) = self.read_timeout else { return read.await };
         let late = |_| ClientError::Unreachable(format!("there was no answer within {timeout:?}"));
         tokio::time::timeout(timeout, read).await.map_err(late)?

@@ -141,10 +141,7 @@ pub enum ClientError {
     #[error("{0}")]
     NotFound(String),
     /// Too few members answered a linearizable read. The field is the quorum size.
-    #[error(
-        "fewer than {0} members answered, so the read cannot be proven current; the client must know and \
-         reach the gateways of {0} members"
-    )]
+    #[error("{}", not_current(*.0))]
     NotCurrent(usize),
     /// The client tried to prove that a transaction expired, but the ledger's state does not show
     /// that it did.
@@ -172,6 +169,14 @@ impl From<TrustFileError> for ClientError {
             other => Self::Genesis(other.to_string()),
         }
     }
+}
+
+fn not_current(quorum: usize) -> String {
+    let (few, needed) = match quorum {
+        1 => ("too few gateways".to_owned(), "the gateway of the primary".to_owned()),
+        _ => (format!("fewer than {quorum} members"), format!("the gateways of {quorum} members")),
+    };
+    format!("{few} answered, so the read cannot be proven current; the client must know and reach {needed}")
 }
 
 /// The value of the field `what` in [`ClientError::TooLarge`] when the transaction as a whole is
@@ -218,6 +223,7 @@ impl ClientError {
             Self::MayNotRead(why) => Self::MayNotRead(why.clone()),
             Self::TooOld(why) => Self::TooOld(why.clone()),
             Self::NotFound(why) => Self::NotFound(why.clone()),
+            Self::NotCurrent(quorum) => Self::NotCurrent(*quorum),
             Self::Unreachable(why) => Self::Unreachable(why.clone()),
             other => Self::Unreachable(other.to_string()),
         }

@@ -2,6 +2,7 @@
 //! author and time.
 
 mod keys;
+mod predecessor;
 mod topics;
 
 pub use keys::KeyHistory;

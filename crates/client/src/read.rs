@@ -25,9 +25,9 @@ pub use lists::{KeyValue, Listing, TopicEntry};
 pub(crate) use lists::{read_all_keys, read_topic};
 pub use pager::{ListHeights, Pager};
 pub use proven::{Freshness, Guarantee, LocalRead, ProvenRead};
-pub(crate) use proven::{read_keys, read_local};
+pub(crate) use proven::{OTHER_REQUEST, read_keys, read_local};
 pub use proven_entries::ProvenEntries;
 pub use resume::ExpiryGap;
 
 #[cfg(test)]
-pub(crate) use blocks::tests::trust_root;
+pub(crate) use blocks::tests::{pair_root, trust_root};

@@ -6,6 +6,7 @@ It does not check signatures, because Python's standard library has no Ed25519.
 
 import json
 import struct
+import tomllib
 from hashlib import sha256
 from pathlib import Path
 
@@ -192,6 +193,30 @@ def state():
     equal("node", h(tag("quorate/state-node/v1") + left + right), file["node_of_both"])
 
 
-for part in (statements, transactions, results, blocks, view_changes, state):
+def is_quorum(signers, members):
+    """For a ledger with `standby = true` and f = 0."""
+    return 0 in signers if members == 2 else len(set(signers)) > members // 2
+
+
+def pair():
+    file = load("pair.json")
+    genesis = tomllib.loads(file["genesis"])
+    about, theirs = genesis["ledger"], bytes.fromhex(file["canonical_bytes"])
+    start = tag("quorate/genesis/v1") + u32(2) + short(about["name"].encode()) + u64(1_790_000_000_123)
+    start += short(about["app"].encode()) + u16(about["faults"]) + b"\1"
+    equal("start of the genesis", start, theirs[: len(start)].hex())
+    end = u16(genesis["governance"]["approvals"]) + b"\0" + b"\1"
+    equal("end of the genesis", end, theirs[-len(end) :].hex())
+    equal("ledger id", h(theirs), file["ledger"])
+    for vector in file["receipts"]:
+        receipt, members, valid = json.loads(vector["text"]), len(genesis["member"]), True
+        for step in [*receipt.get("handovers", []), receipt]:
+            valid &= is_quorum([one["member"] for one in step["certificate"]["signatures"]], members)
+            if "next_members" in step:
+                members = int.from_bytes(bytes.fromhex(step["next_members"])[10:14], "big")
+        equal(vector["what"], valid, vector["valid"])
+
+
+for part in (statements, transactions, results, blocks, view_changes, state, pair):
     part()
 print("the vectors are what docs/reference/formats.md says")

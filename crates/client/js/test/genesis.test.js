@@ -87,7 +87,7 @@ test("what the program refuses is refused, with the cause", async () => {
     [set("name", "“example”"), /line 2: expected a value/],
     [set("name", '"a\\qb"'), /an escape/],
     [set("name", `"${"é".repeat(33)}"`), /has 66 bytes/],
-    [set("format", 2), /this program reads 1/],
+    [set("format", 3), /this program reads 1 and 2/],
     [set("created", "2024-01-01T00:00:00Z"), /put text, times and durations in quotes/],
     ...["2023-02-29T00:00:00Z", "2024-01-01T00:00:00", "2024-01-01", "2024-01-01T24:00:00Z"].map((time) => [
       set("created", `"${time}"`),

@@ -43,6 +43,7 @@ from .outcome import (
     Superseded,
     Unknown,
 )
+from .predecessor import Predecessor
 from .receipt import Receipt, Verified
 from .registry import Operator, RegisteredClient, Settings
 from .session import Session, SessionError
@@ -149,6 +150,7 @@ __all__ = [
     "Output",
     "PastWrite",
     "PendingWrite",
+    "Predecessor",
     "ProofError",
     "ProvenState",
     "ProvenValue",

@@ -436,7 +436,7 @@ class AsyncClient(Registry):
             submission.next_attempt = min(soonest, now + _MAX_REFUSAL_PAUSE_S)
             return
         attempts = submission.attempts
-        best = min(ready, key=lambda gateway: (attempts[gateway.address], gateway.invalid_answers, gateway.silent))
+        best = min(ready, key=lambda one: (attempts[one.address], one.invalid_answers, one.silent, not one.is_primary))
         submission.attempts[best.address] += 1
         submission.next_attempt = now + submission.delay
         submission.delay = min(2 * submission.delay, _MAX_RETRY_DELAY_S)

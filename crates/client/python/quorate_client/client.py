@@ -24,6 +24,7 @@ from .joining import is_interrupt
 from .keys import Key
 from .lease import Held
 from .outcome import Outcome
+from .predecessor import Predecessor
 from .registry import Operator, RegisteredClient, Settings
 from .session import Session
 from .snapshots import Items, Listing
@@ -183,8 +184,13 @@ class StreamIterator(Iterator[_Found]):
 
     @property
     def is_cut_short(self) -> bool:
-        """For a history: whether it has ended because the gateways have pruned older blocks."""
+        """For a history: whether it has ended because the gateways lack older blocks."""
         return bool(getattr(self._stream, "is_cut_short", False))
+
+    @property
+    def predecessor(self) -> Predecessor | None:
+        """For a history that has ended at the opening of a reopened ledger: the ledger that has the older blocks."""
+        return getattr(self._stream, "predecessor", None)
 
     @property
     def complete_from(self) -> int | None:

@@ -97,6 +97,8 @@ class Gateway:
     silent: bool = False
     # Given gRPC's last error, explains a mistake with TLS if there is one.
     find_mistake: Callable[[str], Awaitable[str | None]] | None = None
+    # Whether the gateway was last seen as the primary of a pair. If so, the client asks it first.
+    is_primary: bool = field(default=False, kw_only=True)
     # From when a write may use this gateway although it is avoided, because all others are too.
     last_resort_from: float = 0.0
     _avoidance: float = MIN_AVOIDANCE_S

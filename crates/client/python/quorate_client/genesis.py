@@ -17,7 +17,8 @@ from .keys import check_public_key, public_key_from_text, public_key_to_text, pu
 from .layout import digest, short, tag, u8, u16, u32, u64
 from .textfile import TextFileError, read_text, text_from
 
-_FORMAT = 1
+# A genesis has the second format if and only if it sets `standby`.
+_FORMAT, _STANDBY_FORMAT = 1, 2
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_MEMBERS, _MAX_NAME_BYTES, _MAX_APP_BYTES = 100, 64, 32
 _MAX_KEYS = {"client": 100_000, "operator": 10_000}
@@ -100,6 +101,8 @@ class Genesis:
     private: bool = False
     registry: Literal["closed", "open", "private"] = "closed"
     app: str = "kv"
+    # Whether an epoch with exactly two members is a pair of a primary and a standby.
+    standby: bool = False
 
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
         """Whether the ledger is certain to still remember at `time_ms` that a transaction executed.
@@ -269,12 +272,24 @@ def _distinct(keys: Iterable[tuple[str, bytes]]) -> None:
         owners[key] = owner
 
 
+def _standby(about: Mapping[str, Any]) -> bool:
+    """Checks the format, and returns the flag that decides it."""
+    found, standby = about["format"], about.get("standby", False)
+    if type(found) is not int or found not in (_FORMAT, _STANDBY_FORMAT):
+        raise GenesisError(f"it has the format {found!r}; this program reads {_FORMAT} and {_STANDBY_FORMAT}")
+    if not isinstance(standby, bool):
+        raise GenesisError("ledger.standby must be true or false")
+    if standby != (found == _STANDBY_FORMAT):
+        raise GenesisError(f"ledger.format must be {_STANDBY_FORMAT} with standby = true, and {_FORMAT} without")
+    return standby
+
+
 def _genesis(file: Mapping[str, Any]) -> Genesis:
+    # The format comes first: a newer one may have keys that this program does not know.
+    standby = _standby(file["ledger"])
     _only(file, ("ledger", "params", "member", "client", "operator", "governance", "registry"), "genesis")
     about = file["ledger"]
-    _only(about, ("name", "created", "format", "app", "faults", "allow-crash-only"), "ledger")
-    if about["format"] != _FORMAT:
-        raise GenesisError(f"it has the format {about['format']}; this program reads {_FORMAT}")
+    _only(about, ("name", "created", "format", "app", "faults", "allow-crash-only", "standby"), "ledger")
     name, app = about["name"].encode(), about["app"].encode()
     if not 1 <= len(name) <= _MAX_NAME_BYTES or not 1 <= len(app) <= _MAX_APP_BYTES or app == b"members":
         raise GenesisError("ledger.name or ledger.app has a wrong length or is reserved")
@@ -286,11 +301,15 @@ def _genesis(file: Mapping[str, Any]) -> Genesis:
     _distinct((f"operator {name.decode()!r}", key) for name, key in operators)
     most = (len(members) - 1) // 3
     faults, crash_only = about.get("faults", most), about.get("allow-crash-only", False)
+    if standby and not crash_only:
+        raise GenesisError("standby needs allow-crash-only, because a pair trusts its primary")
+    if standby and not operators:
+        raise GenesisError("standby needs an operator, because only operators can promote the standby")
     if not 0 <= faults <= most or (faults == 0 and not crash_only):
         why = "a ledger in which none may be faulty needs allow-crash-only = true"
         raise GenesisError(f"{len(members)} members cannot tolerate f={faults}; {why}")
     approvals = file.get("governance", {}).get("approvals", strong_quorum(len(members), most))
-    hashed = tag("quorate/genesis/v1") + u32(_FORMAT) + short(name) + u64(_created(about["created"])) + short(app)
+    hashed = tag("quorate/genesis/v1") + u32(about["format"]) + short(name) + u64(_created(about["created"])) + short(app)
     hashed += u16(faults) + u8(crash_only)
     hashed += b"".join(params[name].to_bytes(width, "big") for name, (_, width) in _PARAMETERS.items())
     hashed += u32(len(members)) + b"".join(short(one.name.encode()) + one.vote + one.transport for one in members)
@@ -299,7 +318,7 @@ def _genesis(file: Mapping[str, Any]) -> Genesis:
     mode = file.get("registry", {"mode": "closed"})["mode"]
     if mode not in _REGISTRY:
         raise GenesisError(f"registry.mode: {mode!r} is not 'closed', 'open' or 'private'")
-    hashed += u16(approvals) + u8(_REGISTRY[mode])
+    hashed += u16(approvals) + u8(_REGISTRY[mode]) + (u8(1) if standby else b"")
     return Genesis(
         name=about["name"],
         ledger=digest(hashed),
@@ -315,4 +334,5 @@ def _genesis(file: Mapping[str, Any]) -> Genesis:
         private=mode == "private",
         registry=mode,
         app=about["app"],
+        standby=standby,
     )

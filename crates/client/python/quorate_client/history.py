@@ -18,6 +18,7 @@ from .errors import ClientError, IncompleteWarning, RemovedError
 from .layout import Reader
 from .lists import PartlyRemovedError, read_places, topic_key
 from .outcome import Committed
+from .predecessor import Predecessor, agreed
 from .state import kv_key
 from .transaction import Append, Appended, Cas, Delete, Done, Expire, Put, PutIfAbsent, operations, outputs
 
@@ -141,7 +142,8 @@ class History:
     """Iterates over past writes with `async for`, newest first.
 
     After an error, it is safe to continue the iteration. `is_cut_short` becomes true if the history
-    ends because the gateways have pruned older blocks.
+    ends because the gateways have pruned older blocks, or because the ledger was reopened. In the
+    second case, `predecessor` names the ledger that has the older blocks.
     """
 
     def __init__(self, client: AsyncClient) -> None:
@@ -151,6 +153,7 @@ class History:
         # first call.
         self._top: int | None = None
         self._is_over = self.is_cut_short = False
+        self.predecessor: Predecessor | None = None
 
     def __aiter__(self) -> History:
         return self
@@ -168,7 +171,9 @@ class History:
         """Ends the history."""
         self._is_over = True
 
-    def _cut_short(self, where: str, why: Exception) -> None:
+    def _cut_short(self, where: str, why: Exception | str) -> None:
+        if (old := self.predecessor) is not None:
+            why = f"this ledger was reopened after block {old.end_height} of ledger {old.ledger.hex()}; ask its archive"
         self._is_over = self.is_cut_short = True
         warnings.warn(f"the history lacks what was written before {where}: {why}", IncompleteWarning, stacklevel=1)
 
@@ -228,6 +233,8 @@ class KeyHistory(History):
             if low == top or (error.first_kept or 0) > top:
                 if not error.is_removed:
                     raise
+                old = await agreed(self._client)
+                self.predecessor = old if old is not None and top <= old.opening_height else None
                 self._cut_short(f"block {top + 1}", error)
                 return False
             first = None if self._took_hint else error.first_kept
@@ -268,9 +275,9 @@ class TopicHistory(History):
     async def _read(self, top: int) -> bool:
         if top <= 0:
             return False
-        low = max(top - self._page, 0)
+        low, inherited = max(top - self._page, 0), asyncio.Event()
         try:
-            places = await read_places(self._client, self._topic, low, top)
+            places = await read_places(self._client, self._topic, low, top, inherited.set)
         except (RemovedError, PartlyRemovedError) as error:
             # The gateways have pruned the entry at `low`, but may still have newer entries. The
             # next attempt reads only the newer half of the page.
@@ -279,6 +286,7 @@ class TopicHistory(History):
                 return True
             if not isinstance(error, RemovedError):
                 raise
+            self.predecessor = await agreed(self._client) if inherited.is_set() else None
             self._cut_short(f"entry {top}", error)
             return False
         entries: dict[int, PastWrite] = {}

@@ -22,6 +22,7 @@ from .errors import ClientError, RemovedError, TooOldError
 from .failures import is_agreed, summary
 from .gateway import Gateway, NoAnswer
 from .layout import LayoutError, Reader, digest, tag, u64
+from .predecessor import named_by
 from .trust import ProofError
 from .wire import message
 
@@ -234,11 +235,14 @@ async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> t
     return await _from_one(reading, ask)
 
 
-async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> list[bytes]:
+async def read_places(
+    reading: Reading, topic: bytes, start: int, end: int, on_inherited: Callable[[], None] = lambda: None
+) -> list[bytes]:
     """For each entry from `start` to `end - 1`, the id of the transaction that appended it.
 
     The ids come from a single gateway, without a proof. Raises `RemovedError` or `PartlyRemovedError`
-    if gateways lack the entry at `start`.
+    if gateways lack the entry at `start`. An entry from before a reopening has no receipt, so a gateway
+    that sends one counts as lacking it, and `on_inherited` is called.
     """
 
     async def ask(gateway: Gateway) -> list[bytes]:
@@ -248,6 +252,11 @@ async def read_places(reading: Reading, topic: bytes, start: int, end: int) -> l
             answer = await _page(reading, gateway, 0, topic_read={"topic": topic, "from": place, "limit": end - place})
             if not answer.topic_entries:
                 raise NoAnswer(f"{gateway.address}: it lacks entry {place}")
+            if not found and (old := await named_by(gateway)) and answer.topic_entries[0].height <= old.end_height:
+                on_inherited()
+                lack = NoAnswer(f"{gateway.address}: entry {place} was appended before the ledger was reopened")
+                lack.code = grpc.StatusCode.NOT_FOUND
+                raise lack
             found += [one.txid for one in answer.topic_entries]
         return found
 

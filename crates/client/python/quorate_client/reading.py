@@ -53,7 +53,13 @@ _RETRY_DELAY_S = 0.05
 _QUORUM_WAIT_S = 2.0
 # The status codes with which a gateway says that it cannot or will not give an answer.
 _REFUSALS = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.UNAUTHENTICATED)
+# What the members of a pair say about themselves in their status.
+_PRIMARY_STATES, _STANDBY_STATES = ("in-step", "alone", "handing-over"), ("following", "primary-away")
 _Found = TypeVar("_Found")
+
+
+class _OnlyStandbyError(ClientError):
+    """The client's only gateway is a standby, which signs no marks."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +73,11 @@ class _Read:
 
 def _now_ms() -> int:
     return int(time.time() * 1_000)
+
+
+def _too_few(quorum: int) -> str:
+    few = "too few gateways" if quorum == 1 else f"fewer than {quorum} members"
+    return f"{few} answered, so the read cannot be proven current"
 
 
 def _check_echo(request: Any, answer: Any) -> None:
@@ -151,7 +162,7 @@ class Reading(metaclass=HidesInternals):
             if gateway.access is not None:
                 gateway.access.clock_ahead = self._clock_ahead
         for gateway in self.gateways:
-            if not gateway.silent:
+            if gateway.address in right:
                 await self._learn(gateway, max(status.epoch for status in ours))
         await self._learn_ledger_time([status.ledger_time_ms for status in ours])
 
@@ -214,16 +225,25 @@ class Reading(metaclass=HidesInternals):
 
     async def _status_of(self, gateway: Gateway) -> Any:
         try:
-            return await gateway.call("GetStatus", message("GetStatusRequest")(), REQUEST_TIMEOUT_S)
+            status = await gateway.call("GetStatus", message("GetStatusRequest")(), REQUEST_TIMEOUT_S)
         except NoAnswer as error:
             return str(error)
+        gateway.is_primary = self._trust.genesis.standby and status.pair.state in _PRIMARY_STATES
+        return status
+
+    async def _knows_only_a_standby(self) -> bool:
+        if len(self.gateways) != 1 or not self._trust.genesis.standby:
+            return False
+        status = await self._status_of(self.gateways[0])
+        return not isinstance(status, str) and status.pair.state in _STANDBY_STATES
 
     def honest_first(self) -> list[Gateway]:
         """The gateways, sorted by the number of their invalid answers.
 
-        Among gateways with the same number, those that do not answer come last.
+        Among gateways with the same number, those that do not answer come last, and a pair's
+        primary comes first.
         """
-        return sorted(self.gateways, key=lambda gateway: (gateway.invalid_answers, gateway.silent))
+        return sorted(self.gateways, key=lambda gateway: (gateway.invalid_answers, gateway.silent, not gateway.is_primary))
 
     async def _first_valid(self, ask: Callable[[Gateway], Awaitable[_Found]], wait: float = 0.0) -> _Found:
         """Asks one gateway, and asks another whenever an answer is slow or invalid.
@@ -384,7 +404,7 @@ class Reading(metaclass=HidesInternals):
 
         The read is linearizable and proven, and submits no transaction. The client first asks a
         quorum of members which block they executed last. It must therefore know and reach a quorum
-        of gateways. Concurrent reads share one round of these questions.
+        of gateways; in a pair, the primary's. Concurrent reads share one round of these questions.
         """
         found = await self._at_read_index(lambda height: self._get(key, height, 0, _BLOCK_WAIT_S))
         return replace(found, guarantee="current")
@@ -393,8 +413,14 @@ class Reading(metaclass=HidesInternals):
         """Calls `read` with a height that includes every write that was acknowledged before this call."""
         waited_for_all = self._wait_for_all
         async with self._with_quorum():
+            height = await self._batcher.height()
+            # The primary's mark is true, but the block's certificate may wait for the standby (P4).
+            while height and self._trust.members.is_pair:
+                with contextlib.suppress(TooOldError):
+                    return await read(height)
+                await asyncio.sleep(_RETRY_DELAY_S)
             try:
-                return await read(await self._batcher.height())
+                return await read(height)
             except TooOldError:
                 if waited_for_all:
                     raise
@@ -422,7 +448,7 @@ class Reading(metaclass=HidesInternals):
     async def _with_quorum(self) -> AsyncIterator[None]:
         """Wraps a read that needs a quorum of answers. Raises `ClientError` if it times out."""
         quorum = self._trust.members.quorum
-        too_few = f"fewer than {quorum} members answered, so the read cannot be proven current"
+        too_few = _too_few(quorum)
         if len(self.gateways) < quorum:
             raise ClientError(f"{too_few}: connect to at least {quorum} endpoints, or read with another guarantee")
         try:
@@ -445,7 +471,10 @@ class Reading(metaclass=HidesInternals):
 
         Returns 0 if the client knows too few gateways to ask a quorum.
         """
-        return await self._current_height() if len(self.gateways) >= self._trust.members.quorum else 0
+        with contextlib.suppress(_OnlyStandbyError):
+            if len(self.gateways) >= self._trust.members.quorum:
+                return await self._current_height()
+        return 0
 
     async def newest(self, key: bytes) -> tuple[int, bytes | None]:
         """Reads `key` from the newest state. Returns that state's height, and the key's leaf.
@@ -489,7 +518,7 @@ class Reading(metaclass=HidesInternals):
                 # different epochs cannot form a quorum, so a new epoch ends this round.
                 while left and self._trust.epoch == epoch:
                     if len(marks) >= quorum:
-                        if not self._wait_for_all:
+                        if not self._wait_for_all or self._trust.members.is_pair:
                             break
                         rest = rest or time.monotonic() + straggler_wait(time.monotonic() - begun)
                     pause = None if rest is None else max(rest - time.monotonic(), 0)
@@ -507,6 +536,9 @@ class Reading(metaclass=HidesInternals):
                 for task in asked:
                     task.cancel()
                 await asyncio.gather(*asked, return_exceptions=True)
+            if self._trust.epoch == epoch and await self._knows_only_a_standby():
+                advice = "connect to the primary too, or read with another guarantee"
+                raise _OnlyStandbyError(f"{_too_few(1)}: {self.gateways[0].address} is a standby; {advice}")
             # This round found no quorum. Some members might still be starting, or entering a new
             # epoch. So pause, and then ask all members again.
             await asyncio.sleep(_RETRY_DELAY_S)
@@ -519,6 +551,8 @@ class Reading(metaclass=HidesInternals):
             return None
         await self._learn(gateway, mark.epoch)
         if self._trust.holds_mark(mark.member, mark.epoch, nonce, mark.executed, mark.signature):
+            for other in self.gateways:
+                other.is_primary = other is gateway and self._trust.members.is_pair
             return mark.member, mark.executed
         # Count the mark as invalid only if it is from the current epoch. The client cannot check a
         # mark from another epoch, which may well be honest.

@@ -73,6 +73,8 @@ class MemberSet:
     after: int
     faults: int
     members: tuple[Member, ...]
+    # The genesis's `standby`. The leaf does not have it, so `Trust` sets it.
+    has_standby: bool = False
 
     @classmethod
     def from_leaf(cls, data: bytes) -> MemberSet:
@@ -88,8 +90,18 @@ class MemberSet:
         return cls(after, faults, tuple(members))
 
     @property
+    def is_pair(self) -> bool:
+        """Whether the first member is a primary that signs alone, and the second its standby."""
+        return self.has_standby and len(self.members) == 2
+
+    @property
     def quorum(self) -> int:
-        return strong_quorum(len(self.members), self.faults)
+        """How many signatures make a quorum. Only those of members that `counts` accepts count."""
+        return 1 if self.is_pair else strong_quorum(len(self.members), self.faults)
+
+    def counts(self, member: int) -> bool:
+        """Whether a signature of the member with this index counts. A standby's does not (P2)."""
+        return 0 <= member < (1 if self.is_pair else len(self.members))
 
     def hash(self, ledger: bytes, epoch: int) -> bytes:
         """The hash of this member set, as it appears in a header's `members_hash`."""
@@ -121,7 +133,7 @@ class Trust:
 
     @classmethod
     def of(cls, genesis: Genesis) -> Trust:
-        return cls(genesis, (MemberSet(0, genesis.faults, genesis.members),))
+        return cls(genesis, (MemberSet(0, genesis.faults, genesis.members, genesis.standby),))
 
     @property
     def ledger(self) -> bytes:
@@ -192,10 +204,12 @@ class Trust:
         valid: list[int] = []
         seen: set[int] = set()
         for member, signature in certificate.signatures[: len(owners.members)]:
-            if member < len(owners.members) and member not in seen:
+            if owners.counts(member) and member not in seen:
                 seen.add(member)
                 if verify_strict(owners.members[member].vote, message, signature):
                     valid.append(member)
+        if not valid and owners.is_pair:
+            raise ProofError(f"it lacks a valid signature of the primary, {owners.members[0].name!r}")
         if len(valid) < owners.quorum:
             raise ProofError(f"it has valid signatures of {len(valid)} members, but needs {owners.quorum}")
         return valid
@@ -206,7 +220,7 @@ class Trust:
         `executed` is that height. The signature must also cover `nonce`. Returns False unless
         `epoch` is the last known epoch.
         """
-        if epoch != self.epoch or member >= len(self.members.members):
+        if epoch != self.epoch or not self.members.counts(member):
             return False
         signed = tag("quorate/read-mark/v1") + self.ledger + u64(epoch) + nonce + u64(executed)
         return verify_strict(self.members.members[member].vote, signed, signature)
@@ -233,7 +247,7 @@ class Trust:
         if of_header != (header.epoch, header.height, header.hash) or not checkpoint or certificate.kind != "checkpoint":
             raise ProofError("a handover's certificate is not for the last checkpoint of its epoch")
         self.signers(certificate)
-        following = MemberSet.from_leaf(handover.next_members)
+        following = replace(MemberSet.from_leaf(handover.next_members), has_standby=self.genesis.standby)
         most = (len(following.members) - 1) // 3
         if not following.members or following.faults > most:
             raise ProofError("a handover's members are too few for their number of faults")

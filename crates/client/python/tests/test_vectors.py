@@ -91,6 +91,24 @@ def test_genesis() -> None:
             Genesis.parse(file["file"].replace(good, bad, 1))
 
 
+def test_pair() -> None:
+    file = vectors("pair.json")
+    genesis = Genesis.parse(file["genesis"])
+    assert genesis.standby and genesis.ledger.hex() == file["ledger"]
+    for change in file["invalid_genesis"]:
+        with pytest.raises(GenesisError, match=change["refusal_names"]):
+            Genesis.parse(file["genesis"].replace(change["replace"], change["with"]))
+    for vector in file["receipts"]:
+        assert holds(Receipt, Trust.of(genesis), vector["text"]) == vector["valid"], vector["what"]
+    handovers, nonce = Receipt.from_json(file["receipts"][-1]["text"]).handovers, bytes.fromhex(file["nonce"])
+    for vector in file["epochs"]:
+        trust = Trust.of(genesis).follow(handovers[: vector["epoch"]])
+        assert trust.members.quorum == vector["quorum"]
+        for mark in vector["marks"]:
+            signed = (mark["member"], vector["epoch"], nonce, mark["executed"], bytes.fromhex(mark["signature"]))
+            assert trust.holds_mark(*signed) == mark["counts"], mark
+
+
 def test_transactions() -> None:
     file = vectors("transactions.json")
     key = Key(bytes.fromhex(file["seed"]))

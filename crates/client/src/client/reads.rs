@@ -62,8 +62,8 @@ impl Client {
     /// transaction for this read.
     ///
     /// The client first asks a quorum of members which block they executed last. It must therefore
-    /// be able to reach a quorum of gateways. If several reads run concurrently on the same client,
-    /// they share one round of these requests.
+    /// be able to reach a quorum of gateways; in a pair, the primary's. If several reads run
+    /// concurrently on the same client, they share one round of these requests.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -124,7 +124,7 @@ impl Client {
     /// Returns the read index (X1): a height whose state includes every write that was acknowledged
     /// before this call.
     pub(super) async fn read_index(&self) -> Result<u64, ClientError> {
-        self.with_quorum(async { Ok(read_index(&self.pool, false).await) }).await
+        self.with_quorum(read_index(&self.pool, false)).await
     }
 
     /// Awaits `read`, which needs answers from a quorum. Fails if the client's timeout elapses

@@ -11,6 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
 use quorate_proof::TrustRoot;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long one gateway may take to answer a read. An answer that can be large may take longer, as
@@ -26,7 +27,7 @@ pub(crate) struct Pool {
     /// The gateways in the order in which the caller gave them.
     pub(crate) gateways: Vec<Gateway>,
     /// The index of the gateway that is asked first.
-    pub(crate) preferred: usize,
+    preferred: AtomicUsize,
     pub(crate) trust: Arc<Trust>,
     pub(crate) clock: Clock,
     /// The response times of local reads, which a gateway answers at once from its own state.
@@ -39,7 +40,7 @@ impl Pool {
     pub(crate) fn new(gateways: Vec<Gateway>, preferred: usize, trust: Trust, clock: Clock) -> Self {
         Self {
             gateways,
-            preferred,
+            preferred: preferred.into(),
             trust: Arc::new(trust),
             clock,
             local_delay: HedgeDelay::default(),
@@ -50,6 +51,28 @@ impl Pool {
     /// Returns the trust root, which holds the genesis and the members of every known epoch.
     pub(crate) fn root(&self) -> Arc<TrustRoot> {
         self.trust.root()
+    }
+
+    /// The index of the gateway that is asked first.
+    pub(crate) fn preferred(&self) -> usize {
+        self.preferred.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn prefer(&self, gateway: usize) {
+        self.preferred.store(gateway, Ordering::Relaxed);
+    }
+
+    /// Whether the members are a primary and a standby (P1).
+    pub(crate) fn is_pair(&self) -> bool {
+        self.root().members().is_pair()
+    }
+
+    /// Whether the client's only gateway says that it is a standby, which signs no marks (P3).
+    pub(crate) async fn knows_only_a_standby(&self) -> bool {
+        let ([only], true) = (&self.gateways[..], self.root().genesis().standby()) else { return false };
+        let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
+        let pair = only.ask(REPORT_TIMEOUT, ask).await.ok().and_then(|status| status.pair);
+        pair.is_some_and(|pair| matches!(&pair.state[..], "following" | "primary-away"))
     }
 
     /// How many members a quorum has.
@@ -69,9 +92,9 @@ impl Pool {
 
     /// All gateways: the preferred one first, and those that sent invalid answers last.
     pub(crate) fn in_order(&self) -> std::vec::IntoIter<&Gateway> {
-        let count = self.gateways.len();
+        let (count, preferred) = (self.gateways.len(), self.preferred());
         let mut gateways: Vec<&Gateway> =
-            (0..count).map(|step| &self.gateways[(self.preferred + step) % count]).collect();
+            (0..count).map(|step| &self.gateways[(preferred + step) % count]).collect();
         gateways.sort_by_key(|gateway| gateway.invalid_answers());
         gateways.into_iter()
     }

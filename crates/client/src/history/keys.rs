@@ -4,11 +4,12 @@
 //! not prove that its list is complete. So the client scans the blocks backwards, starting at the
 //! last write, and finds the writes itself.
 
-use super::{PastWrite, WriteKind};
+use super::{PastWrite, WriteKind, predecessor};
 use crate::client::Client;
 use crate::error::{ClientError, first_kept};
 use crate::read::{Guarantee, VerifiedBlock};
 use futures_util::future::try_join_all;
+use quorate_api::v1;
 use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
 use std::collections::VecDeque;
 
@@ -39,12 +40,24 @@ pub struct KeyHistory {
     walk: Walk,
     found: VecDeque<PastWrite>,
     stale_at: Option<u64>,
+    predecessor: Option<v1::Predecessor>,
 }
 
 impl KeyHistory {
     pub(crate) fn new(client: Client, key: Vec<u8>) -> Self {
         let (run, walk, found) = (FIRST_RUN, Walk::default(), VecDeque::new());
-        Self { client, key, before: None, from: 1, top: None, run, walk, found, stale_at: None }
+        Self {
+            client,
+            key,
+            before: None,
+            from: 1,
+            top: None,
+            run,
+            walk,
+            found,
+            stale_at: None,
+            predecessor: None,
+        }
     }
 
     /// Limits the history to the writes that come before transaction `index` of the block at
@@ -88,8 +101,8 @@ impl KeyHistory {
 
     /// Returns the lowest height that the history covers so far. [`KeyHistory::next`] has returned
     /// every write at this height or above. A finished history may not reach back to block 1. This
-    /// happens if every reachable gateway has pruned the older blocks, or if
-    /// [`KeyHistory::down_to`] excluded them.
+    /// happens if every reachable gateway has pruned the older blocks, if they belong to the
+    /// [`KeyHistory::predecessor`], or if [`KeyHistory::down_to`] excluded them.
     pub fn complete_from(&self) -> u64 {
         let read = self.found.front().map(|next| next.height).or(self.top);
         read.map_or(u64::MAX, |height| height + 1)
@@ -99,6 +112,14 @@ impl KeyHistory {
     /// began. It then begins at this block, which one gateway chose. Call [`KeyHistory::next`] first.
     pub fn stale_at(&self) -> Option<u64> {
         self.stale_at
+    }
+
+    /// The ledger from which this one was reopened, if the history has ended at the opening. The
+    /// older writes can be proven only by that ledger's archive. Nothing proves the answer, but
+    /// f + 1 gateways have given it.
+    pub fn predecessor(&self) -> Option<&v1::Predecessor> {
+        let has_ended = self.found.is_empty() && self.top.is_some_and(|top| top < self.from);
+        self.predecessor.as_ref().filter(|_| has_ended)
     }
 
     /// Finds the highest block that may contain a write to the key.
@@ -140,13 +161,21 @@ impl KeyHistory {
             // the lowest block that one of them claims to have. If that claim is missing or false,
             // halving the range finds the block.
             Err(ClientError::NotFound(why)) if low < top => {
-                self.from = self.from.max(first_kept(&why).unwrap_or(0).min(top + 1));
+                self.lack_blocks_below(first_kept(&why).unwrap_or(0).min(top + 1)).await;
                 self.run = (top - low).div_ceil(2);
             }
-            Err(ClientError::NotFound(_)) => self.from = top + 1,
+            Err(ClientError::NotFound(_)) => self.lack_blocks_below(top + 1).await,
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    async fn lack_blocks_below(&mut self, first: u64) {
+        if first > self.from {
+            let named = predecessor::agreed(&self.client.pool).await;
+            self.predecessor = named.filter(|named| first - 1 <= named.opening_height);
+            self.from = first;
+        }
     }
 }
 

@@ -5,20 +5,21 @@
 //! the entry and its index. Indexes are consecutive, so the client notices if a gateway leaves out
 //! an entry.
 
-use super::{PastWrite, WriteKind};
+use super::{PastWrite, WriteKind, predecessor};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::read::Guarantee;
 use crate::submit::Outcome;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_api::v1;
-use quorate_api::v1::read_local_request::{Query, TopicRead};
+use quorate_api::v1::read_local_request::TopicRead;
 use quorate_proof::VerifiedReceipt;
 use quorate_types::{
     Operation, OperationOutput, StateKey, TopicLeaf, Transaction, TransactionId, TransactionResult,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 /// How many entries the client asks for at once.
@@ -42,12 +43,23 @@ pub struct TopicHistory {
     found: VecDeque<PastWrite>,
     is_over: bool,
     stale_at: Option<u64>,
+    predecessor: Option<v1::Predecessor>,
 }
 
 impl TopicHistory {
     pub(crate) fn new(client: Client, topic: Vec<u8>) -> Self {
         let found = VecDeque::new();
-        Self { client, topic, end: None, before: u64::MAX, page: PAGE, found, is_over: false, stale_at: None }
+        Self {
+            client,
+            topic,
+            end: None,
+            before: u64::MAX,
+            page: PAGE,
+            found,
+            is_over: false,
+            stale_at: None,
+            predecessor: None,
+        }
     }
 
     /// Leaves out the entry at index `entry` and all later ones. To continue where you stopped
@@ -75,15 +87,21 @@ impl TopicHistory {
                 return Ok(None);
             }
             let begin = end.saturating_sub(self.page);
-            match self.entries(begin, end).await {
+            let is_inherited = AtomicBool::new(false);
+            match self.entries(begin, end, &is_inherited).await {
                 Ok(found) => {
                     self.found.extend(found);
                     self.end = Some(begin);
                 }
-                // Every reachable gateway has pruned the oldest entries of the page, but may still
-                // have the rest. Retry with the newer half of the page.
+                // No reachable gateway has the blocks of the page's oldest entries, but they may have
+                // the rest. Retry with the newer half of the page.
                 Err(ClientError::NotFound(_)) if self.page > 1 => self.page = self.page.min(end) / 2,
-                Err(ClientError::NotFound(_)) => self.is_over = true,
+                Err(ClientError::NotFound(_)) => {
+                    if is_inherited.into_inner() {
+                        self.predecessor = predecessor::agreed(&self.client.pool).await;
+                    }
+                    self.is_over = true;
+                }
                 Err(error) => return Err(error),
             }
             self.page = self.page.max(1);
@@ -92,7 +110,7 @@ impl TopicHistory {
 
     /// The index of the last entry that [`TopicHistory::next`] returned. If this index is above 0
     /// when the history ends, no reachable gateway has the older entries. A gateway lacks them if
-    /// it has pruned their blocks or joined the ledger later.
+    /// it has pruned their blocks or joined the ledger later. See also [`TopicHistory::predecessor`].
     pub fn complete_from(&self) -> u64 {
         let unread = self.found.front().and_then(|next| next.entry).map(|next| next + 1);
         unread.or(self.end).unwrap_or(u64::MAX)
@@ -102,6 +120,13 @@ impl TopicHistory {
     /// began. It then begins at this block, which one gateway chose. Call [`TopicHistory::next`] first.
     pub fn stale_at(&self) -> Option<u64> {
         self.stale_at
+    }
+
+    /// The ledger from which this one was reopened, if the history has ended at the opening. The
+    /// older entries' senders can be proven only by that ledger's archive. Nothing proves the answer, but
+    /// f + 1 gateways have given it.
+    pub fn predecessor(&self) -> Option<&v1::Predecessor> {
+        self.predecessor.as_ref()
     }
 
     async fn begin(&mut self) -> Result<u64, ClientError> {
@@ -115,9 +140,14 @@ impl TopicHistory {
     }
 
     /// The entries with the indexes `begin..end`, newest first.
-    async fn entries(&self, begin: u64, end: u64) -> Result<Vec<PastWrite>, ClientError> {
+    async fn entries(
+        &self,
+        begin: u64,
+        end: u64,
+        is_inherited: &AtomicBool,
+    ) -> Result<Vec<PastWrite>, ClientError> {
         for _ in 0..self.client.endpoints().count() {
-            let (endpoint, places) = self.places(begin, end).await?;
+            let (endpoint, places) = self.places(begin, end, is_inherited).await?;
             let outcomes = stream::iter(ids(&places)).map(|id| self.outcome(id));
             let outcomes = outcomes.buffer_unordered(RECEIPTS_AT_ONCE).try_collect().await?;
             if let Some(found) = in_order(begin..end, outcomes, &self.topic) {
@@ -142,13 +172,19 @@ impl TopicHistory {
 
     /// Asks a gateway which transactions appended the entries `begin..end`. Returns the address of
     /// the gateway, and its answer.
-    async fn places(&self, begin: u64, end: u64) -> Result<(String, Vec<v1::TopicEntry>), ClientError> {
+    async fn places(
+        &self,
+        begin: u64,
+        end: u64,
+        is_inherited: &AtomicBool,
+    ) -> Result<(String, Vec<v1::TopicEntry>), ClientError> {
         let (mut places, mut others) = (Vec::<v1::TopicEntry>::new(), self.client.endpoints().count() - 1);
         loop {
             let from = begin + places.len() as u64;
             let limit = u32::try_from(end - from).unwrap_or(u32::MAX);
-            let query = Query::TopicRead(TopicRead { topic: self.topic.clone(), from, limit });
-            let read = self.client.read_local(query).await?;
+            let query = TopicRead { topic: self.topic.clone(), from, limit };
+            let read = predecessor::own_entries(&self.client.pool, query, is_inherited);
+            let read = self.client.in_time(read).await?;
             if read.answer.topic_entries.is_empty() {
                 // The entry exists, so this gateway is behind, has left the ledger, or lies.
                 if others > 0 {

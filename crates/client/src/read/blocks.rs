@@ -71,7 +71,7 @@ impl Drop for Stopwatch<'_> {
 impl Blocks {
     pub(crate) fn new(pool: Arc<Pool>, from: u64) -> Self {
         Self {
-            turn: pool.preferred,
+            turn: pool.preferred(),
             pool,
             proven: VecDeque::new(),
             next: Position { height: from.max(1), parent: None },

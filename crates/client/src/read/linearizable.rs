@@ -91,7 +91,15 @@ impl ReadBatcher {
             return;
         }
         let waited_for_all = self.wait_for_all.load(Ordering::Relaxed);
-        let height = read_index(&self.pool, waited_for_all).await;
+        let height = match read_index(&self.pool, waited_for_all).await {
+            Ok(height) => height,
+            Err(error) => {
+                for read in waiting {
+                    let _ = read.reply.send(Err(error.for_shared_read()));
+                }
+                return;
+            }
+        };
         let reads = group(waiting).into_iter().map(|reads| self.read_group(reads, height, waited_for_all));
         futures_util::future::join_all(reads).await;
     }
@@ -100,9 +108,16 @@ impl ReadBatcher {
         let keys: Vec<Vec<u8>> = reads.iter().flat_map(|read| read.keys.clone()).collect();
         let read = |height| read_keys(&self.pool, Vec::clone(&keys), Freshness { height, max_age: None });
         let mut found = read(height).await;
-        if matches!(found, Err(ClientError::TooOld(_))) && !waited_for_all {
+        let is_too_old = |found: &Answer| matches!(found, Err(ClientError::TooOld(_)));
+        if self.pool.is_pair() {
+            // The primary's mark is true, but the block's certificate may wait for the standby (P4).
+            while height > 0 && is_too_old(&found) {
+                tokio::time::sleep(RETRY_DELAY).await;
+                found = read(height).await;
+            }
+        } else if is_too_old(&found) && !waited_for_all {
             self.wait_for_all.store(true, Ordering::Relaxed);
-            found = read(read_index(&self.pool, true).await).await;
+            found = async { read(read_index(&self.pool, true).await?).await }.await;
         }
         let mut at = 0;
         for Waiting { keys, reply } in reads {
@@ -145,10 +160,16 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 /// quorum has answered. A faulty member could report a height that is far too high. With more
 /// answers than a quorum, the client can discard the highest ones. Once all correct members have
 /// answered, a faulty member can no longer inflate the read index.
-pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> u64 {
+///
+/// # Errors
+/// If the client knows only a standby. Otherwise this function asks until a quorum answers.
+pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> Result<u64, ClientError> {
     loop {
         if let Some(height) = try_read_index(pool, wait_for_all).await {
-            return height;
+            return Ok(height);
+        }
+        if pool.knows_only_a_standby().await {
+            return Err(ClientError::NotCurrent(1));
         }
         // No quorum has answered. Some members might still be starting, or entering a new epoch. So
         // pause, and then ask all members again.
@@ -162,15 +183,20 @@ pub(super) async fn try_read_index(pool: &Pool, wait_for_all: bool) -> Option<u6
     getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
     let mut index = ReadIndex::new(nonce);
     let start = Instant::now();
-    let mut asked: FuturesUnordered<_> =
-        pool.gateways.iter().map(|gateway| ask_mark(pool, gateway, nonce)).collect();
+    let ask = |(at, gateway)| async move { (at, ask_mark(pool, gateway, nonce).await) };
+    let mut asked: FuturesUnordered<_> = pool.gateways.iter().enumerate().map(ask).collect();
     let (mut found, mut timeout) = (None, MARK_TIMEOUT);
-    while let Ok(Some(mark)) = tokio::time::timeout(timeout, asked.next()).await {
+    while let Ok(Some((gateway, mark))) = tokio::time::timeout(timeout, asked.next()).await {
         let Some(mark) = mark else { continue };
         let trust = pool.root();
         index.add(&trust, &mark);
         let had_quorum = found.is_some();
         found = index.height(&trust);
+        if found.is_some() && trust.members().is_pair() {
+            // Only the primary's mark counts (P2). Unlike the standby, it surely has the block.
+            pool.prefer(gateway);
+            break;
+        }
         if found.is_some() && !had_quorum {
             timeout = straggler_wait(start.elapsed());
         }

@@ -15,7 +15,7 @@ use std::time::Duration;
 const BLOCK_WAIT_MS: u32 = 500;
 /// A gateway must echo the request's timestamp, `asked_ms`, in its answer (X4). This is the error
 /// message if the gateway does not.
-pub(super) const OTHER_REQUEST: &str = "it answers another request";
+pub(crate) const OTHER_REQUEST: &str = "it answers another request";
 
 /// How up to date the answer to a read is guaranteed to be (X4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

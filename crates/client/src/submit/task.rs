@@ -94,7 +94,7 @@ impl SubmitTask {
             Route::new(gateway.url.clone(), transactions)
         };
         let routes = pool.gateways.iter().enumerate().map(start_stream).collect();
-        let task = Self::new(routes, pool.preferred, pool.trust.clone());
+        let task = Self::new(routes, pool.preferred(), pool.trust.clone());
         tokio::spawn(task.run(receiver, received));
         commands
     }
@@ -138,6 +138,11 @@ impl SubmitTask {
                 let mut attempts = Attempts::new(transaction, self.first_delay());
                 let first = self.first_gateway();
                 attempts.send_to_another(&mut self.routes, first);
+                // A standby watches nobody, and may be away for long. So in a pair, no transaction
+                // waits for the gateway that it samples.
+                if first != self.preferred && self.trust.root().members().is_pair() {
+                    attempts.send_to_another(&mut self.routes, self.preferred);
+                }
                 self.submissions.entry(id).or_default().push(Submission { attempts, reply });
             }
             Command::GiveUp { id, reply } => {

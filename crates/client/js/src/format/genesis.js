@@ -18,17 +18,22 @@ import { parseToml } from "./toml.js";
 
 /** @type {readonly RegistryMode[]} In the order of their numbers. */
 export const REGISTRY_MODES = ["closed", "open", "private"];
-const FORMAT = 1;
+// A genesis has the second format if and only if it sets `standby`.
+const [FORMAT, STANDBY_FORMAT] = [1, 2];
 const [MAX_NAME_BYTES, MAX_APP_BYTES, MAX_CLIENTS, MAX_OPERATORS] = [64, 32, 100_000, 10_000];
 
 /** A valid genesis. `parseGenesis` makes one. */
 export class Genesis {
   /** @param {Field} file */
   constructor(file) {
+    checkFormat(file);
     const tables = file.fields("ledger", "params", "member", "client", "operator", "governance", "registry");
-    const about = tables.ledger.fields("name", "created", "format", "app", "faults", "allow-crash-only");
-    if (about.format.u32() !== FORMAT)
-      throw about.format.error(`is ${about.format.value}; this program reads ${FORMAT}`);
+    const about = tables.ledger.fields("name", "created", "format", "app", "faults", "allow-crash-only", "standby");
+    /** Whether an epoch with exactly two members is a pair of a primary and a standby. */
+    this.standby = about.standby.or(false).flag();
+    if (about.format.u32() !== (this.standby ? STANDBY_FORMAT : FORMAT)) {
+      throw about.format.error(`must be ${STANDBY_FORMAT} with standby = true, and ${FORMAT} without`);
+    }
     this.name = readName(about.name, 1);
     this.createdMs = readTime(about.created);
     this.app = readName(about.app, 1, MAX_APP_BYTES);
@@ -65,11 +70,18 @@ export class Genesis {
     const text = (/** @type {string} */ name) => short(utf8(name));
     const keys = (/** @type {readonly NamedKey[]} */ list) => list.flatMap(({ name, key }) => [text(name), key]);
     return concatAll([
-      ...[tag("genesis"), u32(FORMAT), text(this.name), u64(this.createdMs), text(this.app)],
+      ...[
+        tag("genesis"),
+        u32(this.standby ? STANDBY_FORMAT : FORMAT),
+        text(this.name),
+        u64(this.createdMs),
+        text(this.app),
+      ],
       ...[u16(this.faults), u8(Number(this.allowCrashOnly)), paramsBytes(this.params)],
       ...[u32(this.members.length), ...this.members.flatMap((one) => [text(one.name), one.vote, one.transport])],
       ...[u32(this.clients.length), ...keys(this.clients), u32(this.operators.length), ...keys(this.operators)],
       ...[u16(this.approvals), u8(REGISTRY_MODES.indexOf(this.registry))],
+      ...(this.standby ? [u8(1)] : []),
     ]);
   }
 
@@ -92,6 +104,18 @@ export class Genesis {
    */
   excludes(validUntilMs, usedAtMs) {
     return this.remembers(validUntilMs, usedAtMs) && validUntilMs < usedAtMs + this.params.evictAfterMs;
+  }
+}
+
+/**
+ * Comes before all other checks: a newer format may have keys that this program does not know.
+ * @param {Field} file
+ */
+function checkFormat({ value }) {
+  const about = value instanceof Map ? value.get("ledger") : null;
+  const format = about instanceof Map ? about.get("format") : null;
+  if (typeof format === "bigint" && format > STANDBY_FORMAT) {
+    throw new LayoutError(`ledger.format is ${format}; this program reads ${FORMAT} and ${STANDBY_FORMAT}`);
   }
 }
 
@@ -152,13 +176,17 @@ function checkDistinct(keys) {
 }
 
 /** @param {Genesis} genesis */
-function check({ app, params, members, faults, allowCrashOnly, clients, operators }) {
+function check({ app, params, members, faults, allowCrashOnly, standby, clients, operators }) {
   checkParams(params);
   if (app === "members") throw new LayoutError('ledger.app is "members", which is a reserved name');
   const twice = members.find(({ name }, at) => members.findIndex((other) => other.name === name) < at);
   if (twice) throw new LayoutError(`two members are named ${quoted(twice.name)}`);
   if (faults > mostFaults(members.length))
     throw new LayoutError(`${members.length} members cannot tolerate ${faults} faults`);
+  if (standby && !allowCrashOnly)
+    throw new LayoutError("standby needs allow-crash-only, because a pair trusts its primary");
+  if (standby && operators.length === 0)
+    throw new LayoutError("standby needs an operator, because only operators can promote the standby");
   if (!faults && !allowCrashOnly)
     throw new LayoutError("a ledger that tolerates no fault needs allow-crash-only = true");
   checkDistinct(

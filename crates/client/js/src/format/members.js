@@ -38,12 +38,31 @@ export class MemberSet {
    * @param {bigint} after The height of the last block before the epoch.
    * @param {number} faults
    * @param {readonly Member[]} members
+   * @param {boolean} [standby] That of the genesis.
    */
-  constructor(after, faults, members) {
+  constructor(after, faults, members, standby = false) {
     this.after = after;
     this.faults = faults;
     this.members = members;
-    this.quorum = strongQuorum(members.length, faults);
+    /** Whether the first member is a primary that signs alone, and the second its standby. */
+    this.isPair = standby && members.length === 2;
+    this.quorum = this.isPair ? 1 : strongQuorum(members.length, faults);
+  }
+
+  /**
+   * These members on the ledger of `genesis`. A leaf does not say whether two members are a pair.
+   * @param {{ standby: boolean }} genesis
+   */
+  on({ standby }) {
+    return new MemberSet(this.after, this.faults, this.members, standby);
+  }
+
+  /**
+   * Whether a signature of the member with this index counts. A standby's does not (P2).
+   * @param {number} member
+   */
+  counts(member) {
+    return this.isPair ? member === 0 : this.members[member] !== undefined;
   }
 
   /** @param {Uint8Array} leaf */

@@ -3,6 +3,7 @@ import { ClientError } from "../errors.js";
 import { equal, hex } from "../format/bytes.js";
 import { Inbox } from "../wire/waiting.js";
 import { TimeUp } from "./hedging.js";
+import { saysPrimary } from "./pair.js";
 
 /** @import { Status } from "../wire/messages.js" */
 /** @import { Core } from "./core.js" */
@@ -83,7 +84,10 @@ export class Clock {
       equal(one.ledgerId, trust.ledger) && Math.abs(offset(one)) <= TOLERANCE_MS;
     for (const gateway of gateways)
       gateway.call("GetStatus", {}, signal).then(
-        (one) => inbox.put(one),
+        (one) => {
+          gateway.isPrimary = trust.genesis.standby && saysPrimary(one);
+          inbox.put(one);
+        },
         () => inbox.put(null),
       );
     try {

@@ -25,6 +25,8 @@ export class Gateway {
   falseAnswers = 0;
   /** Whether the last call went unanswered. If so, the client asks other gateways first. */
   isSilent = false;
+  /** Whether it was last seen as the primary of a pair. If so, the client asks it first. */
+  isPrimary = false;
   /** From which `performance.now()` writes use the gateway again, and from which they do if they have no other. */
   avoidUntil = 0;
   lastResortFrom = 0;

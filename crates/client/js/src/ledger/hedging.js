@@ -18,9 +18,9 @@ const HEDGE_MS = 300;
 /** The reason of a signal whose call has run out of time. */
 export class TimeUp extends ClientError {}
 
-/** The gateways with the fewest false answers first, and among equals the silent ones last. */
+/** The gateways with the fewest false answers first, and among equals a pair's primary first and the silent ones last. */
 export function honestFirst(/** @type {Gateway[]} */ gateways, /** @type {Gateway | undefined} */ prefer = undefined) {
-  const rank = (/** @type {Gateway} */ one) => (one === prefer ? -1 : Number(one.isSilent));
+  const rank = (/** @type {Gateway} */ one) => (one === prefer ? -2 : one.isSilent ? 1 : one.isPrimary ? -1 : 0);
   return gateways.toSorted((a, b) => a.falseAnswers - b.falseAnswers || rank(a) - rank(b));
 }
 

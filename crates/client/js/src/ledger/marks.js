@@ -2,8 +2,9 @@
 import { ClientError, ProofError } from "../errors.js";
 import { randomBytes } from "../format/bytes.js";
 import { Inbox, Scope, Turns, sleep } from "../wire/waiting.js";
-import { summary } from "./failures.js";
+import { isFailure, summary } from "./failures.js";
 import { TimeUp, stragglerWaitMs } from "./hedging.js";
+import { saysStandby } from "./pair.js";
 
 /** @import { Mark } from "../wire/messages.js" */
 /** @import { Core } from "./core.js" */
@@ -64,9 +65,23 @@ export class ReadIndex {
   }
 
   /** @param {string} why */
-  #tooFew(why) {
-    const { quorum } = this.#core.trust.members;
-    return new ClientError(`fewer than ${quorum} members answered, so the read cannot be proven current: ${why}`);
+  #tooFew(why, quorum = this.#core.trust.members.quorum) {
+    const few = quorum === 1 ? "too few gateways" : `fewer than ${quorum} members`;
+    return new ClientError(`${few} answered, so the read cannot be proven current: ${why}`);
+  }
+
+  /**
+   * Throws if the only gateway is a standby, which signs no marks (P3).
+   * @param {AbortSignal} signal
+   */
+  async #refuseLoneStandby(signal) {
+    const { gateways, trust } = this.#core;
+    if (gateways.length !== 1 || !trust.genesis.standby) return;
+    const isStandby = await gateways[0]
+      .call("GetStatus", {}, signal)
+      .then(saysStandby, (error) => (isFailure(error) ? false : Promise.reject(error)));
+    const advice = "connect to the primary too, or read with another guarantee";
+    if (isStandby) throw this.#tooFew(`${gateways[0].address} is a standby; ${advice}`, 1);
   }
 
   /** @param {AbortSignal} signal */
@@ -77,6 +92,7 @@ export class ReadIndex {
       if (height !== undefined) return height;
       if (this.#core.trust.epoch !== epoch) continue;
       if (!this.hasEnoughGateways) throw this.#tooFew("connect to more endpoints, or read with another guarantee");
+      await this.#refuseLoneStandby(signal);
       await sleep(pauseMs, signal);
     }
   }
@@ -95,7 +111,7 @@ export class ReadIndex {
     try {
       // Marks of different epochs form no quorum, so a new epoch ends the round.
       for (let left = asked.length, end = begun + ROUND_MS; left > 0 && this.#core.trust === trust; left--) {
-        if (marks.size >= quorum && !this.waitsForAll) break;
+        if (marks.size >= quorum && (!this.waitsForAll || trust.members.isPair)) break;
         if (marks.size >= quorum) end = Math.min(end, performance.now() + stragglerWaitMs(begun));
         const mark = await inbox.next(end - performance.now(), signal);
         if (mark === undefined) break;
@@ -125,6 +141,7 @@ export class ReadIndex {
         throw new ProofError("the read mark does not have its member's signature", "statement");
       });
       this.#failures.delete(gateway);
+      for (const other of core.gateways) other.isPrimary = other === gateway && core.trust.members.isPair;
       return found;
     } catch (error) {
       const silence = gateway.error("DEADLINE_EXCEEDED", "it is silent");

@@ -23,9 +23,10 @@ import { MAX_ITEMS, asLimit } from "./lists.js";
 export function reportedMembers(core, signal) {
   /** @param {Members} answer */
   function check({ epoch, height, approvals, members, nextMembers, proposals }) {
-    const next = nextMembers.length > 0 ? MemberSet.fromLeaf(nextMembers) : null;
+    const read = (/** @type {Uint8Array} */ leaf) => MemberSet.fromLeaf(leaf).on(core.trust.genesis);
+    const next = nextMembers.length > 0 ? read(nextMembers) : null;
     const pending = proposals.map(({ id, pending }) => ({ id, ...decodeMemberProposal(pending) }));
-    return { epoch, height, approvals, ...MemberSet.fromLeaf(members), next, proposals: pending };
+    return { epoch, height, approvals, ...read(members), next, proposals: pending };
   }
   return core.firstValid((gateway, signal) => core.ask(gateway, "GetMembers", {}, signal, check), signal);
 }

@@ -3,6 +3,7 @@ import { InputError, ProofError, TooOldError } from "../errors.js";
 import { asU64, quoted } from "../format/bytes.js";
 import { ProvenState } from "../proof/state.js";
 import { asDuration } from "./core.js";
+import { sleep } from "../wire/waiting.js";
 
 /** @import { Header } from "../format/header.js" */
 /** @import { ReadLocalResponse } from "../wire/messages.js" */
@@ -20,6 +21,7 @@ import { asDuration } from "./core.js";
 
 // How long a gateway may wait for a block that is new enough.
 const BLOCK_WAIT_MS = 500;
+const RETRY_MS = 50;
 
 /**
  * Returns an answer if it repeats the time of the request. Otherwise it may be a replay (X4).
@@ -78,7 +80,13 @@ export async function currentState(core, keys, signal, atLeast = 0n) {
     try {
       return await proveState(core, keys, { atLeast: index > atLeast ? index : atLeast }, signal);
     } catch (error) {
-      if (isLast || index <= atLeast || !(error instanceof TooOldError)) throw error;
+      if (index <= atLeast || !(error instanceof TooOldError)) throw error;
+      if (core.trust.members.isPair && !signal.aborted) {
+        // The primary's mark is true, but the block's certificate may wait for the standby (P4).
+        await sleep(RETRY_MS, signal);
+        continue;
+      }
+      if (isLast) throw error;
       // No gateway has reached the index, so a member may have overstated its height.
       core.readIndex.waitsForAll = true;
     }

@@ -1,7 +1,7 @@
 // The root of all trust: the genesis, and the members of the later epochs that handovers have proven.
 
 import { ProofError } from "../errors.js";
-import { equal, hex } from "../format/bytes.js";
+import { equal, hex, quoted } from "../format/bytes.js";
 import { u16, u64 } from "../format/layout.js";
 import { MemberSet, mostFaults } from "../format/members.js";
 import { sha256 } from "../format/sha256.js";
@@ -47,7 +47,7 @@ export class Trust {
 
   /** @param {Genesis} genesis */
   static of(genesis) {
-    return new Trust(genesis, [new MemberSet(0n, genesis.faults, genesis.members)], []);
+    return new Trust(genesis, [new MemberSet(0n, genesis.faults, genesis.members, genesis.standby)], []);
   }
 
   /**
@@ -156,6 +156,10 @@ export class Trust {
     }
     const valid = await this.#validSigners(set, certificate);
     if (valid.length >= set.quorum) return [...valid];
+    if (set.isPair) {
+      const lack = `lacks a valid signature of the primary, ${quoted(set.members[0].name)}`;
+      throw new ProofError(`the certificate of block ${height} ${lack}`, "certificate");
+    }
     const count = `${valid.length} member${valid.length === 1 ? "" : "s"}`;
     throw new ProofError(
       `the certificate of block ${height} has valid signatures of ${count}, but needs ${set.quorum}`,
@@ -168,11 +172,12 @@ export class Trust {
    * @param {MemberSet} set
    * @param {Certificate} certificate
    */
-  #validSigners({ members }, { kind, epoch, height, headerHash, signatures }) {
+  #validSigners(set, { kind, epoch, height, headerHash, signatures }) {
+    const { members } = set;
     const message = statementBytes(kind, this.ledger, epoch, u64(height), headerHash);
     const votes = signatures
       .slice(0, members.length)
-      .filter(({ member }, at, all) => members[member] && all.findIndex((vote) => vote.member === member) === at);
+      .filter(({ member }, at, all) => set.counts(member) && all.findIndex((vote) => vote.member === member) === at);
     const name = hex(
       sha256(message, ...votes.flatMap(({ member, signature }) => [u16(member), u16(signature.length), signature])),
     );
@@ -193,7 +198,7 @@ export class Trust {
    */
   async holdsMark({ member, epoch, executed, signature }, nonce) {
     const signer = this.members.members[member];
-    if (epoch !== this.epoch || !signer) return false;
+    if (epoch !== this.epoch || !this.members.counts(member)) return false;
     return verifyStrict(signer.vote, statementBytes("read-mark", this.ledger, epoch, nonce, u64(executed)), signature);
   }
 
@@ -216,7 +221,7 @@ export class Trust {
           cause,
         });
       }
-      trust = new Trust(this.genesis, [...trust.sets, handover.next], [...trust.handovers, handover]);
+      trust = new Trust(this.genesis, [...trust.sets, handover.next.on(this.genesis)], [...trust.handovers, handover]);
     }
     return trust;
   }

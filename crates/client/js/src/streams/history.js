@@ -8,6 +8,7 @@ import { checkedBlock, newestHeight, provenHeader } from "../ledger/blocks.js";
 import { proveState } from "../ledger/state.js";
 import { checkHash } from "./feed.js";
 import { Loops } from "./loop.js";
+import { agreedPredecessor } from "./predecessor.js";
 import { Walk, stepsOf } from "./walk.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -53,11 +54,14 @@ export function newestLeaf(core, stateKey, signal) {
 /** The proven writes of a key. Read it with `for await`. A new loop goes on where the last one ended or failed. */
 export class KeyHistory {
   /**
-   * Why the last loop ended: the search has reached the first block, or `downTo`; the loop has read `maxBlocks`; or
-   * the gateways have pruned the next block. Null during a loop, and after `break` or an error.
-   * @type {"complete" | "downTo" | "maxBlocks" | "pruned" | null}
+   * Why the last loop ended: the search has reached the first block, or `downTo`; the loop has read `maxBlocks`; the
+   * gateways have pruned the next block; or the search has reached the opening of a reopened ledger. Null during a
+   * loop, and after `break` or an error.
+   * @type {"complete" | "downTo" | "maxBlocks" | "pruned" | "reopened" | null}
    */
   ended = null;
+  /** @type {import("../wire/messages.js").Predecessor | null} After `reopened`: the ledger with the older blocks. */
+  predecessor = null;
   #core;
   #key;
   #before;
@@ -116,7 +120,9 @@ export class KeyHistory {
       this.ended = this.#top < 1n ? "complete" : this.#top < this.#downTo ? "downTo" : "maxBlocks";
     } catch (error) {
       if (!(error instanceof RemovedError)) throw error;
-      this.ended = "pruned";
+      const named = await agreedPredecessor(this.#core, signal);
+      this.predecessor = named && this.#top <= named.openingHeight ? named : null;
+      this.ended = this.predecessor ? "reopened" : "pruned";
     }
   }
 

@@ -12,6 +12,7 @@ import { askLocal } from "../ledger/state.js";
 import { committedOperations } from "./effects.js";
 import { DOWNLOAD_LIMIT_MS, callsAtOnce, newestLeaf } from "./history.js";
 import { Loops } from "./loop.js";
+import { agreedPredecessor } from "./predecessor.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Core } from "../ledger/core.js" */
@@ -37,11 +38,13 @@ const RECEIPT_WAIT_MS = 2_000;
 /** Read it with `for await`. A new loop goes on where the last one ended or failed. */
 export class TopicHistory {
   /**
-   * Why the last loop ended: it has reached the first entry, or the gateways have pruned the block of the next one.
-   * Null during a loop, and after `break` or an error.
-   * @type {"complete" | "pruned" | null}
+   * Why the last loop ended: it has reached the first entry; the gateways have pruned the block of the next one; or
+   * that entry is from before the ledger was reopened. Null during a loop, and after `break` or an error.
+   * @type {"complete" | "pruned" | "reopened" | null}
    */
   ended = null;
+  /** @type {import("../wire/messages.js").Predecessor | null} After `reopened`: the ledger with the older blocks. */
+  predecessor = null;
   /** @type {bigint | null} The index of the oldest entry that the client has read. Null until it has begun. */
   #top = null;
   #core;
@@ -49,6 +52,8 @@ export class TopicHistory {
   #before;
   #loops;
   #height = 0n;
+  /** Whether a gateway says that the page begins with an entry from before a reopening. */
+  #isInherited = false;
   /** @type {PastEntry[]} */
   #ready = [];
 
@@ -89,7 +94,10 @@ export class TopicHistory {
         if (count > 1n && error instanceof PartlyRemovedError) page = count / 2n;
         else if (!(error instanceof PartlyRemovedError)) throw error;
         else if (!(error.cause instanceof RemovedError)) throw error.cause;
-        else return void (this.ended = "pruned");
+        else {
+          this.predecessor = this.#isInherited ? await agreedPredecessor(this.#core, signal) : null;
+          return void (this.ended = this.predecessor ? "reopened" : "pruned");
+        }
       }
     }
     this.ended = "complete";
@@ -111,6 +119,7 @@ export class TopicHistory {
   async #read(from, count, signal) {
     const core = this.#core;
     let isLacking = false;
+    this.#isInherited = false;
     /** @param {Gateway} gateway @param {AbortSignal} signal */
     const ask = (gateway, signal) =>
       this.#entries(gateway, from, count, signal).catch((error) => {
@@ -145,6 +154,7 @@ export class TopicHistory {
       const page = await caughtUp(gateway, this.#height, signal, read);
       const listed = page.topicEntries.slice(0, limit);
       if (listed.length === 0) throw gateway.error("NOT_FOUND", `it lacks entry ${first}`);
+      if (found.length === 0) await this.#checkOwn(gateway, first, listed[0].height, signal);
       const txids = [...new Map(listed.map(({ txid }) => [hex(txid), txid])).values()];
       /** @type {PastEntry[]} */
       const proven = [];
@@ -161,6 +171,20 @@ export class TopicHistory {
       });
     }
     return found;
+  }
+
+  /**
+   * An entry from before a reopening has no receipt, so a gateway that sends one counts as lacking it.
+   * @param {Gateway} gateway
+   * @param {bigint} place
+   * @param {bigint} height
+   * @param {AbortSignal} signal
+   */
+  async #checkOwn(gateway, place, height, signal) {
+    const { predecessor } = await gateway.call("GetStatus", {}, signal);
+    if (!predecessor || height > predecessor.endHeight) return;
+    this.#isInherited = true;
+    throw gateway.error("NOT_FOUND", `entry ${place} was appended before the ledger was reopened`);
   }
 
   /**

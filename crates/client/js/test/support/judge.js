@@ -41,6 +41,27 @@ async function genesis(sdk, file, expect) {
   await expect("the hash of the members", () => sdk.Trust.of(parsed).members.hash(parsed.id, 0n), file.members_hash);
 }
 
+async function pair(sdk, file, expect) {
+  const parsed = await sdk.parseGenesis(file.genesis);
+  await expect("the canonical bytes", () => parsed.canonicalBytes(), file.canonical_bytes);
+  await expect("the ledger id", () => parsed.id, file.ledger);
+  for (const change of file.invalid_genesis) {
+    const isNamed = (error) => error instanceof sdk.GenesisError && error.message.includes(change.refusal_names);
+    const refusal = () => sdk.parseGenesis(file.genesis.replace(change.replace, change.with)).catch(isNamed);
+    await expect(change.what, refusal, true);
+  }
+  await proofs(sdk, { ...file, changes: [] }, expect, ["receipt", "receipts"]);
+  const { handovers } = sdk.readProof(file.receipts.at(-1).text);
+  for (const { epoch, quorum, marks } of file.epochs) {
+    const trust = await sdk.Trust.of(parsed).follow(handovers.slice(0, epoch));
+    await expect(`the quorum of epoch ${epoch}`, () => trust.members.quorum, quorum);
+    for (const { member, executed, signature, counts } of marks) {
+      const mark = { member, epoch: BigInt(epoch), executed: BigInt(executed), signature: sdk.fromHex(signature) };
+      await expect(`mark ${member} of epoch ${epoch}`, () => trust.holdsMark(mark, sdk.fromHex(file.nonce)), counts);
+    }
+  }
+}
+
 async function transactions({ op, fromHex, ...sdk }, file, expect) {
   const all = [
     ...[op.put("k", "value"), op.delete("k"), op.get("k"), op.cas("k", "old", "value"), op.cas("k", null, "value")],
@@ -187,6 +208,7 @@ const JUDGES = {
   "expiries.json": (sdk, file, expect) => proofs(sdk, file, expect, ["expiry", "expiries"]),
   "genesis.json": genesis,
   "merkle.json": merkle,
+  "pair.json": pair,
   "receipts.json": (sdk, file, expect) => proofs(sdk, file, expect, ["receipt", "receipts"]),
   "results.json": results,
   "signatures.json": signatures,

@@ -2,6 +2,7 @@
 
 mod gaps;
 mod links;
+mod pair;
 
 use super::*;
 use crate::gateways::{Clock, Credentials, Gateway, Trust};
@@ -26,6 +27,14 @@ pub(crate) fn trust_root() -> TrustRoot {
     let members = (0..4).map(seat).collect();
     let genesis = Genesis { registry: RegistryMode::Open, ..Genesis::new("watched", LedgerTime(1), members) };
     TrustRoot::from_genesis(genesis).expect("a legal genesis")
+}
+
+pub(crate) fn pair_root() -> TrustRoot {
+    let mut genesis = trust_root().genesis().clone();
+    genesis.members.truncate(2);
+    let operators = vec![quorate_types::NamedKey { name: "op".to_owned(), key: member(8).public_key() }];
+    let genesis = Genesis { faults: 0, allow_crash_only: true, operators, approvals: 1, ..genesis };
+    TrustRoot::from_genesis(genesis.with_standby(true)).expect("a legal genesis")
 }
 
 /// Builds a chain that starts at height 1. Each block has one transaction and is signed by three

@@ -91,3 +91,14 @@ async fn during_an_outage_the_client_pauses_between_attempts() {
     assert!(attempts.waiting.is_empty());
     assert_eq!(attempts.next, task.routes[0].avoid_until);
 }
+
+/// The standby may be away for days, and no write may wait for it.
+#[tokio::test]
+async fn p3_a_sample_in_a_pair_also_goes_to_the_preferred_gateway() {
+    let (routes, mut waiting) = routes(2);
+    let mut task = SubmitTask::new(routes, 0, Arc::new(Trust::new(crate::read::pair_root())));
+    task.submitted = SAMPLING_RATIO - 1;
+    let (id, transaction) = (TransactionId([1; 32]), attempts().transaction);
+    task.on_command(Command::Submit { id, transaction, reply: oneshot::channel().0 });
+    assert!(waiting.iter_mut().all(|route| route.try_recv().is_ok()));
+}

@@ -4,6 +4,7 @@
 
 #[path = "../../../tests/kept/mod.rs"]
 mod kept;
+mod pair;
 
 use super::{certify, handover, header, keys, last, receipt};
 use crate::expiry::{Expiry, tests::expiry};

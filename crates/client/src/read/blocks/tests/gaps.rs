@@ -77,9 +77,17 @@ impl Mock {
 }
 
 async fn respond(State(mock): State<Mock>, request: Request) -> Response {
+    respond_with(request, |method, request| mock.answer(method, request)).await
+}
+
+/// Answers a gRPC call with the messages that `answer` makes of its method and its request.
+pub(super) async fn respond_with(
+    request: Request,
+    answer: impl FnOnce(&str, Bytes) -> Result<Vec<Vec<u8>>, Status>,
+) -> Response {
     let method = request.uri().path().rsplit('/').next().unwrap().to_owned();
     let request = request.into_body().collect().await.unwrap().to_bytes().slice(5..);
-    let (data, status) = match mock.answer(&method, request) {
+    let (data, status) = match answer(&method, request) {
         Ok(messages) => (messages.concat(), Status::ok("")),
         Err(status) => (Vec::new(), status),
     };
