@@ -26,7 +26,7 @@ pub(crate) fn genesis_leaves(genesis: &Genesis) -> Changes {
 }
 
 /// The leaf with the members of epoch 0.
-fn genesis_leaf(genesis: &Genesis) -> (Vec<u8>, Option<Arc<[u8]>>) {
+pub(crate) fn genesis_leaf(genesis: &Genesis) -> (Vec<u8>, Option<Arc<[u8]>>) {
     let set = MemberSet::of_genesis(genesis);
     (StateKey::MemberSet(Epoch::ZERO).to_bytes(), Some(Arc::from(set.to_bytes())))
 }

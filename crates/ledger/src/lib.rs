@@ -9,6 +9,7 @@
 //! - [`tree`] implements the data structure that holds the state. The state lives on disk, with a
 //!   cache in memory.
 //! - [`transfer`] splits a state into parts that another replica can reassemble.
+//! - [`reopen`] derives a new ledger from the last state of an old one.
 //!
 //! [`tree`], [`transfer`] and [`store`] come from the crate `quorate-state`.
 //!
@@ -38,6 +39,7 @@ pub mod machine;
 pub mod namespace;
 pub mod panics;
 mod program;
+pub mod reopen;
 mod sessions;
 mod snapshot;
 pub mod state;

@@ -4,6 +4,7 @@
 mod marks;
 mod replacing;
 mod seal;
+pub(crate) mod unfinished;
 
 use crate::disk::{Disk, RealDisk, replace_file};
 use quorate_ledger::UnknownRules;
@@ -18,6 +19,7 @@ pub use marks::{RulesMark, newest_known};
 pub use replacing::{check_vacant, folders_set_aside, has_unfinished_restore, set_aside};
 pub(crate) use seal::owner_of;
 pub use seal::{Seal, name_successor, seal, seal_of};
+pub use unfinished::has_unfinished_opening;
 
 const META: &str = "META.toml";
 const LOCK: &str = "LOCK";
@@ -227,6 +229,11 @@ pub(crate) fn has_state_store(path: &Path) -> bool {
     meta.is_some_and(|meta: Meta| meta.format >= limits::PAGED_STORE_FORMAT)
 }
 
+/// Whether the sealing of the data directory at `path` has at least begun (O1).
+pub fn is_sealed(path: &Path) -> bool {
+    path.join("SEALED").symlink_metadata().is_ok()
+}
+
 /// Whether a node runs in the data directory at `path`: see [`DataDirectory::show_running`].
 pub fn has_running_node(path: &Path) -> bool {
     File::open(path.join("wal")).is_ok_and(|log| matches!(log.try_lock(), Err(TryLockError::WouldBlock)))
@@ -329,6 +336,7 @@ impl DataDirectory {
         };
         let store = meta.store.parse().map_err(damaged)?;
         Self::check_folders(path)?;
+        unfinished::remove_mark(path).map_err(io)?;
         Ok(Self { path: path.to_owned(), meta, store, _lock: lock })
     }
 

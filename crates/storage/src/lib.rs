@@ -27,6 +27,8 @@
 //!   the state and lists its files.
 //! - `state.redb`: a redb database that holds the state and the index. Backups have this file
 //!   instead of `state`. So do older data directories, until their [`migration`].
+//! - `reopened.redb`: on a reopened ledger, its predecessor and the topic entries from there.
+//! - `wal/opening`: marks a directory that [`opening`] has not finished.
 //! - `raise-proposals`: the proposals to raise the rules. The node's API keeps this file, and this
 //!   crate never reads it.
 //! - `LOST-VOTES`: the epochs in which peers proved that the log lacks votes; see [`lost_votes`].
@@ -46,8 +48,10 @@ pub mod index;
 pub mod log;
 pub mod lost_votes;
 pub mod migration;
+pub mod opening;
 pub mod recovery;
 pub mod reopen;
+pub mod reopened;
 pub mod simulated;
 mod simulated_disks;
 pub mod state;

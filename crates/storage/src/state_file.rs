@@ -86,7 +86,7 @@ from_redb!(
 );
 
 /// Calls `read` and turns panics into errors, since redb panics on some damaged pages.
-fn caught<T>(read: impl FnOnce() -> Result<T, StateError>) -> Result<T, StateError> {
+pub(crate) fn caught<T>(read: impl FnOnce() -> Result<T, StateError>) -> Result<T, StateError> {
     let damaged = || StateError(redb::Error::Corrupted("a page is damaged".to_owned()));
     panics::catch(read).unwrap_or_else(|_| Err(damaged()))
 }

@@ -3,10 +3,13 @@
 //! prove that it belongs to the part. A replica fetches the slices of a part from left to right.
 
 use super::PartLeaves;
+use crate::tree::{Tree, damaged};
 use quorate_crypto::sha256;
 use quorate_crypto::sparse::parts::subtree_hash;
 use quorate_crypto::sparse::{bit, key_hash, node_hash};
 use quorate_types::{Digest, StateSlice};
+use std::io;
+use std::ops::Range;
 
 /// The lowest key hash that begins with `bits`.
 fn with_prefix(bits: impl Iterator<Item = bool>) -> Digest {
@@ -31,8 +34,29 @@ pub fn begins_at(depth: usize, from: &Digest) -> bool {
 /// The key hash where the next slice begins, or `None` if `slice` is the last slice of its part.
 /// `depth` is the depth of the part in the tree.
 pub(super) fn cursor_after(depth: usize, slice: &StateSlice) -> Option<Digest> {
-    let last_left = (depth..depth + slice.siblings.len()).rfind(|at| !bit(&slice.from, *at))?;
-    Some(with_prefix((0..last_left).map(|at| bit(&slice.from, at)).chain([true])))
+    next_within(depth..depth + slice.siblings.len(), &slice.from)
+}
+
+/// The lowest key hash after the subtree at `depths.end` that begins at `from`, unless that hash lies
+/// outside the enclosing subtree at `depths.start`.
+fn next_within(mut depths: Range<usize>, from: &Digest) -> Option<Digest> {
+    let last_left = depths.rfind(|at| !bit(from, *at))?;
+    Some(with_prefix((0..last_left).map(|at| bit(from, at)).chain([true])))
+}
+
+/// All leaves of `tree` in the order of their key hashes, in slices of at most `max_bytes` or of one
+/// leaf. Unlike a listing in the order of keys, this reads each row once. Ends after an error.
+pub fn in_hash_order(tree: &Tree, max_bytes: usize) -> impl Iterator<Item = io::Result<PartLeaves>> {
+    let mut cursor = Some(Digest::ZERO);
+    std::iter::from_fn(move || {
+        let from = cursor.take()?;
+        Some(tree.slice(0, &from, max_bytes).and_then(|slice| {
+            let (siblings, leaves) =
+                slice.ok_or_else(|| damaged("a subtree has a wrong number of leaves"))?;
+            cursor = next_within(0..siblings.len(), &from);
+            Ok(leaves)
+        }))
+    })
 }
 
 fn hashed(leaves: &PartLeaves) -> Vec<(Digest, Digest)> {

@@ -8,6 +8,7 @@ use crate::disk::RealDisk;
 use crate::handovers::Handovers;
 use crate::log::SegmentedLog;
 use crate::migration::fill_state_file;
+use crate::reopened;
 use crate::state::{OpenedState, open_state};
 use crate::state_file::StateFile;
 use quorate_ledger::StateProof;
@@ -56,6 +57,7 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
         at(&to, fill_state_file(&StateFile::open(&to)?, &state, &source, ledger))?;
     }
     copy_handovers(&backup.join("handovers"), &data.join("handovers"), ledger)?;
+    at(backup, reopened::carry(backup, data, ledger))?;
     let newest = at(&blocks, newest_certificate(&source, ledger))?;
     let (epoch, proof) = log_begin(checkpoint, newest.as_ref(), &data.join("handovers"), ledger)?;
     let newest = newest.map_or(Seq::ZERO, |newest| newest.height);

@@ -2,8 +2,9 @@
 //! same time.
 
 use super::base::read_base;
+use super::old::unless_damaged;
 use super::reader::FrameReader;
-use super::{Entry, name_of, number_of, oldest_kept};
+use super::{Entry, name_of, number_of, numbers_on, oldest_kept};
 use crate::disk::Disk;
 use quorate_types::{BlockCertificate, LedgerId, Seq};
 use std::io;
@@ -91,6 +92,31 @@ pub fn read_entries<D: Disk>(
         }
     }
     Ok(Tail { torn: 0 })
+}
+
+/// Like [`read_entries`], but skips the rest of a damaged file, and goes on with the next one. So
+/// the entries need not follow each other.
+///
+/// # Errors
+/// If the disk or `see` fails.
+pub(crate) fn read_surviving<D: Disk>(
+    disk: &D,
+    ledger: LedgerId,
+    mut see: impl FnMut(Entry, u64) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut read = 0;
+    for file in numbers_on(disk)? {
+        let Some(mut reader) = unless_damaged(FrameReader::new(disk, ledger, file, 0).map(Some))? else {
+            continue;
+        };
+        while let Some(frame) = unless_damaged(reader.next(disk))? {
+            read += frame.bytes.len() as u64;
+            if let Ok(entry) = quorate_codec::decode(frame.payload) {
+                see(entry, read)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The height of the newest block, or zero if there is none. Reads only the last files.

@@ -10,7 +10,7 @@ use super::{
     DataDirectory, DirectoryError, Identity, LOCK, META, STATE_FOLDER, create_folder, has_running_node,
     sync_folder,
 };
-use crate::state_file;
+use crate::{reopened, state_file};
 use quorate_types::StoreId;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,8 @@ const DRAFT: &str = "restore.unfinished";
 /// How the name of a folder with former contents begins. A number follows.
 const ASIDE: &str = "set-aside-";
 /// What a node keeps in its data directory. Other files, such as `lost+found`, are left alone. The
-/// log comes last, because no new directory is made in a place that still has one.
+/// log comes last, because no new directory is made in a place that still has one. `reopened.redb`
+/// stays, because it serves the next directory as well, and no peer would supply it.
 const CONTENTS: [&str; 8] =
     [META, "blocks", STATE_FOLDER, state_file::NAME, "state.redb.damaged", "handovers", "transfer", "wal"];
 
@@ -137,6 +138,7 @@ impl DataDirectory {
         let draft = path.join(DRAFT);
         let made = Self::make(&draft, node, identity, true).map_err(E::from).and_then(|store| {
             let filled = fill(&draft)?;
+            move_files(&[reopened::NAME], &draft, path).map_err(io)?;
             move_files(&CONTENTS[1..], &draft, path).map_err(io)?;
             move_files(&[META], &draft, path).map_err(io)?;
             Ok((store, filled))
