@@ -402,11 +402,14 @@ fn hash(text: &str) -> Option<LedgerId> {
     (text.len() == 64).then(|| text.parse().ok()).flatten()
 }
 
-/// Reads a node's configuration file. Environment variables override its values.
+/// Reads a node's configuration file. Environment variables override its values, and a sealed data
+/// directory overrides its addresses.
 pub(crate) fn load_config(file: &NodeFile) -> Result<FileConfig> {
     let path = file.config.clone().unwrap_or_else(|| file.dir.join("quorate.toml"));
     let environment = environment().map_err(NodeError::from)?;
-    Ok(FileConfig::load(&path, environment.into_iter()).map_err(NodeError::from)?)
+    let mut config = FileConfig::load(&path, environment.into_iter()).map_err(NodeError::from)?;
+    config.leave_addresses_if_sealed();
+    Ok(config)
 }
 
 /// Reads and checks a genesis file.

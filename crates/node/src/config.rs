@@ -261,6 +261,15 @@ pub enum ConfigError {
 }
 
 impl FileConfig {
+    /// O1: if the data directory is sealed, gives up the configured addresses. The new ledger's node may
+    /// need them, and a client that still used them would read stale values.
+    pub fn leave_addresses_if_sealed(&mut self) {
+        if quorate_storage::directory::is_sealed(&self.node.dir) {
+            self.api.listen = SocketAddr::from(([127, 0, 0, 1], 7239));
+            self.peer.listen = SocketAddr::from(([127, 0, 0, 1], 0));
+        }
+    }
+
     /// Returns the paths of the certificate and the key with which this node authenticates to
     /// gateways.
     pub fn shown_certificate(&self) -> Option<(&PathBuf, &PathBuf)> {

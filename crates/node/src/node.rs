@@ -22,7 +22,7 @@ use crate::startup::{epochs, peer_names};
 use quorate_codec::Caps;
 use quorate_ledger::SharedState;
 use quorate_network::{Addresses, Network};
-use quorate_storage::directory::store_at;
+use quorate_storage::directory::{is_sealed, store_at};
 use quorate_types::{Seat, limits};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -197,7 +197,7 @@ async fn outside(
 ) -> Result<bool, NodeError> {
     let Some(trust) = epochs::newest_stored(config, keys)? else { return Ok(false) };
     let store = store_at(&config.node.dir)?;
-    if was_member || !store.must_be_named {
+    if was_member || !store.must_be_named || is_sealed(&config.node.dir) {
         return epochs::catch_up(config, &trust, false).await;
     }
     let failed = |error| NodeError::Listen(config.api.listen, error);

@@ -25,6 +25,7 @@ pub(crate) mod execution;
 pub(crate) mod fair_queue;
 pub(crate) mod history;
 pub(crate) mod inbound;
+pub(crate) mod inherited;
 pub(crate) mod inputs;
 pub(crate) mod log_thread;
 pub(crate) mod marks;

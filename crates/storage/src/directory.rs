@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 pub use marks::{RulesMark, newest_known};
 pub use replacing::{check_vacant, folders_set_aside, has_unfinished_restore, set_aside};
 pub(crate) use seal::owner_of;
-pub use seal::{Seal, name_successor, seal, seal_of};
+pub use seal::{Seal, is_sealed, name_successor, seal, seal_of};
 pub use unfinished::has_unfinished_opening;
 
 const META: &str = "META.toml";
@@ -227,11 +227,6 @@ pub fn store_at(path: &Path) -> Result<StoreAt, DirectoryError> {
 pub(crate) fn has_state_store(path: &Path) -> bool {
     let meta = std::fs::read_to_string(path.join(META)).ok().and_then(|text| toml::from_str(&text).ok());
     meta.is_some_and(|meta: Meta| meta.format >= limits::PAGED_STORE_FORMAT)
-}
-
-/// Whether the sealing of the data directory at `path` has at least begun (O1).
-pub fn is_sealed(path: &Path) -> bool {
-    path.join("SEALED").symlink_metadata().is_ok()
 }
 
 /// Whether a node runs in the data directory at `path`: see [`DataDirectory::show_running`].

@@ -9,6 +9,7 @@ mod key;
 mod member;
 mod node;
 mod proposal;
+mod reopened_stores;
 mod rules;
 mod status;
 mod tls;

@@ -178,17 +178,30 @@ impl Subscription {
 /// has.
 fn lacks(shared: &Shared, height: Seq) -> String {
     let first = with_blocks(shared, |blocks| Ok(blocks.first()));
+    if let (Some(opening), Ok(first)) = (shared.opening().filter(|opening| height < *opening), &first) {
+        return format!(
+            "ask an archive of the old ledger for block {height}: this node's ledger was reopened at block \
+             {opening}, and it has the blocks from {first} on"
+        );
+    }
     let first = first.map_or_else(|_| String::new(), |first| format!("; it has the blocks from {first} on"));
     format!("this node has removed block {height}, or joined later: ask another node{first}")
 }
 
 /// The block at `height`, if this node has it. Includes the block's certificate, if there is one.
 fn stored(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<v1::Block>, Status> {
-    let Some(stored) = with_blocks(shared, |blocks| blocks.block(height))? else { return Ok(None) };
+    let (header, batch, results) = match with_blocks(shared, |blocks| blocks.block(height))? {
+        Some(stored) => (Some(stored.block.header), stored.block.batch, stored.results),
+        // An opening has no transactions, so its header is all of it (O5).
+        None if shared.opening() == Some(height) => {
+            (with_blocks(shared, |blocks| blocks.header(height))?, None, Vec::new())
+        }
+        None => return Ok(None),
+    };
+    let Some(header) = &header else { return Ok(None) };
     let certificate = with_blocks(shared, |blocks| blocks.certificate(height))?;
-    let header = &stored.block.header;
-    let transactions = stored.block.batch.iter().flat_map(|batch| &batch.transactions);
-    let txs = transactions.zip(stored.results).map(|(signed, result)| {
+    let transactions = batch.iter().flat_map(|batch| &batch.transactions);
+    let txs = transactions.zip(results).map(|(signed, result)| {
         let result = if without_outputs { without_output(result) } else { result };
         v1::BlockTransaction {
             tx: Some(transaction_to(signed)),

@@ -17,6 +17,9 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The services that a health check can name. The empty name stands for the whole server.
 const KNOWN_SERVICES: [&str; 2] = ["", "quorate.v1.Ledger"];
 
+/// Why the node of a sealed data directory is a learner, and never ready (O1).
+pub(crate) const SEALED: &str = "its data directory is sealed: it is an archive, and never votes again";
+
 /// Returns the reason why this node is not ready, or `None` if it is ready. A node is ready if it
 /// can accept transactions and a quorum can commit them. The age of the last block does not matter,
 /// because an idle ledger makes no blocks and its nodes are still ready.
@@ -25,6 +28,9 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let status = published.status;
     let needed = shared.trust.members().quorums().strong();
     let reachable = published.rtts.len() + 1;
+    if shared.is_sealed {
+        return Some(SEALED.to_owned());
+    }
     if let Some(results) = published.two_results {
         return Some(results_text(results.seq.get(), &shared.sides(&results)));
     }

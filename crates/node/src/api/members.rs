@@ -108,7 +108,8 @@ impl Service {
     /// Any client can send a READY in a RECOVER, and so end the epoch. The ledger accepts it if its
     /// key is a member's, and no epoch has listed its directory. That is also true of the original
     /// directory of a member of the genesis, which needs no admitting. A node on such a directory
-    /// therefore signs only with the new key of a rotation, which is no member's yet.
+    /// therefore signs only with the new key of a rotation, which is no member's yet. A sealed
+    /// directory must never be admitted, so its node signs with no key (O1).
     pub(crate) fn ready(&self) -> v1::Ready {
         let height = self.shared.state.read().height();
         let store = self.readiness.store;
@@ -117,7 +118,7 @@ impl Service {
         let is_listed = member.is_some_and(|member| member.store == Some(store));
         let is_original = self.shared.directory.with(|directory| directory.may_vote(None)).unwrap_or(true);
         let may_sign = |key: &&Ed25519Signer| is_listed || !is_original || Some(key.public_key()) != seated;
-        let keys = self.readiness.keys(seated);
+        let keys = if self.shared.is_sealed { Vec::new() } else { self.readiness.keys(seated) };
         signed_ready(&self.shared.trust.ledger(), store, height, keys.iter().filter(may_sign))
     }
 }

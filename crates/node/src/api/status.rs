@@ -2,7 +2,7 @@
 //! this node's status, and say what the node is waiting for.
 
 use crate::api::access::spare_operator_keys;
-use crate::api::health::why_not_ready;
+use crate::api::health::{SEALED, why_not_ready};
 use crate::api::service::Service;
 use crate::diagnostics::metrics::process_usage;
 use crate::diagnostics::names::suspicion_name;
@@ -43,6 +43,9 @@ impl Service {
         if let Some(from) = self.named_from().filter(|_| state == "learner") {
             why = format!("{VOTES_FROM} {from} on");
         }
+        if shared.is_sealed && state == "learner" {
+            why = SEALED.to_owned();
+        }
         // Release the lock at the end of this scope. The code below locks the state again, and a
         // thread that holds the lock twice can deadlock.
         let (ledger_time_ms, registry, spare_operator_keys) = {
@@ -51,8 +54,6 @@ impl Service {
         };
         v1::Status {
             pair: None,
-            sealed: false,
-            predecessor: None,
             node: shared.member_name(shared.me).to_owned(),
             member: u32::from(shared.me.get()),
             ledger_id: shared.trust.ledger().0.to_vec(),
@@ -85,6 +86,7 @@ impl Service {
             uptime_ms: u64::try_from(shared.started.elapsed().as_millis()).unwrap_or(u64::MAX),
             alarms: [shared.disk_alarm(), shared.metrics.slow_disk(), shared.history.alarm()]
                 .into_iter()
+                .chain([shared.inherited.alarm()])
                 .flatten()
                 .collect(),
             rules: self.rules(),
@@ -105,6 +107,12 @@ impl Service {
             stable_checkpoint: status.stable_checkpoint.get(),
             local_checkpoint: status.local_checkpoint.get(),
             pool_requests: status.pool_requests as u64,
+            sealed: shared.is_sealed,
+            predecessor: shared.inherited.predecessor().map(|old| v1::Predecessor {
+                ledger_id: old.ledger.0.to_vec(),
+                end_height: old.end.get(),
+                opening_height: old.opening.get(),
+            }),
         }
     }
 

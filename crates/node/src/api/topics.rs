@@ -1,6 +1,6 @@
 //! Reads the entries of a topic. The state does not store the entries: it stores only how many
 //! there are, and a running hash over them. So this module reads the entries from the blocks that
-//! this replica still has.
+//! this replica still has, and on a reopened ledger the older ones from `reopened.redb` (O7).
 
 use crate::api::service::{Service, damaged, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
@@ -56,15 +56,24 @@ impl Service {
             Ok::<_, Status>(batch.inspect(|batch| read_bytes.set(read_bytes.get() + batch.size())))
         };
         let (mut entries, mut bytes, mut last) = (Vec::new(), 0, LastRead::default());
+        let file = self.shared.inherited.look();
+        let inherited = |index| self.shared.inherited.entry(&file, &read.topic, index);
+        let mut fault = None;
         for index in (read.from..length).take(limit) {
             let entry = match place(index)? {
-                Some(place) => last.entry(place, batch)?.map(|(id, entry)| (place.0, id, entry)),
-                None => None,
+                Some(place) => last
+                    .entry(place, batch)?
+                    .zip(last.transaction.as_ref())
+                    .map(|((id, entry), transaction)| (place.0, id, transaction.sender, entry)),
+                None => inherited(index)
+                    .map_err(|error| fault = Some(error))
+                    .unwrap_or_default()
+                    .map(|old| (old.height, old.transaction, old.sender, old.entry)),
             };
-            let Some((height, id, entry)) = entry else { break };
+            let Some((height, id, sender, entry)) = entry else { break };
             bytes += entry.len();
-            let sender = last.transaction.as_ref().map_or_else(Vec::new, |read| read.sender.0.to_vec());
-            entries.push(TopicEntry { index, entry, txid: id.0.to_vec(), height: height.get(), sender });
+            let (txid, sender) = (id.0.to_vec(), sender.0.to_vec());
+            entries.push(TopicEntry { index, entry, txid, height: height.get(), sender });
             if bytes >= limits::MAX_PAGE_BYTES || read_bytes.get() >= MAX_READ_BYTES {
                 break;
             }
@@ -74,11 +83,16 @@ impl Service {
         // instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
+            if let Some(fault) = fault {
+                return Err(Status::data_loss(format!("{fault}: ask another node")));
+            }
             // Pruning removes only the oldest entries.
             if has_gap && (first == Seq::new(1) || (read.from > 0 && place(read.from - 1)?.is_some())) {
                 return Err(damaged(format_args!("it holds entry {} of the topic", read.from)));
             }
-            let held = first_held(read.from, length, |index| Ok::<_, Status>(place(index)?.is_some()))?;
+            let is_inherited = |index| inherited(index).is_ok_and(|old| old.is_some());
+            let is_held = |index| Ok::<_, Status>(place(index)?.is_some() || is_inherited(index));
+            let held = first_held(read.from, length, is_held)?;
             return Err(Status::not_found(lacks(read.from, held)));
         }
         Ok(entries)

@@ -8,6 +8,22 @@ fn load(text: &str, environment: &[(&str, &str)]) -> Result<FileConfig, ConfigEr
 }
 
 #[test]
+fn o1_an_archive_leaves_the_configured_addresses() {
+    let data = tempfile::tempdir().unwrap();
+    let mut config = FileConfig::default();
+    (config.node.dir, config.api.listen) = (data.path().to_owned(), "10.0.0.1:7238".parse().unwrap());
+    let configured = config.clone();
+    config.leave_addresses_if_sealed();
+    assert_eq!(config, configured);
+    std::fs::write(data.path().join("SEALED"), "").unwrap();
+    config.leave_addresses_if_sealed();
+    assert_eq!(
+        [config.api.listen, config.peer.listen].map(|at| at.to_string()),
+        ["127.0.0.1:7239", "127.0.0.1:0"]
+    );
+}
+
+#[test]
 fn the_environment_overrides_single_keys_of_the_file() {
     let text = "[api]\nlisten = \"127.0.0.1:1\"\n[log]\nlevel = \"debug\"\n";
     let config = load(text, &[("QUORATE_API__LISTEN", "127.0.0.1:2"), ("HOME", "/")]).expect("good");

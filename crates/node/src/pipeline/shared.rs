@@ -6,6 +6,7 @@ use crate::diagnostics::metrics::Metrics;
 use crate::pipeline::block_holds::BlockHolds;
 use crate::pipeline::channel::lock;
 use crate::pipeline::history::History;
+use crate::pipeline::inherited::Inherited;
 use crate::pipeline::marks::Marks;
 use crate::pipeline::peer_faults::PeerFaults;
 use quorate_api::v1;
@@ -13,6 +14,7 @@ use quorate_engine::Answer;
 use quorate_ledger::SharedState;
 use quorate_pbft::{ReplicaStatus, TwoResults};
 use quorate_proof::TrustRoot;
+use quorate_storage::directory::is_sealed;
 use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, StateStore, TransferFile};
 use quorate_types::{MemberSet, ReplicaId, Reservation, Seq};
 use std::collections::BTreeMap;
@@ -109,6 +111,9 @@ pub(crate) struct Shared {
     pub(crate) waiters: Waiters,
     pub(crate) peer_faults: PeerFaults,
     pub(crate) history: History,
+    pub(crate) inherited: Inherited,
+    /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
+    pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
@@ -139,6 +144,8 @@ impl Shared {
         let given_up = disputed.min(parts.published.status.stable_checkpoint);
         let proven = watch::Sender::new(parts.blocks.proven());
         Self {
+            inherited: Inherited::new(parts.directory.path(), parts.trust.ledger()),
+            is_sealed: is_sealed(parts.directory.path()),
             trust: parts.trust,
             genesis_text: parts.genesis_text,
             me: parts.me,
@@ -169,6 +176,12 @@ impl Shared {
             reserved: Mutex::new(None),
             released: AtomicU64::new(0),
         }
+    }
+
+    /// The height of the ledger's opening, if it was reopened and this node knows that (O5).
+    pub(crate) fn opening(&self) -> Option<Seq> {
+        let base = self.blocks.with(|blocks| blocks.base().map(|base| base.header.clone())).ok()?;
+        self.inherited.opening(base.as_ref(), self.trust.genesis())
     }
 
     /// The current warning about the disk of the data directory.

@@ -22,6 +22,7 @@ use quorate_engine::{Host, HostConfig, Output};
 use quorate_ledger::Machine;
 use quorate_network::Network;
 use quorate_pbft::{Config, Outbox, Tuning};
+use quorate_storage::directory::is_sealed;
 use quorate_storage::{DataDirectory, SegmentedLog};
 use quorate_types::Now;
 use std::sync::Arc;
@@ -138,6 +139,13 @@ pub(crate) fn start(
 /// If the member set lists a store id for this member, the directory must have that id. If the set
 /// lists none, the node may vote unless the directory replaces a lost one.
 fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
+    if is_sealed(directory.path()) {
+        tracing::warn!(
+            event = "sealed",
+            "this data directory is sealed, so this node never votes, and serves as the archive of its ledger"
+        );
+        return false;
+    }
     let named_store = member.trust.members().get(member.me).and_then(|own| own.store);
     let may_vote = directory.may_vote(named_store);
     if !may_vote {

@@ -103,6 +103,12 @@ impl SealFile {
     }
 }
 
+/// Whether a node must treat the data directory at `data` as sealed. Unlike [`seal_of`], this also holds
+/// if the sealing was interrupted, or the file is damaged.
+pub fn is_sealed(data: &Path) -> bool {
+    data.join(SEALED).symlink_metadata().is_ok()
+}
+
 /// The seal of the data directory at `data`; `None` unless [`seal`] has run to its end. Takes no
 /// lock and changes nothing.
 ///

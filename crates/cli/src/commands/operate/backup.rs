@@ -2,6 +2,7 @@
 
 mod state;
 
+use crate::commands::operate::reopened_stores::{check_not_sealed, check_not_unfinished, check_replaceable};
 use crate::commands::operate::verify::{self, Verify};
 use crate::context::{Context, load_config, read_genesis};
 use crate::failure::{Failure, Result};
@@ -13,12 +14,14 @@ use clap::Subcommand;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
 use quorate_ledger::genesis_header;
+use quorate_ledger::reopen::is_opening;
 use quorate_node::{FileConfig, Keys, NodeError};
 use quorate_proof::TrustRoot;
 use quorate_storage::RealDisk;
 use quorate_storage::backup::{Backup, BackupError, lock_for_reading, newest_certificate, newest_height};
 use quorate_storage::directory::{self, DataDirectory, DirectoryError, has_running_node};
-use quorate_storage::state::{OpenedState, open_state};
+use quorate_storage::reopened;
+use quorate_storage::state::{OpenedState, is_damage, open_state};
 use quorate_types::{CertificateKind, Header, LedgerId, Seq};
 use serde_json::json;
 use state::{ProvenState, Unproven};
@@ -143,6 +146,7 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
         }
     };
     let header = newest_header(&backup, &trust).map_err(|failure| failure.in_files(&files))?;
+    carry_old_entries(context, &files, &trust, out)?;
     let height = backup.tip();
     // Count the blocks that this run copied. Leave out heights below the backup's first block: the
     // node had pruned them, so they were never copied.
@@ -169,6 +173,24 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
             "the backup lacks the ledger's {missing} newest blocks, up to block {newest}: this node does \
              not yet have these blocks, or their proof. To add the blocks, run this command again while \
              the node runs"
+        ));
+    }
+    Ok(())
+}
+
+/// O7: adds the topic entries that a reopened ledger has inherited to the backup in `out`.
+fn carry_old_entries(context: &Context, files: &LedgerFiles, trust: &TrustRoot, out: &Path) -> Result {
+    let is_carried = reopened::carry(&files.data, out, trust.ledger()).map_err(|error| {
+        Failure::new(if is_damage(&error) { ErrorCode::LedgerInvalid } else { ErrorCode::Io })
+            .what(format!("{} has the blocks and the state, but no intact {}", out.display(), reopened::NAME))
+            .why(error.to_string())
+            .fix("copy that file from another member's data directory into this node's, and repeat this command")
+    })?;
+    if !is_carried && files.base(trust)?.is_some_and(|base| is_opening(&base.header, trust.genesis())) {
+        context.output.note(format!(
+            "warning: the backup lacks the topic entries from before the reopening, because this node has no \
+             {}. To add them, run this command for another member",
+            reopened::NAME
         ));
     }
     Ok(())
@@ -278,6 +300,7 @@ fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFiles, TrustRoo
 
 pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Result {
     let config = context.config_with_keys(file)?;
+    check_replaceable(&config.node.dir)?;
     directory::check_vacant(&config.node.dir).map_err(NodeError::from)?;
     let _lock = lock_for_reading(backup)?;
     let (mut files, trust) = check_state(backup, read_genesis(&config.node.genesis)?)?;
@@ -311,6 +334,7 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
 /// `quorate node set-aside`: makes room for a restore or a recovery.
 pub(crate) fn set_aside(context: &Context, file: &NodeFile) -> Result {
     let config = load_config(file)?;
+    check_not_sealed(&config.node.dir)?;
     let folder = directory::set_aside(&config.node.dir).map_err(NodeError::from)?;
     let (dir, folder) =
         (config.node.dir.display().to_string(), folder.map(|path| path.display().to_string()));
@@ -326,6 +350,9 @@ pub(crate) fn set_aside(context: &Context, file: &NodeFile) -> Result {
 
 /// Says why no node can run in `dir`, which is not a data directory.
 pub(super) fn not_initialised(dir: &Path) -> Failure {
+    if let Err(unfinished) = check_not_unfinished(dir, ErrorCode::NotInitialised) {
+        return unfinished;
+    }
     let failure =
         Failure::new(ErrorCode::NotInitialised).what(format!("{} is not initialised", dir.display()));
     match directory::has_unfinished_restore(dir) {

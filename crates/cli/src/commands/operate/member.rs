@@ -302,6 +302,7 @@ fn own_seat<'k>(config: &FileConfig, known: &'k Membership) -> Result<&'k Seat> 
 }
 
 fn store(dir: &Path) -> Result<StoreAt> {
+    super::reopened_stores::check_replaceable(dir)?;
     if !quorate_node::is_initialised(dir) && dir.join("META.toml").try_exists().is_ok() {
         return Err(Failure::new(ErrorCode::Io)
             .what(format!("{} is not initialised", dir.display()))

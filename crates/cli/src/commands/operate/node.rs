@@ -3,6 +3,7 @@
 mod check;
 
 use super::member;
+use super::reopened_stores::check_replaceable;
 use crate::context::{Context, load_config};
 use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
@@ -41,7 +42,8 @@ pub(crate) enum Node {
     Run {
         #[command(flatten)]
         file: NodeFile,
-        /// TCP address of the client API; by default the api.listen setting
+        /// TCP address of the client API; by default the api.listen setting, or 127.0.0.1:7239 if the
+        /// data directory is sealed
         #[arg(long)]
         listen: Option<SocketAddr>,
         /// UDP address on which to listen for other members; by default the peer.listen setting
@@ -98,6 +100,7 @@ fn config_of(context: &Context, file: &NodeFile) -> Result<FileConfig> {
 
 pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     let config = config_of(context, file)?;
+    check_replaceable(&config.node.dir)?;
     if !join {
         super::backup::check_never_used(&config)?;
     }
@@ -152,6 +155,7 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) 
 /// run asks the members to admit the new directory, so that the node can vote again.
 pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     let config = context.config_with_keys(file)?;
+    check_replaceable(&config.node.dir)?;
     let dir = config.node.dir.display().to_string();
     if !quorate_node::is_initialised(&config.node.dir) {
         let store = quorate_node::init_recovered(&config)?;

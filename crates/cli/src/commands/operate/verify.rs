@@ -3,6 +3,7 @@
 
 mod compare;
 mod hashes;
+mod opening;
 mod removed;
 mod replay;
 mod state;
@@ -14,6 +15,7 @@ use crate::progress::Progress;
 use crate::schema::Document;
 use clap::{Args, Subcommand};
 use hashes::OldHashes;
+use opening::FoundOpening;
 use quorate_client::ErrorCode;
 use quorate_ledger::{LedgerError, UnknownRules, genesis_header};
 use quorate_proof::TrustRoot;
@@ -218,6 +220,8 @@ pub(super) struct Verification<'t> {
     /// read.
     state_header: Option<Header>,
     state_height: Option<Seq>,
+    /// `None` unless the files show that the ledger was reopened.
+    opening: Option<FoundOpening>,
 }
 
 impl<'t> Verification<'t> {
@@ -235,6 +239,10 @@ impl<'t> Verification<'t> {
                 .and_then(|certificate| Chain::from_base(trust, &base.header, certificate)),
         };
         let chain = chain.map_err(|error| Invalid::Chain(error).failure(files, &Chain::new(&genesis)))?;
+        let opening = FoundOpening::read(files, trust, base.as_ref())?;
+        if let Some(opening) = opening.as_ref().filter(|_| replay) {
+            return Err(opening.not_replayable(files));
+        }
         if let Some(base) = base.as_ref().filter(|_| replay) {
             let what = format!("{} cannot be replayed", files.named.display());
             let why = format!(
@@ -250,7 +258,7 @@ impl<'t> Verification<'t> {
         let start = base.map_or(genesis, |base| base.header);
         let state_header = Some(start).filter(|header| state_height == Some(header.height));
         let old_hashes = OldHashes::new(files.scratch.clone());
-        Ok(Self { trust, chain, old_hashes, replay, state_header, state_height })
+        Ok(Self { trust, chain, old_hashes, replay, state_header, state_height, opening })
     }
 
     /// Checks all block files. One thread reads the files, the workers check the entries, and the
@@ -348,7 +356,10 @@ impl<'t> Verification<'t> {
             "seconds": took.as_secs_f64(),
             "cpu_seconds": quorate_node::metrics::process_usage().0,
         });
-        if chain.start() > Seq::ZERO {
+        if let Some(opening) = &self.opening {
+            context.output.note(opening.note());
+        }
+        if chain.start() > self.opening.as_ref().map_or(Seq::ZERO, |opening| opening.height) {
             context.output.note(format!(
                 "note: the blocks up to {} were removed; the certificate of the last removed block is \
                  valid",
@@ -414,6 +425,9 @@ impl<'t> Verification<'t> {
         pass("no transaction twice", format!("{} transactions", totals.transactions));
         if self.replay.is_some() {
             pass("replay", "executing each block again gives the same header".to_owned());
+        }
+        if let Some(entries) = self.opening.as_ref().and_then(FoundOpening::entries) {
+            pass("old topic entries", format!("{entries} entries match their checksums"));
         }
         let state = found["state"].as_str().unwrap_or_default().to_owned();
         match self.state_height {

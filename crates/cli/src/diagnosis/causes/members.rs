@@ -165,6 +165,8 @@ impl Snapshot<'_> {
             }
             let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
                 "move the data directory to a faster disk, or stop other programs that write to this disk"
+            } else if alarm.starts_with(quorate_node::OLD_ENTRIES_DAMAGED) {
+                "copy reopened.redb from another member's data directory, or from a backup; the node may run"
             } else {
                 "free space, or keep fewer blocks: see 'How much is kept' in docs/operate/backup.md"
             };

@@ -143,7 +143,8 @@ impl HistoryKeeper {
                 "block file {file} is damaged: this replica keeps its good blocks, and fetches the others from its peers"
             );
         }
-        let wanted = self.retain_blocks.map_or(Seq::ZERO, |retain| tip.minus(retain)).next();
+        let retained = self.retain_blocks.map_or(Seq::ZERO, |retain| tip.minus(retain));
+        let wanted = retained.max(self.shared.opening().unwrap_or_default()).next();
         (self.gap, self.looked) = (Gap { damaged, wanted, first }, Instant::now());
         self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.missing());
         lock(&self.shared.history.mail).alarm = self.gap.alarm(self.gone_below == Some(first));

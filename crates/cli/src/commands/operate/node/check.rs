@@ -11,7 +11,7 @@ use quorate_node::check::{check_certificates, check_log_level, unknown_peer};
 use quorate_node::{FileConfig, Keys, NodeError, certificate_warning, store_at};
 use quorate_proof::TrustRoot;
 use quorate_storage::DataDirectory;
-use quorate_storage::directory::has_running_node;
+use quorate_storage::directory::{has_running_node, has_unfinished_opening, has_unfinished_restore};
 use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::net::{TcpListener, UdpSocket};
@@ -111,7 +111,7 @@ fn member(checks: &mut Checks, config: &FileConfig, first: TrustRoot) -> Option<
         Err(error) => checks.add("keys", Err(error.into())),
     }
     let found = DataDirectory::inspect(dir, &keys.identities()).map_err(|error| {
-        match quorate_storage::directory::has_unfinished_restore(dir) {
+        match has_unfinished_restore(dir) || has_unfinished_opening(dir) {
             true => crate::commands::operate::backup::not_initialised(dir),
             false => NodeError::from(error).into(),
         }

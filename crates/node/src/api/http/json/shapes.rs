@@ -170,6 +170,13 @@ pub(super) struct Standing {
     quorum: u32,
     executed: u64,
     certified: u64,
+    /// Whether the data directory is sealed, so that this node is only an archive.
+    sealed: bool,
+    /// The id of the ledger from whose last state this one was reopened. Absent if there is none, or
+    /// if this node does not know it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    predecessor: Option<String>,
     /// Why this node accepts no transactions. Empty if it accepts them.
     not_ready: String,
     /// The registry mode, which determines who may send transactions and who may read. One of:
@@ -196,6 +203,8 @@ impl From<v1::Status> for Standing {
             quorum: status.quorum,
             executed: status.executed,
             certified: status.certified,
+            sealed: status.sealed,
+            predecessor: status.predecessor.map(|old| hex::encode(old.ledger_id)),
             not_ready: status.not_ready,
             registry: status.registry,
             alarms: status.alarms,
