@@ -93,6 +93,7 @@ async function lookAtNoBlocks(net, members) {
   try {
     const page = await openTab(context, served.url);
     await Promise.all([shows(page, ".verdict", `All ${members} replicas vote`), shows(page, ".empty", "no block yet")]);
+    await page.locator(".tag.primary").waitFor();
     const pages = {
       overview: "",
       blocks: "blocks",
