@@ -32,7 +32,8 @@ use std::sync::Arc;
 
 pub(crate) type NodeId = u32;
 
-/// The placeholder state id of the Byzantine member, which has no state.
+/// The placeholder state id of the Byzantine member, which has no state, and of the places that a
+/// pair leaves empty.
 pub(crate) const NO_REPLICA: NodeId = NodeId::MAX;
 
 /// A state of the cluster: the state of each replica.
@@ -148,7 +149,7 @@ impl Explorer {
         activate(self.mutant);
         let mut cluster = [NO_REPLICA; N as usize];
         let liar = self.context.row.liar;
-        for me in ReplicaId::all(N).filter(|me| Some(me.get()) != liar) {
+        for me in ReplicaId::all(self.context.members.count()).filter(|me| Some(me.get()) != liar) {
             let node = Node::start(&mut self.context, me);
             cluster[me.index()] = self.intern(node);
         }
@@ -365,6 +366,7 @@ fn whole(turn: Turn) -> Stimulus {
         Turn::Deliver(envelope) => Stimulus::Deliver(envelope),
         Turn::Suspect => Stimulus::Suspect,
         Turn::Expire => Stimulus::Expire,
+        Turn::Request => Stimulus::Request,
     }
 }
 

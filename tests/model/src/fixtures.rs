@@ -7,7 +7,7 @@ use quorate_types::{
     SignedStatement, SignedTransaction, Statement, Transaction,
 };
 
-/// The number of replicas: n = 4, f = 1.
+/// The number of replicas, unless they are a pair: n = 4, f = 1.
 pub(crate) const N: u16 = 4;
 
 const LEDGER: LedgerId = LedgerId([7; 32]);
@@ -17,16 +17,17 @@ pub(crate) fn key(member: ReplicaId) -> TestSigner {
     TestSigner(PublicKey(sha256(&[b"vote", &member.get().to_be_bytes()[..]].concat()).0))
 }
 
-/// The four members.
-pub(crate) fn members() -> Members {
+/// The four members, or the two of a pair.
+pub(crate) fn members(is_pair: bool) -> Members {
     let member = |id: ReplicaId| Member {
         name: id.get().to_string(),
         vote: key(id).0,
         transport: PublicKey(sha256(&[b"transport", &id.get().to_be_bytes()[..]].concat()).0),
         store: None,
     };
-    Members::new(LEDGER, Epoch::ZERO, 1, ReplicaId::all(N).map(member).collect())
-        .expect("four members must tolerate one fault")
+    let (n, f) = if is_pair { (2, 0) } else { (N, 1) };
+    let members = Members::new(LEDGER, Epoch::ZERO, f, ReplicaId::all(n).map(member).collect());
+    members.expect("the members must tolerate that many faults").with_standby(is_pair)
 }
 
 /// The ledger's parameters. A batch holds only one transaction, so that a new primary proposes each

@@ -30,6 +30,8 @@
 //! - All replicas start with one proof that the liar has equivocated. This keeps the search small:
 //!   a replica keeps only its first such proof, so later proofs create no new states. Replicas
 //!   still suspect the liar if it equivocates again as primary.
+//! - One row has a pair in place of the four members. Its network also carries STORED, its primary
+//!   gets the requests one at a time, and may once give up waiting for the standby (P4).
 //! - A prepared certificate needs PREPAREs from q−1 backups. When the liar builds a certificate for
 //!   a VIEW-CHANGE, it tries only one of the possible sets of q−1 backups.
 

@@ -176,6 +176,9 @@ impl Model for ClusterModel {
             always("D6 no lost votes", |model, cluster| {
                 model.holds(cluster, Rule::Each(Violation::LostVotes))
             }),
+            always("P4 on two disks", |model, cluster| {
+                model.holds(cluster, Rule::Each(Violation::Unreplicated))
+            }),
             always("D durable before sent", |model, cluster| {
                 model.holds(cluster, Rule::Each(Violation::NotDurable))
             }),

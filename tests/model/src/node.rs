@@ -3,12 +3,14 @@
 
 mod crash;
 mod disk;
+mod pair;
 
 use crate::envelopes::{Envelope, EnvelopeId, Envelopes};
 use crate::explorer::Summary;
 use crate::fixtures::{N, key, members, parameters, transaction};
 use crate::rows::Row;
 use disk::{Disk, RecordingLog};
+use pair::PairHistory;
 use quorate_crypto::{
     Cache, CheckedMessage, HashedBatch, Verified, header_hash, null_batch_digest, verify_one,
 };
@@ -47,7 +49,7 @@ pub(crate) struct Context {
 impl Context {
     pub(crate) fn new(row: Row) -> Self {
         Self {
-            members: members(),
+            members: members(row.pair),
             parameters: parameters(row.checkpoint_every),
             cache: Cache::new(1 << 12),
             envelopes: Envelopes::default(),
@@ -88,6 +90,8 @@ pub(crate) enum Violation {
     /// The replica sent a statement before the required log records were durable (table D of
     /// `docs/internals/protocol.md`). After a crash, it could contradict that statement.
     NotDurable,
+    /// A pair's standby signed a statement, or its primary did not wait for STORED (P3, P4).
+    Unreplicated,
 }
 
 /// What a replica has done, across restarts. The model checks the properties against this history.
@@ -102,6 +106,7 @@ pub(crate) struct History {
     pub(crate) accepted: BTreeMap<View, (Seq, Vec<Digest>)>,
     /// The highest view for which the replica sent a VIEW-CHANGE.
     left_for: View,
+    pair: PairHistory,
     pub(crate) violations: BTreeSet<Violation>,
 }
 
@@ -111,8 +116,10 @@ pub(crate) enum Stimulus {
     Deliver(EnvelopeId),
     /// Two other members report that they suspect the primary (V1). The replica leaves its view.
     Suspect,
-    /// The new-view timer expires (V6).
+    /// The new-view timer expires (V6), or a pair's primary goes on alone (P4).
     Expire,
+    /// A pair's primary receives the next request.
+    Request,
     /// The process crashes and restarts from its durable files.
     Crash(Crash),
     /// The process crashes while it handles the event in [`Turn`]. The `u8` says how many of the
@@ -128,6 +135,7 @@ pub(crate) enum Turn {
     Deliver(EnvelopeId),
     Suspect,
     Expire,
+    Request,
 }
 
 /// The details of a crash: what is lost, and how peers answer HELLO after the restart. Unsynced log
@@ -183,7 +191,7 @@ impl Node {
         let mut node = Self {
             me,
             replica,
-            disk: (context.row.crash == Some(me.get())).then(Disk::default),
+            disk: (context.row.pair || context.row.crash == Some(me.get())).then(Disk::default),
             blocks: Vec::new(),
             sent: Vec::new(),
             history: History::default(),
@@ -195,7 +203,8 @@ impl Node {
         node.release(context, out);
         node.deliver_evidence(context);
         node.answer_hello(context, false);
-        for slot in 1..=context.row.slots {
+        let at_once = if context.row.pair { 0 } else { context.row.slots };
+        for slot in 1..=at_once {
             let request = verify_one(&context.members, &TestVerifier, &context.cache, transaction(slot));
             node.turn(context, Input::Requests(vec![request.expect("signed by the client")]));
         }
@@ -233,7 +242,7 @@ impl Node {
         let more = status.view.get() + 1 < row.views;
         let suspect = (more && status.active).then_some(Turn::Suspect);
         let expire = (more && !status.active).then_some(Turn::Expire);
-        suspect.into_iter().chain(expire)
+        if row.pair { self.pair_stimuli(row) } else { [suspect, expire] }.into_iter().flatten()
     }
 
     /// Makes the replica handle the event `stimulus`. Returns the number of log records that the
@@ -243,6 +252,7 @@ impl Node {
             Stimulus::Deliver(envelope) => self.take_turn(context, Turn::Deliver(envelope)),
             Stimulus::Suspect => self.take_turn(context, Turn::Suspect),
             Stimulus::Expire => self.take_turn(context, Turn::Expire),
+            Stimulus::Request => self.take_turn(context, Turn::Request),
             Stimulus::Crash(crash) => {
                 self.crash(context, crash);
                 0
@@ -263,7 +273,10 @@ impl Node {
             records += self.turn(context, input);
         }
         self.recorded_new_view = None;
-        if turn == Turn::Expire && self.replica.status().view == before.replica.status().view {
+        if turn == Turn::Expire
+            && !context.row.pair
+            && self.replica.status().view == before.replica.status().view
+        {
             // The model explores only timeouts that move the replica to a new view. This timeout
             // left the view unchanged, so undo its effects.
             *self = before;
@@ -281,6 +294,7 @@ impl Node {
         match turn {
             Turn::Deliver(envelope) => {
                 let envelope = context.envelopes.get(envelope);
+                self.note_stored(&envelope.message);
                 vec![Input::Message { from: envelope.from, message: envelope.verified.clone() }]
             }
             Turn::Suspect => {
@@ -292,6 +306,12 @@ impl Node {
             Turn::Expire => {
                 self.expiries += 1;
                 vec![Input::Deadline]
+            }
+            Turn::Request => {
+                self.history.pair.requests += 1;
+                let signed = transaction(self.history.pair.requests);
+                let request = verify_one(&context.members, &TestVerifier, &context.cache, signed);
+                vec![Input::Requests(vec![request.expect("signed by the client")])]
             }
         }
     }
@@ -375,6 +395,7 @@ impl Node {
             Report::Diverged { .. } | Report::Contradiction { .. } | Report::ViewsExhausted => {
                 self.history.violations.insert(Violation::Halted);
             }
+            Report::Alone { .. } => self.history.pair.was_alone = true,
             Report::Amnesia => {
                 self.history.violations.insert(Violation::LostVotes);
             }
@@ -395,13 +416,17 @@ impl Node {
             }
             message => message,
         };
+        if context.row.pair {
+            self.check_pair_message(&message);
+        }
+        let is_stored = matches!(message, Message::Notice(Notice::Stored { .. }));
         let kept = match &message {
             Message::Vote(signed) => match signed.statement.kind() {
                 StatementKind::Checkpoint => context.row.slots >= context.row.checkpoint_every,
                 kind => kind != StatementKind::Attest,
             },
             Message::Proposal(_) | Message::ViewChange(_) | Message::NewView(_) => true,
-            _ => false,
+            _ => is_stored,
         };
         if !kept {
             return;
@@ -414,7 +439,7 @@ impl Node {
         if let Err(place) = self.sent.binary_search(&envelope) {
             let beyond =
                 |statement: &Statement| statement.seq().is_some_and(|seq| seq.get() > context.row.slots);
-            if !context.envelopes.get(envelope).statements.iter().all(beyond) {
+            if is_stored || !context.envelopes.get(envelope).statements.iter().all(beyond) {
                 self.sent.insert(place, envelope);
             }
         }
@@ -494,6 +519,10 @@ impl Node {
         let accepted = history.accepted.iter();
         summary.accepted.extend(accepted.map(|(view, (min, proposals))| (*view, *min, proposals.clone())));
         summary.violations.extend(&history.violations);
+        if context.row.pair && context.members.counts(self.me) {
+            // A primary that crashes before its COMMIT leaves has still committed the slot.
+            summary.commits.extend(history.executed.iter().map(|(seq, digest)| (View::ZERO, *seq, *digest)));
+        }
         let sent = self.sent.iter().flat_map(|envelope| &context.envelopes.get(*envelope).statements);
         summary.commits.extend(sent.filter_map(|statement| match statement {
             Statement::Commit { view, seq, digest } => Some((*view, *seq, *digest)),

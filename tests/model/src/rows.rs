@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Debug)]
 pub struct Row {
     pub name: &'static str,
+    /// Whether the members are a primary and a standby. Each of the two may then crash.
+    pub pair: bool,
     /// The number of views. The first is view 0.
     pub views: u64,
     pub slots: u64,
@@ -58,6 +60,7 @@ pub struct Outcome {
 /// explores every combination of message reordering and loss.
 const PLAIN: Row = Row {
     name: "1 view",
+    pair: false,
     views: 1,
     slots: 1,
     checkpoint_every: 4,
@@ -86,6 +89,7 @@ pub fn rows() -> Vec<Row> {
         Row { views: 2, decide: false, batches: true, max_silent_stimuli: 3, depth: Some(7), ..PLAIN };
     vec![
         PLAIN,
+        Row { name: "pair, 2 slots, a crash of each", pair: true, slots: 2, crashes: 1, ..PLAIN },
         Row { name: "1 view, crash 1", ..crash },
         Row { name: "1 view, 2 slots, no decisions", slots: 2, decide: false, ..PLAIN },
         Row { name: "1 view, liar 0, no decisions", ..no_decisions.clone() },

@@ -50,3 +50,8 @@ fn m54_a_lost_prepare_may_be_contradicted() {
 fn m55_a_lost_proposal_may_be_contradicted() {
     finds("m55", "2 views, crash 0, no decisions, to depth 4", "D durable before sent");
 }
+
+#[test]
+fn m91_a_primary_does_not_wait_for_its_standby() {
+    finds("m91", "pair, 2 slots, a crash of each", "P4 on two disks");
+}

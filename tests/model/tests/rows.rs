@@ -22,6 +22,11 @@ fn one_view() {
 }
 
 #[test]
+fn a_pair_with_two_slots_and_a_crash_of_each() {
+    explored("pair, 2 slots, a crash of each", 3_992, 3);
+}
+
+#[test]
 fn one_view_two_slots() {
     explored("1 view, 2 slots, no decisions", 59_536, 2);
 }

@@ -71,6 +71,7 @@ impl Node {
         self.answer_hello(context, crash.peers_know);
         self.recorded_new_view = None;
         self.check_durability(context);
+        self.check_stored_blocks();
     }
 
     /// The replica that would result from restarting with the disk's current contents.
@@ -116,8 +117,11 @@ impl Node {
         };
         let message = context.verified(Message::Notice(Notice::HelloReply(Box::new(reply))));
         let me = self.me;
-        for from in ReplicaId::all(N).filter(|other| *other != me).take(2) {
+        for from in ReplicaId::all(context.members.count()).filter(|other| *other != me).take(2) {
             self.turn(context, Input::Message { from, message: message.clone() });
+        }
+        if context.row.pair {
+            return self.greet_primary(context);
         }
         assert!(self.replica.status().phase != Phase::Starting, "q−1 = 2 replies are enough");
         self.fill_peer_table(context);
