@@ -178,6 +178,36 @@ fn a_false_length_allocates_nothing() {
     assert!(matches!(decode_message(&bytes, &caps), Err(DecodeError::Malformed(_))));
 }
 
+/// G2, T2: the first state of an epoch comes with the certificate of the epoch before.
+#[test]
+fn a_state_may_have_the_certificate_of_an_earlier_larger_quorum() {
+    let closing = BlockCertificate {
+        epoch: Epoch::ZERO,
+        height: Seq::new(8),
+        header: Digest::ZERO,
+        kind: CertificateKind::Checkpoint,
+        signatures: pairs(3),
+    };
+    let header = Header {
+        ledger: LedgerId([0; 32]),
+        epoch: Epoch::ZERO,
+        height: closing.height,
+        parent: Digest::ZERO,
+        time: LedgerTime(0),
+        batch_digest: Digest::ZERO,
+        transactions_root: Digest::ZERO,
+        results_root: Digest::ZERO,
+        state_root: Digest::ZERO,
+        members_hash: Digest::ZERO,
+        transaction_count: 0,
+    };
+    let state = quorate_types::StateParts { header, certificate: closing.clone(), parts: Vec::new() };
+    let bytes = encode_message(&Message::StateParts(state.into()));
+    let decodes = |members| decode_message(&bytes, &Caps::new(&members, &Parameters::default())).is_ok();
+    assert!(decodes(members(3).opened_with(closing)));
+    assert!(!decodes(members(3)));
+}
+
 proptest! {
     #[test]
     fn decoding_is_total_and_canonical(bytes in prop::collection::vec(any::<u8>(), 0..300)) {

@@ -2,6 +2,7 @@
 //! campaign injected enough faults.
 
 mod distinct;
+mod pairs;
 
 use crate::seed::Report;
 use distinct::Distinct;

@@ -164,7 +164,8 @@ impl Clients {
         }
     }
 
-    fn start(&mut self, cluster: &mut Cluster, client: usize) {
+    /// Begins the next transaction of `client`.
+    pub(crate) fn start(&mut self, cluster: &mut Cluster, client: usize) {
         let number = self.next[client];
         self.next[client] += 1;
         let rivals = if cluster.random.permille(self.workload.rivals) { 2 } else { 1 };
@@ -248,8 +249,12 @@ impl Clients {
     }
 }
 
-/// Picks a random member as the gateway.
+/// Picks a random member as the gateway. Where machines come and go, it is one that runs.
 fn gateway(cluster: &mut Cluster) -> ReplicaId {
+    if cluster.genesis.standby() {
+        let up: Vec<ReplicaId> = cluster.instances().filter(|machine| cluster.is_up(*machine)).collect();
+        return up.get(cluster.random.index(up.len())).copied().unwrap_or(ReplicaId::new(0));
+    }
     let n = u64::from(cluster.members().count());
     ReplicaId::new(u16::try_from(cluster.random.below(n)).unwrap_or(0))
 }

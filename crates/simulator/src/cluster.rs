@@ -6,6 +6,8 @@ mod crashes;
 mod epochs;
 mod faults;
 mod instances;
+mod pair_checks;
+mod seats;
 mod setup;
 mod wire;
 
@@ -294,7 +296,11 @@ impl Cluster {
         let now = self.clocks(member);
         let me = self.member_of(member);
         let node = &mut self.nodes[member.index()];
-        let outbox = node.start(&self.genesis, *self.members.ledger(), me, now)?;
+        let outbox = match node.start(&self.genesis, *self.members.ledger(), me, now) {
+            // The machine has left, or waits to join.
+            Err(_) if node.is_outside && self.genesis.standby() => return Ok(()),
+            started => started?,
+        };
         node.crash_history = node.crash_history.after_start();
         if let Some(lost) = node.lost.take() {
             self.checkers.lost_records(me, lost);
@@ -314,9 +320,9 @@ impl Cluster {
         }
         self.enqueue(member, outbox);
         for peer in self.others(member) {
-            if self.is_up(peer) {
-                self.event(member, Event::PeerUp(self.member_of(peer)));
-                self.event(peer, Event::PeerUp(me));
+            if let Some((own, theirs)) = self.link(member, peer).filter(|_| self.is_up(peer)) {
+                self.event(member, Event::PeerUp(theirs));
+                self.event(peer, Event::PeerUp(own));
             }
         }
         self.schedule_deadline(member);
@@ -526,9 +532,11 @@ impl Cluster {
 
     /// Reports the status of every running replica to the checkers.
     pub fn observe(&mut self) {
-        for node in &self.nodes {
+        for (machine, node) in (0_u64..).zip(&self.nodes) {
             if let Some(process) = &node.process {
-                self.checkers.seen(node.incarnation, &process.host.status(), process.host.sizes());
+                // Two machines can have one seat in different epochs, so tell their starts apart.
+                let start = node.incarnation ^ (machine << 48);
+                self.checkers.seen(start, &process.host.status(), process.host.sizes());
             }
         }
         let running = self.nodes.iter().filter_map(|node| node.process.as_ref());

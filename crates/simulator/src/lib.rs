@@ -5,6 +5,7 @@
 //!   result on every machine.
 //! - [`draw`] derives a configuration from a seed. The [`seed`] module runs a cluster with this
 //!   configuration, first with faults and then without, and checks safety and liveness.
+//! - [`seed::pairs`] does the same for pairs and for clusters of one to three members.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
@@ -43,6 +44,7 @@ pub use partitions::Partition;
 /// The answer of a replica to a client; see [`Cluster::answers`].
 pub use quorate_engine::Answer;
 pub use random::Random;
+pub use seed::pairs::run_pair_seed;
 pub use seed::{Failure, Report, run_draw, run_seed};
 pub use shrink::shrink;
-pub use story::story;
+pub use story::{pair_story, story};

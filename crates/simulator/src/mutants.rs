@@ -1,6 +1,8 @@
 //! Lists the mutants (deliberately injected bugs) that seeds must detect, and prints how many seeds
 //! it takes to detect each.
 
+use crate::seed::{Failure, Report};
+use crate::{run_pair_seed, run_seed};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +18,27 @@ const LEFT_TO_OTHER_TESTS: [Mutant; 8] = [
     Mutant::KeepShortTimeout,
     Mutant::EndKeysWithoutBlock,
 ];
+
+/// The mutants that change only what a pair does.
+pub const OF_PAIRS: [Mutant; 9] = [
+    Mutant::CountStandbyAttest,
+    Mutant::CountStandbyMark,
+    Mutant::ReserveInPair,
+    Mutant::AbdicateInPair,
+    Mutant::AwaitStandbyHello,
+    Mutant::RotatePairPrimary,
+    Mutant::AttestBeforeStored,
+    Mutant::IgnoreOwnCheckpoint,
+    Mutant::HandOverAlone,
+];
+
+/// Runs `seed` as the kind of run that can detect `mutant`.
+///
+/// # Errors
+/// Returns the first property that the run violated.
+pub fn run_against(mutant: Mutant, seed: u64) -> Result<Report, Box<Failure>> {
+    if OF_PAIRS.contains(&mutant) { run_pair_seed(seed) } else { run_seed(seed) }
+}
 
 /// The mutants that seeds must detect.
 pub fn noticed_by_seeds() -> impl Iterator<Item = Mutant> {

@@ -13,7 +13,8 @@ use quorate_storage::{
 };
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
-    Genesis, LedgerId, Members, Monotonic, Now, Record, ReplicaId, Reservation, StoreId, Wall,
+    Epoch, Genesis, LedgerId, Members, Monotonic, Now, PublicKey, Record, ReplicaId, Reservation, Seq,
+    StoreId, Wall,
 };
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -154,6 +155,16 @@ pub(crate) struct Node {
     /// Why the replica could not use its stored blocks or state at its last start. `None` if both
     /// were usable, or if the simulator had damaged the state on purpose.
     pub(crate) set_aside: Option<String>,
+    /// The transport key with which the process last started.
+    pub(crate) transport: Option<PublicKey>,
+    /// Whether the last start failed because the machine is no member of the epoch on its disk.
+    pub(crate) is_outside: bool,
+    /// The ledger's height when this machine last lost a disk.
+    pub(crate) wiped_at: Seq,
+    /// Whether the machine runs on an old copy of the disk that it had as a pair's primary.
+    pub(crate) is_outdated: bool,
+    /// The epochs in which the replica has found that it lost votes. A node keeps them in a file.
+    pub(crate) lost_votes_in: Vec<Epoch>,
 }
 
 impl Node {
@@ -177,6 +188,11 @@ impl Node {
             crash_history: CrashHistory::default(),
             state_was_damaged: false,
             set_aside: None,
+            transport: None,
+            is_outside: false,
+            wiped_at: Seq::ZERO,
+            is_outdated: false,
+            lost_votes_in: Vec::new(),
         }
     }
 
@@ -203,6 +219,11 @@ impl Node {
             crash_history: CrashHistory::default(),
             state_was_damaged: self.state_was_damaged,
             set_aside: None,
+            lost_votes_in: self.lost_votes_in.clone(),
+            transport: None,
+            is_outside: false,
+            wiped_at: self.wiped_at,
+            is_outdated: self.is_outdated,
         }
     }
 
@@ -218,6 +239,7 @@ impl Node {
         now: Now,
     ) -> Result<Outbox, String> {
         self.incarnation += 1;
+        self.is_outside = false;
         let (mut log, records, OpenedLedger { mut blocks, state, machine, .. }) =
             self.open_stores(genesis, ledger)?;
         let mut handovers = Handovers::new(self.disks.handovers.clone(), ledger);
@@ -229,11 +251,14 @@ impl Node {
             recover(&members, genesis.parameters.window, &TestVerifier, records, &blocks, &machine)
                 .map_err(refused("recover"))?;
         watched.mark_synced().map_err(refused("log"))?;
-        let member = members.get(me).expect("the number of members never changes");
-        let key = self.keys.iter().find(|key| key.public_key() == member.vote);
-        let signer = key.ok_or("the replica is no longer a member")?.clone();
+        let seated = self.keys.iter().find_map(|key| Some((members.by_vote_key(&key.public_key())?, key)));
+        let seated = seated.filter(|(seat, _)| *seat == me || genesis.standby());
+        self.is_outside = seated.is_none();
+        let (seat, signer) =
+            seated.map(|(seat, key)| (seat, key.clone())).ok_or("the replica is no longer a member")?;
+        self.transport = members.get(seat).map(|member| member.transport);
         let config = HostConfig {
-            config: self.config(me, &members, genesis),
+            config: self.config((me, seat), &members, genesis),
             admission: machine.state().admission_control(),
         };
         let (mut host, turn) = Host::start(config, signer.clone(), recovered, now);
@@ -242,6 +267,7 @@ impl Node {
             TransferFile::open(self.disks.transfer.clone(), &caps, &members, &TestVerifier)
                 .map_err(refused("transfer"))?;
         host.resume_transfer(kept);
+        host.run_on(store(me, self.stores_before));
         assert!(turn.actions.is_empty(), "a start returns only an outbox");
         self.process = Some(Process {
             host,
@@ -290,14 +316,17 @@ impl Node {
         Ok((log, found.records, opened))
     }
 
-    fn config(&self, me: ReplicaId, members: &Members, genesis: &Genesis) -> Config {
-        let admitted_store = members.get(me).and_then(|member| member.store);
+    /// `me` is the machine, which has `seat` among `members`.
+    fn config(&self, (me, seat): (ReplicaId, ReplicaId), members: &Members, genesis: &Genesis) -> Config {
+        let admitted_store = members.get(seat).and_then(|member| member.store);
+        let is_barred = members.is_pair() && self.lost_votes_in.contains(&members.epoch());
         let own_store = store(me, self.stores_before);
         Config {
-            me,
+            me: seat,
             members: members.clone(),
             may_vote: self.votes_regardless
-                || admitted_store.map_or(self.stores_before == 0, |admitted| admitted == own_store),
+                || (admitted_store.map_or(self.stores_before == 0, |admitted| admitted == own_store)
+                    && !is_barred),
             parameters: genesis.parameters.clone(),
             tuning: self.tuning,
             nonce: nonce(me, self.incarnation),
@@ -332,6 +361,11 @@ pub(crate) fn store(member: ReplicaId, before: u8) -> StoreId {
     let mut id = [before; 16];
     id[..2].copy_from_slice(&member.get().to_be_bytes());
     StoreId(id)
+}
+
+/// The name of the member that runs on `machine`.
+pub(crate) fn name_of(machine: ReplicaId) -> String {
+    format!("node{machine}")
 }
 
 /// The vote key of `member` in the genesis.

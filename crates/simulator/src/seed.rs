@@ -1,6 +1,8 @@
 //! Runs one seed: draws a configuration and runs a cluster in two phases, first with faults and
 //! then without (the healing phase). The checkers look for violations in both phases.
 
+pub mod pairs;
+
 use crate::checkers::{Violation, progress};
 use crate::clients::Clients;
 use crate::cluster::{Cluster, CrashPoint, DiskFault, Network, Setup};
@@ -92,13 +94,11 @@ type Watcher<'w> = &'w mut dyn FnMut(&mut Cluster);
 
 impl<'d> Run<'d> {
     pub(crate) fn new(seed: u64, draw: &'d Draw) -> Self {
-        let setup = Setup {
-            n: draw.n,
-            faults: None,
-            allow_crash_only: false,
-            parameters: draw.parameters.clone(),
-            clients: draw.workload.clients,
-        };
+        Self::of(seed, draw, Setup::of(draw.n))
+    }
+
+    fn of(seed: u64, draw: &'d Draw, members: Setup) -> Self {
+        let setup = Setup { parameters: draw.parameters.clone(), clients: draw.workload.clients, ..members };
         let _ = quorate_types::probes::take();
         let report = Report {
             seed,

@@ -3,7 +3,8 @@
 
 use crate::cluster::{Cluster, StoryEvent};
 use crate::draw::Draw;
-use crate::seed::Run;
+use crate::seed::pairs::{PairDraw, PairRun};
+use crate::seed::{Failure, Report, Run};
 use quorate_types::{Message, Notice};
 
 /// Runs a seed and passes each event to `print` as a line of text.
@@ -13,7 +14,21 @@ pub fn story(seed: u64, print: &mut dyn FnMut(&str)) {
     let mut run = Run::new(seed, &draw);
     run.cluster.story = Some(Vec::new());
     let result = run.all(&mut |cluster| print_new_events(cluster, print));
-    for (member, report) in &run.cluster.reports {
+    print_end(&run.cluster, result, print);
+}
+
+/// Like [`story`], for a seed of `--pairs`. The numbers in its lines name machines.
+pub fn pair_story(seed: u64, print: &mut dyn FnMut(&str)) {
+    let drawn = PairDraw::of(seed);
+    print(&format!("seed {seed}: {drawn:#?}"));
+    let mut pair = PairRun::new(seed, &drawn);
+    pair.run.cluster.story = Some(Vec::new());
+    let result = pair.all(&mut |cluster| print_new_events(cluster, print));
+    print_end(&pair.run.cluster, result, print);
+}
+
+fn print_end(cluster: &Cluster, result: Result<Report, Box<Failure>>, print: &mut dyn FnMut(&str)) {
+    for (member, report) in &cluster.reports {
         print(&format!("reported by {member}: {report:?}"));
     }
     match result {

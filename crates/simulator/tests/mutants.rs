@@ -29,7 +29,8 @@ use quorate_crypto::{HashedBatch, null_batch_digest};
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_simulator::draw::Draw;
-use quorate_simulator::{run_seed, scenario};
+use quorate_simulator::mutants::OF_PAIRS;
+use quorate_simulator::{run_pair_seed, run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
 use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq};
@@ -381,4 +382,34 @@ fn the_healing_phase_notices_timeouts_that_do_not_double() {
     };
     let seed = (0..300).find(notices).expect("some seed needs longer timeouts");
     assert!(run_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
+}
+
+/// Section P: each mistake in a pair violates the property that stands against it.
+#[test]
+fn seeds_detect_the_mistakes_of_a_pair() {
+    let expected = [
+        (Mutant::CountStandbyAttest, 0, "P3 a standby sends no statement"),
+        (Mutant::CountStandbyMark, 0, "X1 current reads"),
+        (Mutant::ReserveInPair, 0, "L1 progress"),
+        (Mutant::AbdicateInPair, 0, "P2 one view"),
+        (Mutant::AwaitStandbyHello, 15, "L5 the primary commits alone"),
+        (Mutant::RotatePairPrimary, 0, "P3 a standby sends no statement"),
+        (Mutant::AttestBeforeStored, 0, "P4 on both disks"),
+        (Mutant::IgnoreOwnCheckpoint, 304, "P5 no false alarm"),
+        (Mutant::HandOverAlone, 0, "P7 the next primary has every block"),
+    ];
+    assert_eq!(expected.map(|(mutant, ..)| mutant), OF_PAIRS);
+    // The first seed that is tried once showed the violation. Later ones stand in for it if a
+    // change to the simulator makes it draw something else.
+    for (mutant, first, property) in expected {
+        let notices = |seed: &u64| {
+            activate(Some(mutant));
+            let failed =
+                catch_unwind(|| run_pair_seed(*seed).err().map(|failure| failure.violation.property));
+            activate(None);
+            failed.is_ok_and(|failed| failed == Some(property))
+        };
+        let seed = (first..first + 500).find(notices).unwrap_or_else(|| panic!("{mutant:?} goes unnoticed"));
+        assert!(run_pair_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
+    }
 }

@@ -46,6 +46,7 @@ impl<S: Signer> Replica<S> {
     /// sign CHECKPOINTs up to that height.
     pub(crate) fn on_checkpoint_durable(&mut self, seq: Seq, out: &mut Outbox) -> Verdict {
         self.progress.make_durable(seq);
+        self.send_stored(out);
         self.send_due_checkpoints(out);
         Verdict::Accepted
     }

@@ -22,15 +22,32 @@ impl<S: Signer> Replica<S> {
     /// P3: sends STORED for the last executed block. A slot reaches execution only after the log
     /// holds its batch and a certificate (table D), so the block survives a power cut.
     ///
+    /// The epoch's last block must be durable in the block store, too. A replica that gets the
+    /// handover drops the old log (G2), and a new primary needs those blocks to begin (P7).
+    ///
     /// A halted standby says nothing: its blocks are no copy of the primary's.
     pub(crate) fn send_stored(&self, out: &mut Outbox) {
         if !self.role.is_standby() || self.halted {
             return;
         }
         let height = self.progress.executed();
+        if self.closes == Some(height) && self.progress.durable() < height {
+            return;
+        }
         if let Some(header) = self.headers.get(&height).copied() {
             let stored = Notice::Stored { epoch: self.epoch(), height, header };
             out.send(self.primary(), Message::Notice(stored));
+        }
+    }
+
+    /// P3: lets a restarted standby execute again what its log holds, since a power cut may have
+    /// taken blocks that it had reported as stored. The primary may be away, but its COMMITs are
+    /// not needed: it has logged each proposal, and commits no other batch in that slot.
+    pub(crate) fn commit_logged_proposals(&mut self) {
+        if self.role.is_standby() {
+            for slot in self.slots.values_mut() {
+                slot.committed = slot.committed.or(slot.prepared_digest());
+            }
         }
     }
 

@@ -295,3 +295,16 @@ fn the_standby_reports_a_clock_that_is_ahead_once_and_follows() {
     assert_eq!(reported(&pair, STANDBY, |report| matches!(report, Report::PrimaryClockAhead { .. })), 1);
     assert!(pair.nodes[1].reports.contains(&Report::PrimaryClockAhead { seq: Seq::new(1), ahead_ms }));
 }
+
+#[test]
+fn a_restarted_standby_gets_its_blocks_back_from_its_log_alone() {
+    let mut pair = pair();
+    write(&mut pair, 0..3);
+    pair.crash(PRIMARY);
+    pair.crash(STANDBY);
+    pair.nodes[1].blocks.clear();
+    pair.nodes[1].certificates.clear();
+    pair.start(STANDBY);
+    assert!(pair.run_until(timeout(), |pair| pair.executed(STANDBY) == 3));
+    pair.assert_safe();
+}

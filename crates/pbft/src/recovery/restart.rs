@@ -46,6 +46,7 @@ impl<S: Signer> Replica<S> {
         self.attestations.prove_by_links(self.progress.local_checkpoint());
         self.disputed = disputed;
         self.adopt_executed(batches);
+        self.commit_logged_proposals();
         self.void_slots_beyond_end();
         self.hold_recorded_requests(now);
         // A member answers reads only after it has executed all blocks of earlier epochs. Otherwise

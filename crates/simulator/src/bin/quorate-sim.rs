@@ -9,7 +9,8 @@ mod mutants;
 
 use quorate_simulator::campaign::{Campaign, Total, publish};
 use quorate_simulator::draw::Draw;
-use quorate_simulator::{Failure, Report, run_draw, run_seed, shrink, story};
+use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
+use quorate_simulator::{Failure, Report, pair_story, run_draw, run_pair_seed, run_seed, shrink, story};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
@@ -29,6 +30,9 @@ quorate-sim --trace SEED                          print the events of a seed
 quorate-sim --shrink SEED                         find the smallest configuration that still fails
 quorate-sim --twins N [--from I]                  run N Twins scenarios, starting at number I
 quorate-sim --twins-trace I                       print the events of a Twins scenario
+
+With --pairs, the seeds draw pairs and clusters of one to three members. It goes with all options
+but --campaign and those of Twins. The markers for --into then say `pairs`.
 
 With --count:
   --traces FILE    write each seed's trace (a hash of its messages) to FILE. A refactoring must
@@ -67,6 +71,7 @@ struct Options {
     campaign: Option<PathBuf>,
     traces: Option<PathBuf>,
     task: Task,
+    pairs: bool,
 }
 
 impl Options {
@@ -82,6 +87,7 @@ impl Options {
             campaign: None,
             traces: None,
             task: Task::Run,
+            pairs: false,
         }
     }
 
@@ -93,7 +99,7 @@ impl Options {
 
 fn options() -> Result<Options, String> {
     let mut options = Options::new();
-    let mut arguments = std::env::args().skip(1);
+    let mut arguments = std::env::args().skip(1).filter(|name| name != "--pairs");
     while let Some(name) = arguments.next() {
         if name == "--help" {
             println!("{USAGE}");
@@ -136,6 +142,11 @@ fn options() -> Result<Options, String> {
             _ => return Err(format!("unknown option {name}\n{USAGE}")),
         }
     }
+    options.pairs = std::env::args().any(|name| name == "--pairs");
+    if options.pairs && (options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace))
+    {
+        return Err("--pairs goes with neither --campaign nor Twins".to_owned());
+    }
     if options.jobs == 0 {
         options.jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     }
@@ -154,8 +165,8 @@ enum Ended {
     Panicked,
 }
 
-fn run(seed: u64) -> Ended {
-    match catch_unwind(|| run_seed(seed)) {
+fn run(seed: u64, pairs: bool) -> Ended {
+    match catch_unwind(|| if pairs { run_pair_seed(seed) } else { run_seed(seed) }) {
         Ok(Ok(report)) => Ended::Passed(Box::new(report)),
         Ok(Err(failure)) => Ended::Failed(failure),
         Err(_) => Ended::Panicked,
@@ -183,7 +194,7 @@ fn run_seeds(
                     if seed >= seeds.end {
                         return;
                     }
-                    let why = match run(seed) {
+                    let why = match run(seed, options.pairs) {
                         Ended::Passed(report) => {
                             if options.count == 1 {
                                 let report = Report { states: BTreeSet::new(), ..(*report).clone() };
@@ -200,7 +211,8 @@ fn run_seeds(
                         Ended::Panicked => "a panic (see above)".to_owned(),
                     };
                     failed.store(true, Ordering::Relaxed);
-                    eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim --seed {seed}; see --trace and --shrink");
+                    let kind = if options.pairs { " --pairs" } else { "" };
+                    eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim{kind} --seed {seed}; see --trace and --shrink");
                 }
             });
         }
@@ -220,6 +232,9 @@ fn run_all(options: &Options) -> ExitCode {
     {
         eprintln!("error: {}: {why}", path.display());
         return ExitCode::FAILURE;
+    }
+    if options.pairs {
+        return finish(options, &total, &total.text_of_pairs(), &total.table_of_pairs());
     }
     finish(options, &total, &total.text(), &total.table())
 }
@@ -244,11 +259,11 @@ fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
 /// together tested too little, for example because they injected too few faults.
 fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode {
     print_text(text);
-    let missing = total.shortfalls();
+    let missing = if options.pairs { total.shortfalls_of_pairs() } else { total.shortfalls() };
     for what in &missing {
         eprintln!("{what}");
     }
-    let published = publish_result(options, "campaign", table);
+    let published = publish_result(options, if options.pairs { "pairs" } else { "campaign" }, table);
     if missing.is_empty() { published } else { ExitCode::FAILURE }
 }
 
@@ -272,10 +287,19 @@ fn publish_result(options: &Options, section: &str, text: &str) -> ExitCode {
     }
 }
 
-/// Runs `seed` with the configuration given in `draw`, and returns the violated property, if any. A
-/// panic counts as a violation.
-fn failing(seed: u64, draw: &Draw) -> Option<String> {
-    match catch_unwind(AssertUnwindSafe(|| run_draw(seed, draw))) {
+/// Runs the seed with the configuration given in `draw`, and returns the violated property, if any.
+/// A panic counts as a violation.
+fn failing(options: &Options, draw: &Draw) -> Option<String> {
+    let seed = options.from;
+    let run = || {
+        if !options.pairs {
+            return run_draw(seed, draw);
+        }
+        let mut drawn = PairDraw::of(seed);
+        drawn.draw = draw.clone();
+        run_pair_draw(seed, &drawn)
+    };
+    match catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(_)) => None,
         Ok(Err(failure)) => Some(failure.violation.property.to_owned()),
         Err(_) => Some("a panic".to_owned()),
@@ -300,6 +324,7 @@ fn main() -> ExitCode {
         },
         Task::Trace => {
             activate(options.mutant);
+            let story = if options.pairs { pair_story } else { story };
             story(options.from, &mut |line| print_text(&format!("{line}\n")));
             ExitCode::SUCCESS
         }
@@ -317,12 +342,12 @@ fn main() -> ExitCode {
         Task::Mutants => ExitCode::from(2),
         Task::Shrink => {
             activate(options.mutant);
-            let draw = Draw::of(options.from);
-            let Some(property) = failing(options.from, &draw) else {
+            let draw = if options.pairs { PairDraw::of(options.from).draw } else { Draw::of(options.from) };
+            let Some(property) = failing(&options, &draw) else {
                 println!("seed {} passes", options.from);
                 return ExitCode::SUCCESS;
             };
-            let fails = |draw: &Draw| failing(options.from, draw).as_deref() == Some(&property);
+            let fails = |draw: &Draw| failing(&options, draw).as_deref() == Some(&property);
             let (small, tries) = shrink(&draw, fails);
             println!(
                 "{tries} configurations tried; the smallest that still violates {property}:\n{small:#?}"

@@ -291,7 +291,7 @@ fn checkpoint(record: &Record) -> Option<u64> {
 /// Whether a replica may send an ATTEST for slot `seq` once `record` is durable (table D). The
 /// record must be the slot's prepared certificate, commit certificate or block certificate, or a
 /// local checkpoint at or above `seq`.
-fn covers(record: &Record, seq: Seq) -> bool {
+pub(crate) fn covers(record: &Record, seq: Seq) -> bool {
     match record {
         Record::Prepared(certificate) => certificate.seq == seq,
         Record::Committed(certificate) => certificate.seq == seq,

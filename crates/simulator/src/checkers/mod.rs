@@ -14,6 +14,7 @@ pub(crate) mod memory;
 mod monotone;
 mod new_views;
 mod outcomes;
+pub(crate) mod pairs;
 pub(crate) mod progress;
 mod read_index;
 mod reference;
@@ -144,6 +145,21 @@ impl Checkers {
     /// L4).
     pub(crate) fn latest_epoch(&self) -> Epoch {
         self.reference.latest_epoch()
+    }
+
+    /// The members of `epoch`, if it has begun.
+    pub(crate) fn members_of(&self, epoch: Epoch) -> Option<&Members> {
+        self.sets.get(&epoch)
+    }
+
+    /// Whether `epoch` has begun after block `height`.
+    pub(crate) fn begins_after(&self, epoch: Option<Epoch>, height: Seq) -> bool {
+        epoch.and_then(|epoch| self.members_of(epoch)).is_some_and(|members| members.after() == height)
+    }
+
+    /// The members of the last epoch that has begun.
+    pub(crate) fn latest_members(&self) -> &Members {
+        self.sets.values().next_back().unwrap_or(&self.members)
     }
 
     /// The version of the ledger's rules after the last agreed block.
@@ -323,7 +339,7 @@ impl Checkers {
     /// checker counts the COMMITs of all members, correct or faulty.
     fn counted(&mut self, from: ReplicaId, message: &Message) {
         let Some(signed) = own_statement(from, message) else { return };
-        let strong = self.members.quorums().strong();
+        let strong = self.members_of(signed.epoch).unwrap_or(&self.members).quorums().strong();
         let checked = self.new_views.entry(signed.epoch).or_default().sent(from, message, strong);
         self.note(checked);
     }

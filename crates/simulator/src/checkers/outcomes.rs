@@ -73,7 +73,8 @@ fn proves(outcome: &CertifiedOutcome) -> bool {
     last_linked(&outcome.block.header, &outcome.links) == Some((certificate.height, certificate.header))
 }
 
-/// M8: checks that a certificate has q valid signatures from distinct members.
+/// M8: checks that a certificate has q valid signatures from distinct members. In a pair, only
+/// the first member's counts (P2).
 pub(crate) fn certificate(
     sets: &BTreeMap<Epoch, Members>,
     certificate: &BlockCertificate,
@@ -88,7 +89,9 @@ pub(crate) fn certificate(
     let message = certificate.statement().signed_bytes(members.ledger(), certificate.epoch);
     let mut signers = BTreeSet::new();
     for (signer, signature) in &certificate.signatures {
-        let Some(member) = members.get(*signer) else { continue };
+        let Some(member) = members.get(*signer).filter(|_| !members.is_pair() || signer.index() == 0) else {
+            continue;
+        };
         let claim = Claim::new(member.vote, message.clone(), *signature, Rule::Strict);
         if TestVerifier.verify(&[claim]) == [true] {
             signers.insert(*signer);

@@ -9,8 +9,8 @@ use quorate_ledger::{ExecutedBlock, State};
 use quorate_types::operation::StoredValue;
 use quorate_types::probes::hit;
 use quorate_types::{
-    AccessRequest, Change, Epoch, FailReason, Genesis, Governance, Lease, LedgerTime, MemberSet, Number,
-    Operation, OperationOutput, Operations, Parameters, PublicKey, Raise, Refusal, Seq, SessionId,
+    AccessRequest, Change, Epoch, FailReason, Genesis, Governance, Lease, LedgerTime, Member, MemberSet,
+    Number, Operation, OperationOutput, Operations, Parameters, PublicKey, Raise, Refusal, Seq, SessionId,
     SignedTransaction, TransactionResult, VoidReason, governance,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,14 @@ pub(crate) struct Reference {
 
 /// G1, G4: whether applying `change` to the member set `before` yields `after`. The keys of a
 /// removed member must be absent from `after`, and the keys of a joining member must be present.
+/// P6: if the first of two members leaves and the second joins, they swap their seats.
 pub(crate) fn follows(change: &Change, before: &MemberSet, after: &MemberSet) -> bool {
+    if let ([primary, standby], Some(joiner)) = (&before.seats[..], &change.add)
+        && (change.remove.as_ref(), &joiner.name) == (Some(&primary.member.name), &standby.member.name)
+    {
+        let promoted = Member { store: Some(joiner.store), ..standby.member.clone() };
+        return after.seats.iter().map(|seat| &seat.member).eq([&promoted, &primary.member]);
+    }
     let keys = |set: &MemberSet| -> BTreeSet<PublicKey> {
         set.seats.iter().flat_map(|seat| [seat.member.vote, seat.member.transport]).collect()
     };

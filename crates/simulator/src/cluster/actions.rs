@@ -34,11 +34,11 @@ impl Cluster {
     pub(super) fn apply(&mut self, member: ReplicaId, effect: Effect) {
         match effect {
             Effect::Send { to, message } => {
-                let to = self.instances_of(to);
+                let to = self.receivers(member, Some(to));
                 self.send(member, &to, message);
             }
             Effect::Broadcast(message) => {
-                let others = self.others(member);
+                let others = self.receivers(member, None);
                 self.send(member, &others, message);
             }
             Effect::Execute { seq, batch } => self.execute(member, seq, batch),
@@ -55,6 +55,9 @@ impl Cluster {
             Effect::SupplyBlocks { to, from } => self.read_blocks(member, to, from),
             Effect::Report(report) => {
                 self.checkers.reported(self.member_of(member), &report);
+                if self.genesis.standby() {
+                    self.note_pair_report(member, &report);
+                }
                 if let (Some(script), Report::ViewActive { view, .. }) = (&mut self.script, &report) {
                     script.entered(self.now, *view);
                 }
@@ -292,7 +295,7 @@ impl Cluster {
     /// transaction `asked`.
     pub fn is_outcome_pruned(&self, asked: &SignedTransaction) -> bool {
         let honest = |member: &ReplicaId| self.is_up(*member) && !self.checkers.faulty.contains(member);
-        ReplicaId::all(self.members.count())
+        ReplicaId::all(self.machines())
             .filter(honest)
             .all(|member| self.stored_outcome(member, asked) == StoredOutcome::Pruned)
     }

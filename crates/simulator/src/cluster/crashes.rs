@@ -101,7 +101,9 @@ impl Cluster {
             return;
         }
         for peer in self.others(member) {
-            self.event(peer, Event::PeerDown(me));
+            if let Some(seat) = self.seat_of(member, peer) {
+                self.event(peer, Event::PeerDown(seat));
+            }
         }
     }
 

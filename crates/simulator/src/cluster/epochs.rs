@@ -140,7 +140,7 @@ impl Cluster {
         Governance::Recover { ready: self.ready(vote, store, executed) }
     }
 
-    fn ready(&self, vote: &TestSigner, store: StoreId, height: Seq) -> Ready {
+    pub(super) fn ready(&self, vote: &TestSigner, store: StoreId, height: Seq) -> Ready {
         let signature = quorate_types::Signature([0; 64]);
         let mut ready = Ready { vote: vote.public_key(), store, height, signature };
         ready.signature = vote.sign(&ready.signed_bytes(self.members.ledger()));

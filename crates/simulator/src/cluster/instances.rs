@@ -29,13 +29,12 @@ impl Cluster {
     /// The IDs of all processes. The members' original processes come first, and the twins follow.
     /// A twin is a second process with a member's key.
     pub fn instances(&self) -> impl Iterator<Item = ReplicaId> + use<> {
-        let twins = u16::try_from(self.twins.len()).unwrap_or(u16::MAX);
-        ReplicaId::all(self.members.count().saturating_add(twins))
+        ReplicaId::all(u16::try_from(self.nodes.len()).unwrap_or(u16::MAX))
     }
 
     /// Returns the member whose key the process `instance` uses.
     pub fn member_of(&self, instance: ReplicaId) -> ReplicaId {
-        let twin = instance.index().checked_sub(usize::from(self.members.count()));
+        let twin = instance.index().checked_sub(usize::from(self.machines()));
         twin.map_or(instance, |twin| self.twins[twin])
     }
 

@@ -2,7 +2,7 @@
 //! clients.
 
 use super::{Cluster, EPOCH_MS};
-use crate::replica::{transport_key, vote_key};
+use crate::replica::{name_of, transport_key, vote_key};
 use quorate_crypto::Signer;
 use quorate_test_signer::TestSigner;
 use quorate_types::{
@@ -16,6 +16,8 @@ pub struct Setup {
     pub n: u16,
     pub faults: Option<u16>,
     pub allow_crash_only: bool,
+    /// Whether two members are a pair (P1).
+    pub standby: bool,
     pub parameters: Parameters,
     pub clients: usize,
 }
@@ -27,6 +29,7 @@ impl Setup {
             n,
             faults: None,
             allow_crash_only: n < 4,
+            standby: false,
             parameters: Parameters { checkpoint_every: 4, window: 8, depth: 4, ..Parameters::default() },
             clients: 4,
         }
@@ -35,7 +38,7 @@ impl Setup {
 
 pub(super) fn genesis(setup: &Setup) -> Genesis {
     let member = |id: ReplicaId| {
-        GenesisMember::new(format!("node{id}"), vote_key(id).public_key(), transport_key(id).public_key())
+        GenesisMember::new(name_of(id), vote_key(id).public_key(), transport_key(id).public_key())
     };
     Genesis {
         name: "simulated".to_owned(),
@@ -52,6 +55,7 @@ pub(super) fn genesis(setup: &Setup) -> Genesis {
         approvals: 1,
         registry: RegistryMode::Closed,
     }
+    .with_standby(setup.standby)
 }
 
 /// The key of the only operator.

@@ -6,7 +6,7 @@ use super::{Cluster, InFlight, Network, ScheduledEvent, Sent, StoryEvent};
 use crate::adversary::{Adversary, Key};
 use crate::checkers::{domains, durability, encoding};
 use crate::replica::{nonce, vote_key};
-use quorate_codec::{decode_message, encode_message};
+use quorate_codec::{Caps, decode_message, encode_message};
 use quorate_crypto::verify_one;
 use quorate_engine::{Event, is_useful};
 use quorate_test_signer::TestVerifier;
@@ -89,8 +89,9 @@ impl Cluster {
         }
         let bytes = encode_message(&message);
         self.mix(&bytes);
-        if self.samples.permille(200) {
-            message = decode_message(&bytes, &self.caps).expect("receivers can decode what a replica sends");
+        if self.samples.permille(200) && !self.is_of_other_epoch(from, &message) {
+            message = decode_message(&bytes, &self.caps_of(from))
+                .expect("receivers can decode what a replica sends");
         }
         self.check_sent(from, &message);
         self.sign(from, &message);
@@ -104,6 +105,33 @@ impl Cluster {
                 None => 0,
             };
             self.travel(from, *to, hold, sent.clone());
+        }
+    }
+
+    /// Whether `message` has a certificate that `instance` cannot check. Where members join and
+    /// leave, the quorum of another epoch may even have another size.
+    fn is_of_other_epoch(&self, instance: ReplicaId, message: &Message) -> bool {
+        let own = self.epoch(instance);
+        let epoch = match message {
+            Message::CommitCertificate(certificate) => certificate.epoch,
+            Message::BlockCertificate(certificate) => certificate.epoch,
+            Message::Block(block) => block.certificate.epoch,
+            // The handover proves the state with which an epoch begins.
+            Message::StateParts(state) if self.checkers.begins_after(own, state.header.height) => {
+                return false;
+            }
+            Message::StateParts(state) => state.certificate.epoch,
+            Message::ViewChange(view_change) => view_change.statement.epoch,
+            _ => return false,
+        };
+        self.genesis.standby() && Some(epoch) != own
+    }
+
+    /// The size limits in the epoch of `instance`. They change only if the number of members does.
+    fn caps_of(&self, instance: ReplicaId) -> Caps {
+        match &self.nodes[instance.index()].process {
+            Some(process) if self.genesis.standby() => Caps::new(&process.members, &self.genesis.parameters),
+            _ => self.caps,
         }
     }
 
@@ -126,13 +154,19 @@ impl Cluster {
     /// message.
     fn check_sent(&mut self, from: ReplicaId, message: &Message) {
         let incarnation = self.nodes[from.index()].incarnation;
-        self.checkers.remembers((from, incarnation), message);
+        if self.genesis.standby() {
+            self.check_pair(from, message);
+        } else {
+            self.checkers.remembers((from, incarnation), message);
+        }
+        // The signer that the checks below expect. A twin counts as faulty, and is spared them.
+        let seat = self.own_seat(from);
         let records = self.nodes[from.index()].expected_log.durable();
-        self.checkers.sent(self.member_of(from), message, records);
+        self.checkers.sent(seat, message, records);
         let new_view = matches!(message, Message::NewView(_));
         if !self.checkers.faulty.contains(&from) && (new_view || self.samples.permille(20)) {
             let end = self.checkers.end_of_epoch_of(message);
-            let result = durability::holds_batches(from, message, records, end);
+            let result = durability::holds_batches(seat, message, records, end);
             self.checkers.note(result);
             self.checkers.note(domains::separate(&self.members, message));
         }
@@ -147,7 +181,7 @@ impl Cluster {
         }
         let result = match &restarted {
             Ok(process) => durability::refuses_to_contradict(
-                from,
+                seat,
                 message,
                 process.as_ref().map(|process| &process.host),
             ),
@@ -242,7 +276,7 @@ impl Cluster {
         if !is_useful(&process.host.status(), &sent.message) {
             return;
         }
-        let from = self.member_of(from);
+        let Some(from) = self.seat_of(from, to) else { return };
         let members = &process.members;
         let check = || verify_one(members, &TestVerifier, &self.cache, sent.message.clone());
         let checked = if self.remembers {
@@ -257,6 +291,7 @@ impl Cluster {
         }
         match checked {
             Ok(message) => self.event(to, Event::Message { from, message }),
+            Err(_) if self.is_of_other_epoch(to, &sent.message) => {}
             Err(why) => self.checkers.refused(from, &why),
         }
     }

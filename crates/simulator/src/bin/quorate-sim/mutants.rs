@@ -3,8 +3,7 @@
 //! unmodified code. A panic does not count as a detection.
 
 use crate::{Options, publish_result};
-use quorate_simulator::mutants::{Detection, noticed_by_seeds, table};
-use quorate_simulator::run_seed;
+use quorate_simulator::mutants::{Detection, OF_PAIRS, noticed_by_seeds, run_against, table};
 use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
@@ -17,7 +16,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) fn measure(options: &Options) -> ExitCode {
     // Panics do not count as detections, so hide their messages.
     std::panic::set_hook(Box::new(|_| {}));
-    let is_wanted = |mutant: &Mutant| options.mutant.is_none_or(|wanted| wanted == *mutant);
+    let is_wanted = |mutant: &Mutant| {
+        options.mutant.is_none_or(|wanted| wanted == *mutant) && (!options.pairs || OF_PAIRS.contains(mutant))
+    };
     let wanted: Vec<Mutant> = noticed_by_seeds().filter(is_wanted).collect();
     let next = AtomicU64::new(0);
     let kills: Mutex<BTreeMap<(usize, u64), Kill>> = Mutex::default();
@@ -74,10 +75,10 @@ fn seeds_to_kill(mutant: Mutant, from: u64, most: u64) -> Kill {
     for count in 1..=most {
         let seed = from + count - 1;
         activate(Some(mutant));
-        let failed = catch_unwind(|| run_seed(seed));
+        let failed = catch_unwind(|| run_against(mutant, seed));
         activate(None);
         let Ok(Err(failure)) = failed else { continue };
-        if catch_unwind(|| run_seed(seed).is_ok()).unwrap_or(false) {
+        if catch_unwind(|| run_against(mutant, seed).is_ok()).unwrap_or(false) {
             return Some((count, failure.violation.property));
         }
     }
