@@ -40,6 +40,11 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: the ledger works, but stops if one more replica fails: see quorate status"}
+      - alert: Unreplicated
+        expr: quorate_unreplicated_blocks > 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "{{ $labels.instance }} commits without its standby, and {{ $value }} blocks with acknowledged writes are on one disk: see quorate why"}
       - alert: MemberSilent
         expr: sum by (ledger, id, peer) (quorate_peer_connected * on (job, instance) group_left (ledger, id) quorate_ledger_info) == 0
         for: 1m

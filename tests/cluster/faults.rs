@@ -6,6 +6,7 @@ mod disks;
 pub(crate) mod endurance;
 mod failures;
 mod old_blocks;
+mod pair;
 mod power;
 pub(crate) mod transfer;
 mod upkeep;

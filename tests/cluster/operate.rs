@@ -11,6 +11,7 @@ mod new_disk;
 mod node_files;
 pub(crate) mod operating;
 mod organisations;
+mod pair;
 mod proposals;
 mod raises;
 pub(crate) mod recording;

@@ -2,6 +2,7 @@
 
 mod migration;
 mod old_installation;
+mod pairs;
 pub(crate) mod released_clients;
 pub(crate) mod stored_ledgers;
 pub(crate) mod upgrades;

@@ -3,11 +3,13 @@
 //!
 //! - `survey` asks the members, and tells silence from refusal.
 //! - `quorum` counts the replicas that vote, and notices if they have computed different results.
+//! - `pair` says which failure a primary and its standby survive at this moment.
 //! - `clocks` compares the replicas' clocks with each other and with the ledger's time.
 //! - `causes` asks each replica twice what it waits for. It names the replica and the protocol phase
 //!   behind each problem, and suggests a fix.
 
 pub(crate) mod causes;
 pub(crate) mod clocks;
+pub(crate) mod pair;
 pub(crate) mod quorum;
 pub(crate) mod survey;

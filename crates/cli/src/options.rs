@@ -63,6 +63,10 @@ pub(crate) struct NewLedger {
     /// member that lies
     #[arg(long)]
     pub(crate) allow_crash_only: bool,
+    /// Make two members a pair: the first commits alone while the second, its standby, is away, and
+    /// the ledger stops while the first is away. Implies --allow-crash-only, and needs an operator
+    #[arg(long)]
+    pub(crate) standby: bool,
     /// Application that executes the transactions
     #[arg(long, visible_alias = "application", value_name = "NAME", default_value = "kv", value_parser = application)]
     pub(crate) app: String,

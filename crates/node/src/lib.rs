@@ -41,6 +41,7 @@ pub use node::{RunningNode, run, run_with};
 pub use pipeline::dispatch::Outgoing;
 pub use pipeline::history::{BLOCK_DAMAGED, HISTORY_GAP};
 pub use pipeline::inherited::OLD_ENTRIES_DAMAGED;
+pub use pipeline::pair::PRIMARY_CLOCK;
 pub use quorate_storage::directory::{StoreAt, is_sealed, store_at};
 pub use signals::stop_signal;
 pub use startup::epochs::gateways;

@@ -103,6 +103,9 @@ pub async fn run_with(
     let log = AccessLog::open(&config.api)?;
     loop {
         let keys = Keys::load_again(&config, known_keys.as_ref())?;
+        if known_keys.is_none() {
+            epochs::look_before_leading(&config, &keys).await;
+        }
         let keys = &*known_keys.insert(keys);
         let socket = || {
             let listener = listener.try_clone().map_err(|error| NodeError::Listen(listen, error))?;

@@ -29,6 +29,7 @@ pub(crate) mod inherited;
 pub(crate) mod inputs;
 pub(crate) mod log_thread;
 pub(crate) mod marks;
+pub(crate) mod pair;
 pub(crate) mod peer_faults;
 pub(crate) mod quota;
 pub(crate) mod reports;

@@ -151,6 +151,19 @@ struct ReplicaKeys {
 /// # Errors
 /// If `dir` is not empty, `plan` gives no valid genesis, a port is taken, or a file cannot be written.
 pub fn create(dir: &Path, plan: &Plan) -> Result<Testnet> {
+    write_files(dir, plan, false)
+}
+
+/// Like [`create`], for a ledger in which two members are a primary and a standby. `plan` must allow
+/// a crash-only ledger.
+///
+/// # Errors
+/// As [`create`].
+pub fn create_with_standby(dir: &Path, plan: &Plan) -> Result<Testnet> {
+    write_files(dir, plan, true)
+}
+
+fn write_files(dir: &Path, plan: &Plan, standby: bool) -> Result<Testnet> {
     if !is_fresh(dir) {
         return Err(Error::NotEmpty { dir: dir.to_owned() });
     }
@@ -165,7 +178,7 @@ pub fn create(dir: &Path, plan: &Plan) -> Result<Testnet> {
     let operators: Vec<Ed25519Signer> = (0..plan.operators).map(|_| Ed25519Signer::generate()).collect();
     let pair = |_| ReplicaKeys { vote: Ed25519Signer::generate(), transport: Ed25519Signer::generate() };
     let replicas: Vec<ReplicaKeys> = places.iter().map(pair).collect();
-    let genesis = genesis(plan, faults, &places, &replicas, (&client, &operators));
+    let genesis = genesis(plan, faults, &places, &replicas, (&client, &operators)).with_standby(standby);
     let text = genesis_file::print(&genesis);
     let trust =
         TrustRoot::from_genesis(genesis).map_err(|error| Error::BadGenesis { why: error.to_string() })?;

@@ -46,5 +46,5 @@ mod ready;
 pub mod supervisor;
 
 pub use error::Error;
-pub use layout::{DEV_MARKER, NodeAddress, Plan, Testnet, create, operator_keys};
+pub use layout::{DEV_MARKER, NodeAddress, Plan, Testnet, create, create_with_standby, operator_keys};
 pub use ready::ready;

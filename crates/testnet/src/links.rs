@@ -147,7 +147,8 @@ impl Links {
         let replica_ports: Arc<[u16]> = places.iter().map(|place| place.peer.port()).collect();
         let mut addresses = BTreeMap::new();
         for first in all() {
-            for second in first + 1..places.len() {
+            // The member with the lower number dials, and a promotion swaps the numbers of a pair.
+            for second in all().filter(|second| *second > first || (places.len() == 2 && *second != first)) {
                 let socket = Arc::new(bind_except(places[first].peer.ip(), &replica_ports).await?);
                 addresses.insert((first, second), socket.local_addr()?);
                 let line = Line {

@@ -108,6 +108,9 @@ fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
     until("the restored replica knows that it lost votes", || {
         net.status().1["nodes"][restored]["state"] == "learner"
     });
+    until("the loss is on record", || {
+        std::fs::read_to_string(data.join("LOST-VOTES")).is_ok_and(|epochs| epochs == "0\n")
+    });
 
     // Heal the links and start the fourth replica. The ledger then has a quorum without the
     // restored replica, and commits again.

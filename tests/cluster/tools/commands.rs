@@ -160,6 +160,8 @@ fn every_command_runs_against_a_live_testnet() {
         "node recover",
     ];
     run.extend(changes.map(str::to_owned));
+    // The tests in operate/pair.rs promote a standby.
+    run.insert("member promote".to_owned());
     // The tests in rules.rs raise the rules version and downgrade a node.
     run.extend(["rules propose", "rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` cover `app get`.

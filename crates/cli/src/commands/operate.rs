@@ -65,7 +65,10 @@ pub(crate) enum Command {
                             signed")]
     Verify(Verify),
     /// Show the state of every replica, and whether the ledger can commit
-    #[command(after_help = "Exit codes: 0 normal, 10 works but tolerates no further fault, 7 no quorum")]
+    #[command(
+        after_help = "Exit codes: 0 normal, 10 works but tolerates no further fault, 7 no quorum. For a pair: 0 in step, \
+                      10 the primary commits alone, 7 the primary is away or hands over"
+    )]
     Status,
     /// Check that a replica accepts transactions. With --deep, also check that the ledger commits
     /// and that the replicas agree

@@ -4,6 +4,7 @@
 mod clocks;
 mod links;
 mod members;
+mod pair;
 mod results;
 mod snapshot;
 mod stopped;
@@ -12,6 +13,7 @@ mod waits;
 use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::Clocks;
+use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults, tone_of};
 use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::failure::Result;
@@ -89,6 +91,7 @@ pub(crate) fn compare(
 ) -> Diagnosis {
     let [before, mut now] = rounds.map(|round| Snapshot::new(trust, roster, reports, round));
     now.stopped = stopped;
+    now.pair = Pair::of(trust.members(), now.statuses(), |name| now.stopped.contains_key(name));
     now.uncertified = now.uncertified_since(&before);
     let commits = now.commits_since(&before);
     let clocks = Clocks::compare(now.statuses(), &trust.genesis().parameters, took);
@@ -99,7 +102,7 @@ pub(crate) fn compare(
     let verdict = match &now.two_results {
         _ if is_unknown => "no replica answers, so the state of the ledger is unknown".to_owned(),
         Some(results) => format!("nothing commits: {}", results.text()),
-        None => verdict(commits, present, now.quorum),
+        None => now.pair_verdict(commits).unwrap_or_else(|| verdict(commits, present, now.quorum)),
     };
     let document = json!({
         "schema": "quorate.why.v1",
@@ -112,6 +115,7 @@ pub(crate) fn compare(
         },
         "verdict": verdict,
         "present": present,
+        "pair": now.pair.as_ref().map(Pair::document),
         "two_results": now.two_results.as_ref().map(TwoResults::document),
         "arithmetic": trust.members().quorums().explain(),
         "findings": findings.iter().map(|finding| now.document(finding)).collect::<Vec<_>>(),
@@ -152,6 +156,8 @@ impl Snapshot<'_> {
         findings.extend(self.of_certificates());
         if let Some(results) = &self.two_results {
             findings.insert(0, self.of_results(results));
+        } else if let Some(pair) = &self.pair {
+            findings.extend(self.of_pair(pair, commits, &findings));
         } else if commits == Commits::Blocked {
             findings.extend(self.uncertified.map(|height| self.of_certificate(height)));
             findings.extend(self.of_view());
@@ -185,7 +191,9 @@ impl Snapshot<'_> {
                 .push(indented("    ", Tone::Strong, "why:").and(Tone::Plain, format!(" {}", finding.cause)));
             lines.push(indented("    ", Tone::Good, "fix:").and(Tone::Plain, format!(" {}", finding.action)));
         }
-        if findings.is_empty() {
+        if findings.is_empty() && self.pair.is_some() {
+            lines.push(Line::new(Tone::Plain, "  the primary and the standby are connected"));
+        } else if findings.is_empty() {
             let all =
                 if self.not_asked().is_empty() { "every replica" } else { "every replica that was asked" };
             lines.push(Line::new(Tone::Plain, format!("  {all} votes and is connected to the others")));

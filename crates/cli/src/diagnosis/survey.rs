@@ -4,6 +4,7 @@
 mod roster;
 
 use crate::context::Context;
+use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{NO_QUORUM_EXIT, Voters};
 use crate::failure::{Failure, Result, is_silence};
 use futures_util::future::{join, join_all};
@@ -133,11 +134,22 @@ impl Survey {
         self.roster.not_asked(&self.reports)
     }
 
+    /// The state of the pair, if the members are one.
+    pub(crate) fn pair(&self) -> Option<Pair> {
+        let down = self.down();
+        Pair::of(self.client.trust().members(), self.statuses(), |name| down.contains(name))
+    }
+
     /// Like [`Voters::verdict`], but admits it if members that this command could not see might make
     /// up the quorum.
     pub(crate) fn verdict(&self, voters: &Voters<'_>) -> (u8, String) {
         let (exit, verdict) = voters.verdict(&self.client.trust().members().quorums());
         let is_partial = !self.not_asked().is_empty() || self.reports.iter().any(Report::is_refused);
+        if let Some(pair) = self.pair() {
+            let is_doubtful = is_partial && pair.exit() == NO_QUORUM_EXIT;
+            let doubt = if is_doubtful { " This command has seen only one of the two." } else { "" };
+            return (pair.exit(), pair.text() + doubt);
+        }
         match self.statuses().next() {
             None => (exit, "no member has answered, so the state of the ledger is unknown".to_owned()),
             Some(_) if exit == NO_QUORUM_EXIT && is_partial => {
@@ -162,6 +174,7 @@ impl Survey {
             |other: &v1::Status| lacks(own, &other.node) || lacks(other, name) || own.view < other.view;
         !["starting", "catching-up", "view-change"].contains(&own.state.as_str())
             && !self.statuses().any(is_apart)
+            && (self.statuses().count() < 2 || self.pair().is_none_or(|pair| pair.exit() == 0))
     }
 }
 

@@ -3,6 +3,7 @@
 
 use super::proposal::{Matter, Proposal, prove};
 use super::raising::standing::summary;
+use super::seats::Seating;
 use super::voters::Voters;
 use super::{seats, words};
 use crate::failure::Result;
@@ -90,7 +91,7 @@ pub(crate) async fn of(
     let rights = rights.into_iter().map(|rights| (rights.key, rights)).collect();
     let facts = Facts { voters, settings, members, rights, leases, is_before: is_pending };
     Ok(match &proposal.matter {
-        Matter::Members(change) => vec![facts.members(change)],
+        Matter::Members(change) => vec![facts.members(Seating::new(client, &facts.members), change)],
         Matter::Access(changes) => facts.access(changes),
         Matter::Raise(_) => Vec::new(),
     })
@@ -150,18 +151,20 @@ impl Facts<'_> {
         ))
     }
 
-    fn members(&self, change: &Change) -> Detail {
+    fn members(&self, seating: Seating<'_>, change: &Change) -> Detail {
         let old = change.remove.as_deref().and_then(|name| self.seat(name));
         let new = change.add.as_ref().map(seats::seat_of);
+        let is_promotion = seating.is_promotion(change);
         let holds = match &new {
+            Some(_) if is_promotion => false,
             Some(new) => self.members.seats.iter().any(|seat| {
                 (&seat.member.name, seat.member.vote, seat.member.transport)
                     == (&new.member.name, new.member.vote, new.member.transport)
             }),
             None => old.is_none(),
         };
-        let shown_old = old.filter(|_| self.is_before);
-        let mut lines = vec![seats::in_words(change)];
+        let shown_old = old.filter(|_| self.is_before && !is_promotion);
+        let mut lines = vec![seating.in_words(change)];
         let old_fields = shown_old.map(seats::fields);
         for (at, (what, value)) in new.as_ref().or(shown_old).into_iter().flat_map(seats::fields).enumerate()
         {
@@ -173,15 +176,16 @@ impl Facts<'_> {
             "action": "change-members", "text": lines[0], "remove": change.remove,
             "joiner": seats::joiner_document(change), "faults": change.faults,
         });
-        let after = seats::names_after(&self.members, change);
+        let after = seating.names_after(change);
         let quorums = Quorums::declared(u16::try_from(after.len()).unwrap_or(u16::MAX), change.faults);
         if self.is_before {
-            let before = seats::arithmetic(self.members.seats.len(), self.members.faults);
-            let arithmetic = seats::arithmetic_after(&self.members, change);
+            let before = seating.arithmetic();
+            let arithmetic = seating.arithmetic_after(change);
             lines.push(format!("{:<15} {before}", "now"));
             lines.push(format!("{:<15} {arithmetic}", "afterwards"));
             lines.push(format!("{:<15} {}", "members then", list(after.iter().copied())));
-            lines.extend(self.twins_of_joiner(change));
+            lines.extend(self.twins_of_joiner(change).into_iter().filter(|_| !is_promotion));
+            lines.extend(seating.warning_of_new_pair(change));
             document["leaver"] = shown_old.map(seats::document).into();
             document["before"] = json!({ "faults": self.members.faults, "arithmetic": before });
             document["after"] =
@@ -193,6 +197,9 @@ impl Facts<'_> {
             (Some(name), _) if old.is_none() => Some(format!("{} is no member", word(name))),
             (_, Some(joiner)) if after.iter().filter(|name| **name == joiner.name).count() > 1 => {
                 Some(format!("a member is called {} already", word(&joiner.name)))
+            }
+            (Some(name), _) if seating.is_primary(name) && !after.contains(&name.as_str()) => {
+                Some(format!("{} is the primary of a pair", word(name)))
             }
             _ if quorums.is_err() => Some(Refusal::BadQuorum.to_string()),
             (_, joiner) => {

@@ -8,7 +8,7 @@ use crate::names::word;
 use crate::output::time;
 use quorate_client::{Access, Client, OperatorKey};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{MemberSet, PublicKey};
+use quorate_types::PublicKey;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -172,7 +172,7 @@ impl Voters {
 
     /// Describes `proposal` for `member list` and `operator list`. A change of members applies to
     /// `members`.
-    pub(crate) fn entry(&self, proposal: &Proposal, members: Option<&MemberSet>) -> String {
+    pub(crate) fn entry(&self, proposal: &Proposal, members: Option<seats::Seating<'_>>) -> String {
         let counted = proposal.approvals.iter().filter(|key| self.person(key).is_some());
         let stuck = if self.is_stuck(proposal) { ", but waits for one more, or to be withdrawn" } else { "" };
         let mut text = format!(
@@ -188,7 +188,7 @@ impl Voters {
         match &proposal.matter {
             Matter::Members(change) => {
                 text += &seats::joiner_lines(change);
-                text.extend(members.map(|set| format!("\n  then {}", seats::arithmetic_after(set, change))));
+                text.extend(members.map(|set| format!("\n  then {}", set.arithmetic_after(change))));
             }
             Matter::Access(changes) if words::is_abbreviated(changes) => {
                 text += &format!("\n  to see each new client: quorate proposal show {}", proposal.id);

@@ -6,8 +6,10 @@
 
 mod meter;
 mod raise;
+mod takeover;
 
 pub(crate) use raise::{conclude_raise, for_raise};
+pub(crate) use takeover::for_takeover;
 
 use super::fate::{self, Ended};
 use super::proposal::{Matter, Proposal, look};
@@ -274,12 +276,14 @@ impl<'a> Waiter<'a> {
         };
         let n = u16::try_from(members.seats.len()).unwrap_or(u16::MAX);
         let quorum = Quorums::declared(n, members.faults).map_or(1, |quorums| quorums.strong());
+        let primary = seats::Seating::new(client, members).pair().map(|[primary, _]| &primary.member.name);
         let restarted = async {
             loop {
                 let mut statuses = super::raising::reports::statuses(client).await;
                 let left = statuses.extract_if(.., |status| !has_seat(members, &status.node));
                 let staying = client.endpoints().count() - left.count();
-                if statuses.len() >= quorum.min(staying)
+                let has_primary = statuses.iter().any(|status| Some(&status.node) == primary);
+                if (has_primary || statuses.len() >= quorum.min(staying))
                     && statuses.iter().all(|status| status.epoch >= epoch)
                 {
                     return;

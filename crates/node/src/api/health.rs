@@ -2,6 +2,7 @@
 //! `grpc.health.v1`, at `/readyz` and in the node's status.
 
 use crate::diagnostics::stall::results_text;
+use crate::pipeline::pair::{self, needed_in_touch};
 use crate::pipeline::shared::{MAX_SILENCE_MS, Shared};
 use futures_util::stream::{BoxStream, StreamExt, unfold};
 use quorate_pbft::Phase;
@@ -26,7 +27,7 @@ pub(crate) const SEALED: &str = "its data directory is sealed: it is an archive,
 pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let published = shared.published();
     let status = published.status;
-    let needed = shared.trust.members().quorums().strong();
+    let needed = needed_in_touch(shared.trust.members(), shared.me);
     let reachable = published.rtts.len() + 1;
     if shared.is_sealed {
         return Some(SEALED.to_owned());
@@ -41,7 +42,9 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
         ));
     }
     match status.phase {
-        Phase::Normal => why_no_quorum(reachable, needed, shared.silence_ms()),
+        Phase::Normal => pair::obstacle(shared.trust.members(), &status).or_else(|| {
+            why_no_quorum(reachable, needed, shared.silence_ms()).map(|why| in_role(shared, why))
+        }),
         Phase::Starting => {
             Some(format!("before it votes, {} more members must answer its HELLO", status.hello_missing))
         }
@@ -53,6 +56,11 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
         Phase::Learner => Some("does not vote: its log lacks votes that it has sent".to_owned()),
         Phase::Halted => Some("stopped voting: its ledger contradicts a certificate".to_owned()),
     }
+}
+
+/// For a standby, the only quorum is the primary.
+fn in_role(shared: &Shared, why: String) -> String {
+    if shared.is_standby() { pair::unheard_primary(shared.trust.members()) } else { why }
 }
 
 /// Returns the reason if this member cannot reach a quorum. A link to a frozen machine stays open

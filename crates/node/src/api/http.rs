@@ -134,7 +134,15 @@ async fn metrics(State(probed): State<Probed>, headers: HeaderMap) -> impl IntoR
     let members = shared.trust.members();
     let quorum = members.quorums().strong();
     let status = ReplicaStatus { certified: shared.certified(&published.status), ..published.status };
-    shared.metrics.replica(&status, published.connected, quorum, members.count());
+    // A standby counts for no quorum. Without its primary, it must not pass for a quorum of one.
+    let is_cut_off = shared.is_standby() && published.connected == 1;
+    shared.metrics.replica(
+        &status,
+        if is_cut_off { 0 } else { published.connected },
+        quorum,
+        members.count(),
+    );
+    shared.metrics.unreplicated(shared.unreplicated_blocks(&published.status));
     for (peer, member) in members.iter().filter(|(peer, _)| *peer != published.status.me) {
         let rtt = published.rtts.get(&peer).copied();
         shared.metrics.peer(&member.name, &network.of(peer), rtt);

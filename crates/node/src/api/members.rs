@@ -91,6 +91,9 @@ impl Service {
     pub(crate) fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
         let nonce: Nonce = nonce.try_into().map_err(|_| Status::invalid_argument("a nonce has 32 bytes"))?;
         let members = self.shared.trust.members();
+        if self.shared.is_standby() {
+            return Err(Status::unavailable("a standby serves no linearizable reads: ask the primary"));
+        }
         let (Some(executed), Some(key)) = (self.shared.read_index(), self.seated_key()) else {
             return Err(Status::unavailable("this node cannot serve linearizable reads now"));
         };
@@ -108,7 +111,8 @@ impl Service {
     /// Any client can send a READY in a RECOVER, and so end the epoch. The ledger accepts it if its
     /// key is a member's, and no epoch has listed its directory. That is also true of the original
     /// directory of a member of the genesis, which needs no admitting. A node on such a directory
-    /// therefore signs only with the new key of a rotation, which is no member's yet. A sealed
+    /// therefore signs only with the new key of a rotation, which is no member's yet. The exception
+    /// is a standby whose promotion is proposed, since the last approval needs a READY (P6). A sealed
     /// directory must never be admitted, so its node signs with no key (O1).
     pub(crate) fn ready(&self) -> v1::Ready {
         let height = self.shared.state.read().height();
@@ -117,9 +121,19 @@ impl Service {
         let seated = member.map(|member| member.vote);
         let is_listed = member.is_some_and(|member| member.store == Some(store));
         let is_original = self.shared.directory.with(|directory| directory.may_vote(None)).unwrap_or(true);
-        let may_sign = |key: &&Ed25519Signer| is_listed || !is_original || Some(key.public_key()) != seated;
+        let is_wanted = is_listed || !is_original || self.is_proposed_as_primary(seated);
+        let may_sign = |key: &&Ed25519Signer| is_wanted || Some(key.public_key()) != seated;
         let keys = if self.shared.is_sealed { Vec::new() } else { self.readiness.keys(seated) };
         signed_ready(&self.shared.trust.ledger(), store, height, keys.iter().filter(may_sign))
+    }
+
+    /// Whether this node is a standby, and a pending proposal names its `vote` key and its directory.
+    fn is_proposed_as_primary(&self, vote: Option<PublicKey>) -> bool {
+        let state = self.shared.state.read();
+        let open = state.proposals().filter(|(_, pending)| state.time() <= pending.until);
+        let mut joiners = open.filter_map(|(_, pending)| pending.change.add);
+        self.shared.is_standby()
+            && joiners.any(|joiner| Some(joiner.vote) == vote && joiner.store == self.readiness.store)
     }
 }
 

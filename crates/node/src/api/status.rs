@@ -39,7 +39,14 @@ impl Service {
                 }
             })
             .collect();
-        let (state, mut why) = describe(published, shared.may_vote);
+        let (mut state, mut why) = describe(published, shared.may_vote);
+        if state == "normal" && shared.is_standby() {
+            state = "standby";
+        }
+        if shared.is_pair_primary() {
+            // P6: the ledger admits no other data directory for a pair's primary.
+            why.truncate(why.find(TO_ADMIT).unwrap_or(why.len()));
+        }
         if let Some(from) = self.named_from().filter(|_| state == "learner") {
             why = format!("{VOTES_FROM} {from} on");
         }
@@ -53,7 +60,7 @@ impl Service {
             (state.time().0, state.registry_mode(), spare_operator_keys(&state))
         };
         v1::Status {
-            pair: None,
+            pair: shared.pair_status(status),
             node: shared.member_name(shared.me).to_owned(),
             member: u32::from(shared.me.get()),
             ledger_id: shared.trust.ledger().0.to_vec(),
@@ -88,6 +95,7 @@ impl Service {
                 .into_iter()
                 .chain([shared.inherited.alarm()])
                 .flatten()
+                .chain(shared.clock_alarm(ledger_time_ms))
                 .collect(),
             rules: self.rules(),
             application_panic: shared.application_panic().map(|panic| match registry {

@@ -73,6 +73,7 @@ pub struct Metrics {
     executed: Gauge,
     certified: Gauge,
     two_results: Gauge,
+    unreplicated_blocks: Gauge,
     local_checkpoint: Gauge,
     window_used: Gauge,
     members: Gauge,
@@ -197,6 +198,11 @@ impl Metrics {
                 "consensus_sequence_two_results",
                 "lowest uncertified block for which replicas computed different results; 0 if none",
             ),
+            unreplicated_blocks: gauge(
+                r,
+                "unreplicated_blocks",
+                "certified blocks that a pair's primary has, and does not know its standby to have",
+            ),
             local_checkpoint: gauge(
                 r,
                 "consensus_stable_checkpoint",
@@ -209,7 +215,11 @@ impl Metrics {
             ),
             members: gauge(r, "consensus_members", "members of the epoch"),
             quorum: gauge(r, "consensus_quorum_size", "signatures that a certificate needs"),
-            connected: gauge(r, "consensus_connected_members", "connected members, including this one"),
+            connected: gauge(
+                r,
+                "consensus_connected_members",
+                "connected members, including this one; 0 on a standby without its primary",
+            ),
             view_timeout: seconds(
                 r,
                 "consensus_view_timeout_seconds",
@@ -361,6 +371,10 @@ impl Metrics {
         self.history_missing_blocks.set(i64::try_from(missing_blocks).unwrap_or(i64::MAX));
     }
 
+    pub(crate) fn unreplicated(&self, blocks: u64) {
+        self.unreplicated_blocks.set(i64::try_from(blocks).unwrap_or(i64::MAX));
+    }
+
     /// The warning about a slow disk, if there is one.
     pub(crate) fn slow_disk(&self) -> Option<String> {
         self.last_syncs.alarm()
@@ -425,10 +439,13 @@ impl Metrics {
         };
         set(&self.view, status.view.get());
         set(&self.is_primary, u64::from(status.active && status.primary == status.me));
+        let is_standby =
+            status.phase == Phase::Normal && status.pair.is_some() && status.primary != status.me;
         for (name, phase) in STATES {
-            let is = i64::from(phase == status.phase);
+            let is = i64::from(phase == status.phase && !is_standby);
             self.state.get_or_create(&StateLabel { state: name }).set(is);
         }
+        self.state.get_or_create(&StateLabel { state: "standby" }).set(i64::from(is_standby));
         set(&self.proposed, status.proposed.get());
         set(&self.prepared, status.prepared.get());
         set(&self.committed, status.committed.get());

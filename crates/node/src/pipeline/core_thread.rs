@@ -6,6 +6,7 @@ use crate::diagnostics::stall::{StallWatch, sentence};
 use crate::pipeline::channel::{Receiver, Sender, post};
 use crate::pipeline::dispatch::Dispatcher;
 use crate::pipeline::inputs::{Checked, CoreInput, Explanation};
+use crate::pipeline::pair::{self, needed_in_touch};
 use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{MAX_SILENCE_MS, Published, wall_millis};
 use crate::pipeline::verify::CoreVerification;
@@ -87,6 +88,8 @@ impl<S: Signer> CoreThread<S> {
         let waits = self.host.waits(self.clocks.now());
         let why = if status.phase == Phase::CatchingUp {
             "this node is still fetching blocks or a state from its peers".to_owned()
+        } else if let Some(obstacle) = pair::obstacle(members, &status) {
+            format!("this node {obstacle}")
         } else {
             sentence(&waits, &names, status.me, status.primary)
         };
@@ -179,14 +182,14 @@ impl<S: Signer> CoreThread<S> {
     }
 
     /// How long ago this member last heard from a quorum (X4). A quorum has q members and includes
-    /// this one, so hearing from q − 1 others is enough.
+    /// this one, so hearing from q − 1 others is enough. A standby must hear the primary.
     fn silence(&self) -> Duration {
         let shared = &self.dispatcher.shared;
         let now = self.clocks.now();
         let heard = |peer| self.host.link(peer, now).1.unwrap_or(Duration::MAX);
         let mut heard: Vec<Duration> = shared.other_members().map(heard).collect();
         heard.sort_unstable();
-        let quorum = shared.trust.members().quorums().strong();
+        let quorum = needed_in_touch(shared.trust.members(), shared.me);
         quorum.checked_sub(2).and_then(|last| heard.get(last)).copied().unwrap_or_default()
     }
 

@@ -10,7 +10,7 @@ mod wire;
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
 use quorate_network::Network;
-use quorate_types::ReplicaId;
+use quorate_types::{ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -48,6 +48,8 @@ struct Mail {
     awaited: Option<(ReplicaId, u64)>,
     piece: Option<Piece>,
     alarm: Option<String>,
+    /// The first block of the store, when the keeper last looked.
+    first: Seq,
 }
 
 impl History {
@@ -63,6 +65,11 @@ impl History {
             .changed
             .wait_timeout_while(lock(&self.mail), left, |mail| !mail.is_stopped && !is_ready(mail));
         Some(waited.unwrap_or_else(PoisonError::into_inner).0).filter(|mail| !mail.is_stopped)
+    }
+
+    /// The oldest block that this replica has.
+    pub(crate) fn first_block(&self) -> Seq {
+        lock(&self.mail).first
     }
 
     /// Reports that a read has found damage, or that the first block has changed.

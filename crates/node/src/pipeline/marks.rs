@@ -12,7 +12,7 @@ use crate::pipeline::shared::Shared;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_network::{Network, Stream};
 use quorate_proof::{Nonce, ReadIndex, ReadMark, TrustRoot};
-use quorate_types::{ReplicaId, Seq, Signature};
+use quorate_types::{ReplicaId, Seq, Signature, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::Mutex;
@@ -147,6 +147,9 @@ impl Marks {
             Some(_) => return "the other members did not answer in time".to_owned(),
             None => {}
         }
+        if let Some(primary) = members.get(members.primary(View::ZERO)).filter(|_| members.is_pair()) {
+            return format!("the primary, {}, must report its last block, but has not", primary.name);
+        }
         let silent = members.iter().filter(|(id, _)| !mail.marked.contains(id)).map(|(id, member)| {
             let is_older = mail.peers.get(&id) == Some(&false);
             let note = if is_older { " (its program is too old for such reads: upgrade it)" } else { "" };
@@ -238,7 +241,8 @@ impl Marks {
     /// Sends `nonce` to the peers that can answer and are not `marked`, and returns them.
     fn ask(&self, replica: &impl Replica, nonce: Nonce, marked: &BTreeSet<ReplicaId>) -> BTreeSet<ReplicaId> {
         let peers = lock(&self.mail).peers.clone();
-        let able = peers.into_iter().filter(|(peer, understands)| *understands && !marked.contains(peer));
+        let is_needed = |peer: &ReplicaId| replica.trust().members().counts(*peer) && !marked.contains(peer);
+        let able = peers.into_iter().filter(|(peer, understands)| *understands && is_needed(peer));
         able.map(|(peer, _)| peer).inspect(|peer| replica.send(*peer, Frame::Ask(nonce).encode())).collect()
     }
 }

@@ -1,10 +1,31 @@
 //! Publishes the reports of the protocol as log lines and metrics. Operators' scripts match on the
 //! event names, so the names must not change.
 
+use crate::diagnostics::fatal::disk_failed;
 use crate::diagnostics::names::reason_name;
 use crate::diagnostics::stall::{results_text, sides_text};
 use crate::pipeline::shared::Shared;
 use quorate_pbft::Report;
+use quorate_storage::{DataDirectory, RealDisk, lost_votes};
+
+pub(crate) fn log_amnesia() {
+    tracing::error!(
+        event = "amnesia",
+        code = quorate_types::ErrorCode::Amnesia.code(),
+        "other members have votes that this node sent but no longer has in its log, so its \
+         data directory is outdated: this node follows the ledger without voting"
+    );
+}
+
+/// O3, P5: the peers that proved the loss may be gone at the next start, or at a reopening.
+fn note_lost_votes(shared: &Shared) {
+    let epoch = shared.trust.members().epoch();
+    let note =
+        |directory: &mut DataDirectory| lost_votes::note(&mut RealDisk::open(directory.path())?, epoch);
+    if let Ok(Err(error)) = shared.directory.with(note) {
+        disk_failed("data directory", &error);
+    }
+}
 
 pub(crate) fn publish(shared: &Shared, report: &Report) {
     match report {
@@ -97,12 +118,10 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
             event = "views_exhausted",
             "more than f members moved to the highest possible view, so this replica stops voting"
         ),
-        Report::Amnesia => tracing::error!(
-            event = "amnesia",
-            code = quorate_types::ErrorCode::Amnesia.code(),
-            "other members have votes that this node sent but no longer has in its log, so its \
-             data directory is outdated: this node follows the ledger without voting"
-        ),
+        Report::Amnesia => {
+            note_lost_votes(shared);
+            log_amnesia();
+        }
         Report::HelloComplete => tracing::info!(event = "hello_complete", "peers answered: ready to vote"),
         Report::Alone { stored } => tracing::warn!(
             event = "alone",
@@ -114,11 +133,14 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
             %stored,
             "the standby keeps up again: writes are acknowledged once both disks have them"
         ),
-        Report::PrimaryClockAhead { seq, ahead_ms } => tracing::error!(
-            event = "primary_clock_ahead",
-            %seq,
-            ahead_ms,
-            "the primary's clock is {ahead_ms} ms ahead of this standby's; set the clocks of both machines"
-        ),
+        Report::PrimaryClockAhead { seq, ahead_ms } => {
+            shared.primary_clock.raise(std::time::Instant::now(), *ahead_ms);
+            tracing::error!(
+                event = "primary_clock_ahead",
+                %seq,
+                ahead_ms,
+                "the primary's clock is {ahead_ms} ms ahead of this standby's; set the clocks of both machines"
+            );
+        }
     }
 }

@@ -8,6 +8,7 @@ use crate::pipeline::channel::lock;
 use crate::pipeline::history::History;
 use crate::pipeline::inherited::Inherited;
 use crate::pipeline::marks::Marks;
+use crate::pipeline::pair::ClockAlarm;
 use crate::pipeline::peer_faults::PeerFaults;
 use quorate_api::v1;
 use quorate_engine::Answer;
@@ -115,6 +116,7 @@ pub(crate) struct Shared {
     /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
     pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
+    pub(super) primary_clock: ClockAlarm,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
     /// The latest panic in application code during this run. Such a panic fails only the
@@ -164,6 +166,7 @@ impl Shared {
             peer_faults: PeerFaults::default(),
             history: History::default(),
             marks: Marks::default(),
+            primary_clock: ClockAlarm::default(),
             started: Instant::now(),
             disk_alarm: Mutex::new(None),
             application_panic: Mutex::new(None),

@@ -10,11 +10,13 @@
 use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::pipeline::shared::Shared;
-use crate::startup::identity::Keys;
+use crate::startup::identity::{Keys, LocalMember};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{Tls, TlsFiles, causes, endpoint, handover_from, v1};
 use quorate_proof::TrustRoot;
-use quorate_storage::{Handovers, RealDisk};
+use quorate_storage::{DataDirectory, Handovers, RealDisk};
 use quorate_types::{Handover, MemberSet};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -183,7 +185,9 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
     let mut failures = 0;
     let handovers = config.node.dir.join("handovers");
     let mut ended = std::pin::pin!(shared.ended());
-    let needed = shared.trust.members().quorums().strong();
+    // The two members of a pair cannot connect while only one of them knows of a promotion.
+    let members = shared.trust.members();
+    let needed = if members.is_pair() { 2 } else { members.quorums().strong() };
     let mut turns = Turns { questions: 0, last_asked: Instant::now() };
     let (files, mut tls) = (tls_files(&config), tls(&config));
     loop {
@@ -252,6 +256,35 @@ fn follow_stored(keys: &Keys, directory: &Path) -> Result<Option<TrustRoot>, Nod
 /// The newest epoch that the stored handovers prove. Returns `None` if a handover is invalid.
 pub(crate) fn newest_stored(config: &FileConfig, keys: &Keys) -> Result<Option<TrustRoot>, NodeError> {
     follow_stored(keys, &handovers_at(config)?)
+}
+
+/// P5: before a pair's primary starts, it asks the other gateways whether a later epoch has begun. A
+/// copy from before a promotion would not learn that from its peer: each of the two takes itself for
+/// the member that opens the connection. Errors are left to the start, which explains them.
+pub(crate) async fn look_before_leading(config: &FileConfig, keys: &Keys) {
+    if !keys.trust().genesis().standby()
+        || DataDirectory::inspect(&config.node.dir, &keys.identities()).is_err()
+    {
+        return;
+    }
+    let directory = config.node.dir.join("handovers");
+    while let Ok(Some(trust)) = newest_stored(config, keys)
+        && let Ok(LocalMember { trust, me, .. }) = keys.seat(trust)
+        && trust.members().is_pair()
+        && trust.members().counts(me)
+    {
+        let (gateways, tls) = (other_gateways(config, &trust, trust.seats(), me.index()), tls(config));
+        let mut asked: FuturesUnordered<_> =
+            gateways.iter().map(|gateway| ask(gateway, &tls, &trust, &directory)).collect();
+        loop {
+            match asked.next().await {
+                Some(Ok(true)) => break,
+                Some(_) => {}
+                None => return,
+            }
+        }
+        tracing::info!(event = "later_epoch", "another node proves that a later epoch has begun");
+    }
 }
 
 /// Asks each gateway in turn until one proves that a later epoch has begun. If no gateway answers,

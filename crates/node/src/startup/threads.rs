@@ -13,7 +13,7 @@ use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
 use crate::pipeline::verify::{self, VerifyQueue};
-use crate::pipeline::{execution, inbound, log_thread, marks, state_server};
+use crate::pipeline::{execution, inbound, log_thread, marks, reports, state_server};
 use crate::startup::identity::LocalMember;
 use crate::startup::load::{Loaded, Resume};
 use quorate_codec::Caps;
@@ -23,7 +23,7 @@ use quorate_ledger::Machine;
 use quorate_network::Network;
 use quorate_pbft::{Config, Outbox, Tuning};
 use quorate_storage::directory::is_sealed;
-use quorate_storage::{DataDirectory, SegmentedLog};
+use quorate_storage::{DataDirectory, RealDisk, SegmentedLog, lost_votes};
 use quorate_types::Now;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -76,8 +76,9 @@ pub(crate) fn start(
 ) -> Result<(Threads, Handles), NodeError> {
     let Loaded { member, metrics, activity, directory, log, stores, handovers, transfer, resume } = loaded;
     let may_vote = may_vote(&member, &directory);
+    let votes = may_vote && !is_primary_with_lost_votes(&member, &directory)?;
     let clocks = Clocks::start();
-    let (mut host, first) = start_host(config, &member, &stores.machine, resume, (may_vote, clocks.now()))?;
+    let (mut host, first) = start_host(config, &member, &stores.machine, resume, (votes, clocks.now()))?;
     host.run_on(directory.store_id());
     activity.begin(member.trust.members(), &host.status());
     let caps = Caps::new(member.trust.members(), &member.trust.genesis().parameters);
@@ -156,6 +157,22 @@ fn may_vote(member: &LocalMember, directory: &DataDirectory) -> bool {
         );
     }
     may_vote
+}
+
+/// P5: a pair's primary that has lost votes stays a learner. It would otherwise go on alone at the
+/// first start at which its standby is away.
+fn is_primary_with_lost_votes(member: &LocalMember, directory: &DataDirectory) -> Result<bool, NodeError> {
+    let members = member.trust.members();
+    if !members.is_pair() || !members.counts(member.me) {
+        return Ok(false);
+    }
+    let listed = RealDisk::open(directory.path()).and_then(|disk| lost_votes::epochs(&disk));
+    let listed = listed.map_err(|error| NodeError::Read(directory.path().join(lost_votes::FILE), error))?;
+    let has_lost = listed.contains(&members.epoch());
+    if has_lost {
+        reports::log_amnesia();
+    }
+    Ok(has_lost)
 }
 
 /// Restores the replica from its log and starts it. If the configuration asks for it, also starts

@@ -134,8 +134,10 @@ impl Chaos<'_> {
     }
 
     async fn primary(&self) -> Option<usize> {
-        let newest = self.statuses().await?.into_iter().max_by_key(|status| status.view)?;
-        usize::try_from(newest.primary).ok()
+        let all = self.statuses().await?;
+        let newest = all.iter().max_by_key(|status| status.view)?;
+        // After a promotion, a member's number is not that of its node.
+        all.iter().position(|status| status.member == newest.primary)
     }
 
     /// Heals all links, starts replicas that are down, and resumes paused ones.
@@ -151,11 +153,12 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// The status of every replica; `None` if any replica does not answer, or does not vote.
+    /// The status of every replica; `None` if any replica does not answer, or is neither a
+    /// voter nor a standby.
     async fn statuses(&self) -> Option<Vec<v1::Status>> {
         let answers = self.client.status().await;
         let all: Option<Vec<v1::Status>> = answers.into_iter().map(|(_, answer)| answer.ok()).collect();
-        all.filter(|all| all.iter().all(|status| status.state == "normal"))
+        all.filter(|all| all.iter().all(|status| ["normal", "standby"].contains(&status.state.as_str())))
     }
 
     /// Waits until every replica votes again and is at most a few blocks behind.

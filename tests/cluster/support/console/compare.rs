@@ -59,7 +59,9 @@ fn masked_row<'t>(cells: impl Iterator<Item = &'t str>) -> Vec<String> {
     match &mut cells[..] {
         // A row of `status`. A replica that starts late on a busy machine may lose its place as
         // primary, and may keep `testnet up` from raising the rules, which then read "1 of 3".
-        [_, role, _, view, executed, _, _, _, rules] if role == "primary" || role == "backup" => {
+        [_, role, _, view, executed, _, _, _, rules]
+            if ["primary", "backup", "standby"].contains(&role.as_str()) =>
+        {
             "ROLE".clone_into(role);
             for number in [view, executed] {
                 *number = masked_phrase(number, "#");

@@ -115,14 +115,22 @@ fn new(context: &Context, options: NewGenesis) -> Result {
         created: LedgerTime(wall_ms()),
         app: options.ledger.app,
         faults: options.ledger.faults.unwrap_or(n.saturating_sub(1) / 3),
-        allow_crash_only: options.ledger.allow_crash_only,
+        allow_crash_only: options.ledger.allow_crash_only || options.ledger.standby,
         parameters: Parameters::default(),
         approvals: u16::try_from(operators.len() / 2 + 1).unwrap_or(1),
         members,
         clients,
         operators,
         registry: options.ledger.registry.into(),
-    };
+    }
+    .with_standby(options.ledger.standby);
+    if genesis.standby() && genesis.operators.is_empty() {
+        return Err(Failure::new(ErrorCode::BadGenesis)
+            .what("--standby needs an operator")
+            .why("only operators can make the standby the primary")
+            .fix("name one: --operator NAME=KEY"));
+    }
+    let stops_with_either = n == 2 && !genesis.standby();
     refuse_slips(&genesis)?;
     if !options.allow_same_name {
         refuse_same_names(&genesis)?;
@@ -132,6 +140,11 @@ fn new(context: &Context, options: NewGenesis) -> Result {
         false => format!("quorate rules {} --key OPERATOR.pem", first_command(&genesis)),
     };
     create(context, genesis, &options.out)?;
+    if stops_with_either {
+        context.output.note(
+            "this ledger stops while either member is away; with --standby, the first goes on without the second",
+        );
+    }
     context.output.note(format!(
         "the ledger begins with version 1 of its rules; once all members run, reach the newest: {raise}"
     ));
@@ -294,6 +307,7 @@ fn document(trust: &TrustRoot) -> Value {
         "f": quorums.faults(),
         "quorum": quorums.strong(),
         "crash_only": quorums.is_crash_only(),
+        "standby": genesis.standby(),
         "arithmetic": quorums.explain(),
         "members": members,
         "clients": genesis.clients.len(),
@@ -314,6 +328,19 @@ fn text(trust: &TrustRoot) -> String {
         format!("created  {}", crate::output::time(genesis.created.0)),
         format!("quorum   {}", trust.members().quorums().explain()),
     ];
+    lines.extend(genesis.standby().then(|| {
+        match &genesis.members[..] {
+            [primary, standby] => {
+                format!(
+                    "pair     {} is the primary, and {} the standby",
+                    word(&primary.name),
+                    word(&standby.name)
+                )
+            }
+            _ => "pair     while there are two members, the first is the primary, and the second the standby"
+                .to_owned(),
+        }
+    }));
     for member in &genesis.members {
         lines.push(format!(
             "member   {}  {}  {}",
@@ -383,6 +410,7 @@ const GENESIS: Fields = &[
     ("f", "integer"),
     ("quorum", "integer"),
     ("crash_only", "boolean"),
+    ("standby?", "boolean"),
     ("arithmetic", "string"),
     ("members", "objects"),
     ("clients", "integer"),

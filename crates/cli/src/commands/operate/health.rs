@@ -100,7 +100,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
 /// same rule. The function checks `state` as well as `not_ready`, because older releases never set
 /// `not_ready`.
 fn is_ready(report: &Report) -> bool {
-    report.answer.as_ref().is_ok_and(|status| status.state == "normal" && status.not_ready.is_empty())
+    report.answer.as_ref().is_ok_and(|status| {
+        ["normal", "standby"].contains(&status.state.as_str()) && status.not_ready.is_empty()
+    })
 }
 
 /// Why a replica accepts no transactions.
@@ -120,6 +122,9 @@ fn lines(reports: &[Report], no_quorum: Option<&str>) -> Vec<Line> {
     let line = |report: &Report| match (&report.answer, no_quorum) {
         (Ok(status), None) if is_ready(report) => Line::new(Tone::Good, "healthy:")
             .and(Tone::Plain, format!(" {} has executed block {}", status.node, status.executed)),
+        (Ok(status), Some(why)) if is_ready(report) && status.pair.is_some() => {
+            not_healthy(format!(" {why}"))
+        }
         (Ok(status), Some(why)) if is_ready(report) => {
             not_healthy(format!(" {} votes, but there is {why}", status.node))
         }

@@ -2,6 +2,7 @@
 
 mod joining;
 mod list;
+mod pair;
 pub(super) mod ready;
 pub(super) mod recovery;
 mod request;
@@ -11,6 +12,7 @@ use super::proposal::{self, Group};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::proposal::Proposal;
+use crate::governance::seats::Seating;
 use crate::governance::voters::Voters;
 use crate::governance::wait::{self, Wait};
 use crate::governance::{Stage, as_operator, council, decide, recent, seats, submit_call, verb, what_next};
@@ -23,7 +25,7 @@ use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{
-    AccessChange, Change, ErrorCode, Governance, MemberSet, Ready, Refusal, Seat, TransactionId, governance,
+    AccessChange, Change, ErrorCode, Governance, Ready, Refusal, Seat, TransactionId, governance,
 };
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -68,6 +70,21 @@ pub(crate) enum Command {
         /// File that `member request --rotate` wrote on the member's machine
         #[arg(conflicts_with = "dir")]
         request: Option<PathBuf>,
+        #[command(flatten)]
+        file: NodeFile,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Make the standby of a pair its primary
+    ///
+    /// Run this on the standby's machine, while the pair is in step. It is for planned work: the
+    /// standby cannot take over from a primary that is away.
+    #[command(
+        after_help = "With the last approval, the command returns once the new primary has taken over. From that \
+                      approval on, the ledger needs the new primary.\n\nExample:\n  \
+                      quorate member promote --dir bob --key operator.pem"
+    )]
+    Promote {
         #[command(flatten)]
         file: NodeFile,
         #[command(flatten)]
@@ -140,6 +157,10 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
             let config = context.config_with_keys(&file)?;
             rotation::rotate(&wait.onto(context).near(&config, true)?, &config).await
         }
+        Command::Promote { file, wait } => {
+            let config = context.config_with_keys(&file)?;
+            pair::promote(&wait.onto(context).near(&config, true)?, &config).await
+        }
         Command::Remove { name, faults, wait } => remove(&wait.onto(context), name, faults).await,
         Command::Address { name, peer, api, wait } => address(&wait.onto(context), name, (peer, api)).await,
         Command::Approve { id, ready, wait } => {
@@ -178,18 +199,21 @@ async fn propose(
     change: Change,
     ready: Option<Ready>,
 ) -> Result {
+    let seating = Seating::new(client, seats::newest(known));
+    pair::check_new_pair(client, seating, &change).await?;
     let same = known.proposals.iter().filter(|(_, pending)| pending.change == change);
     let same: Vec<Proposal> = same.map(|(id, pending)| Proposal::of_members(*id, pending.clone())).collect();
     if !same.is_empty() {
         let voters = Voters::proven(client, client.access().since(known.height.get()), &same).await?;
         if let Some(other) = same.iter().find(|other| !other.has_expired(client) && !voters.is_stuck(other)) {
-            let what = format!("this change is proposed already: {}", seats::in_words(&change));
+            let what = format!("this change is proposed already: {}", seating.in_words(&change));
             return Err(council::proposed_already(what, other.id));
         }
     }
     let done = submit(context, client, &Governance::Propose { change: change.clone(), ready }).await?;
     let more = json!({ "schema": "quorate.member.propose.v1" });
-    report(context, client, (done.verified.id, &done), (seats::newest(known), &change), more).await
+    seating.warning_of_new_pair(&change).into_iter().for_each(|warning| context.output.note(warning));
+    report(context, client, (done.verified.id, &done), (seating, &change), more).await
 }
 
 /// Prints the block at which a change takes effect, or says that the change still needs approvals.
@@ -198,19 +222,30 @@ async fn report(
     context: &Context,
     client: &Client,
     (id, done): (TransactionId, &ProvenOutcome),
-    (before, change): (&MemberSet, &Change),
+    (before, change): (Seating<'_>, &Change),
     more: Value,
 ) -> Result {
-    let (words, after) = (seats::in_words(change), seats::arithmetic_after(before, change));
+    let (words, after) = (before.in_words(change), before.arithmetic_after(change));
     let (joiner, height) = (seats::joiner_lines(change), done.verified.height.get());
     let pending = Stage::pending(client, id, height).await?;
     let known = client.access().since(height).membership().await?;
+    let promoted = change.add.as_ref().filter(|_| before.is_promotion(change)).map(|joiner| &joiner.name);
     let stage = pending.unwrap_or_else(|| Stage::From(wait::effective_from(client, &known, height)));
     let own = json!({
         "schema": "quorate.member.approve.v1", "change": words, "arithmetic": after,
         "joiner": seats::joiner_document(change),
     });
     let document = |stage: &Stage| stage.document((id, height), known.approvals, [&own, &more]);
+    let takes_over = async |name: &str, height| {
+        let from = wait::for_takeover(context, client, height, name).await?;
+        context.output.data(&document(&Stage::From(from)), || {
+            format!("{} is the primary from block {from} on\n  {after}", word(name))
+        });
+        Ok(())
+    };
+    if let (Some(name), Stage::From(_)) = (promoted, &stage) {
+        return takes_over(name, height).await;
+    }
     if !(context.global.waits && context.output.is_json()) {
         context.output.data(&document(&stage), || match &stage {
             Stage::Pending(proposal, voters) => {
@@ -232,6 +267,9 @@ async fn report(
             return Ok(());
         }
     };
+    if let Some(name) = promoted {
+        return takes_over(name, from - 1).await;
+    }
     context.output.data(&document(&Stage::From(from)), || {
         format!("{words}: the next epoch has begun with block {from}")
     });
@@ -241,6 +279,7 @@ async fn report(
 async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result {
     let client = client(context).await?;
     let known = recent::current(context, &client).await?.membership().await?;
+    pair::check_leaver(Seating::new(&client, &known.set), &name)?;
     let (left, faults) = (known.set.seats.len() - 1, faults.unwrap_or(known.set.faults));
     let change = Change { remove: Some(name.clone()), add: None, faults };
     propose(context, &client, &known, change, None).await.map_err(|failure| {
@@ -313,18 +352,24 @@ fn store(dir: &Path) -> Result<StoreAt> {
     quorate_node::store_at(dir).map_err(|error| Failure::new(error.code()).what(error.to_string()))
 }
 
-/// Approves `proposal`, a change of members that is pending after block `height`.
+/// Approves `proposal`, a change of members that is pending after block `height`. `is_last` says
+/// that this approval would decide it.
 pub(super) async fn approve(
     context: &Context,
     (client, height): (&Client, u64),
-    (proposal, change): (TransactionId, &Change),
+    (proposal, change, is_last): (TransactionId, &Change, bool),
     ready: Option<&str>,
     more: Value,
 ) -> Result {
     let known = client.access().since(height).membership().await?;
+    let seating = Seating::new(client, seats::newest(&known));
+    let client = &match is_last {
+        true => pair::before_last_approval(context, client, seating, change).await?,
+        false => client.clone(),
+    };
     let send = async |ready| submit(context, client, &Governance::Approve { proposal, ready }).await;
     let done = ready::approve_with(context, client, change, ready, send).await?;
-    report(context, client, (proposal, &done), (seats::newest(&known), change), more).await
+    report(context, client, (proposal, &done), (seating, change), more).await
 }
 
 /// Withdraws `proposal`, whatever kind of change it contains. Returns the block that did so.
@@ -361,6 +406,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
         ],
         &[],
     ),
+    ("member.promote", &[("primary", "string"), ("epoch", "integer")], &[]),
     ("member.propose", CHANGE, &[]),
     ("member.ready", &[("ready", "string"), ("height", "integer")], &[]),
     ("member.request", &[("request", "string"), ("name", "string"), ("vote", "string")], &[]),

@@ -4,7 +4,7 @@ mod check;
 
 use super::member;
 use super::reopened_stores::check_replaceable;
-use crate::context::{Context, load_config};
+use crate::context::{Context, load_config, read_genesis};
 use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
 use crate::governance::wait::Wait;
@@ -170,6 +170,11 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
             "next: start the node, and once it follows the ledger, run this command again with the key of a \
              client or operator: --key FILE",
         );
+        if read_genesis(&config.node.genesis)?.genesis().standby() {
+            context.output.note(
+                "warning: this cannot bring back the primary of a pair; without its disk, see: quorate reopen --help",
+            );
+        }
         return Ok(());
     }
     member::recovery::recover(&context.near(&config, true)?, &config).await

@@ -132,7 +132,8 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
     let approved = match &proposal.matter {
         Matter::Raise(_) => raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, more).await,
         Matter::Members(change) => {
-            member::approve(context, (&client, height), (proposal.id, change), ready, more).await
+            let is_last = voters.count(&proposal) + 1 >= usize::from(voters.need);
+            member::approve(context, (&client, height), (proposal.id, change, is_last), ready, more).await
         }
         Matter::Access(_) => {
             let council = Council::of(context, client.clone(), client.access().since(height)).await?;

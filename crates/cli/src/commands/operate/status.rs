@@ -3,6 +3,7 @@
 use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::{Clocks, WrongClock};
+use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, cause_of, tone_of};
 use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Result, unreachable_fix};
@@ -24,7 +25,7 @@ const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so
 /// Prints the state of every queried replica, and returns the exit code. The code is 0 if the
 /// ledger would still have a quorum after one more replica fails. It is 10 if the ledger has a
 /// quorum but no replica to spare. It is 7 if there is no quorum, or if replicas disagree on a
-/// block's result.
+/// block's result. For a pair, the codes stand for in step, alone, and stopped.
 pub(crate) async fn run(context: &Context) -> Result<u8> {
     Ok(show(context, &Survey::take_or_no_quorum(context).await?))
 }
@@ -48,6 +49,7 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
         ),
         None => survey.verdict(&voters),
     };
+    let pair = survey.pair();
     let newest = statuses().max_by_key(|status| status.executed);
     let spare = newest.and_then(|status| status.spare_operator_keys);
     let clocks = Clocks::compare(statuses(), &trust.genesis().parameters, survey.took);
@@ -59,7 +61,8 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
         "name": trust.genesis().name,
         "arithmetic": quorums.explain(),
         "crash_only": quorums.is_crash_only(),
-        "present": voters.present(),
+        "present": pair.as_ref().map_or(voters.present(), Pair::present),
+        "pair": pair.as_ref().map(Pair::document),
         "verdict": verdict,
         "two_results": two_results.as_ref().map(TwoResults::document),
         "ledger_ahead_ms": clocks.ledger_ahead_ms,
@@ -78,7 +81,13 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     for text in unseen(survey, &voters).into_iter().chain(changes(survey)) {
         context.output.note(text);
     }
-    for text in clocks.wrong.iter().map(WrongClock::text).chain(clocks.ledger_text()) {
+    for text in clocks
+        .wrong
+        .iter()
+        .map(WrongClock::text)
+        .chain(clocks.ledger_text())
+        .chain(pair.and_then(|pair| pair.short_history()))
+    {
         context.output.note_line(&Line::new(Tone::Warning, text));
     }
     // Do not suggest a spare key for a local testnet with one operator. The testnet keeps all keys
@@ -103,6 +112,9 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
 fn unseen(survey: &Survey, voters: &Voters<'_>) -> Vec<String> {
     const RULE: &str = "a member counts as voting while others are connected to it";
     let not_asked = survey.not_asked();
+    if survey.client.trust().members().is_pair() {
+        return Vec::from_iter((!not_asked.is_empty()).then(|| format!("not asked: {}", words(not_asked))));
+    }
     let is_refused =
         |name: &str| survey.reports.iter().any(|one| one.is_refused() && one.name.as_deref() == Some(name));
     let silent =
@@ -182,6 +194,10 @@ fn document(report: &Report, down: &BTreeSet<String>) -> Value {
             "pid": status.pid,
             "uptime_ms": status.uptime_ms,
             "alarms": status.alarms,
+            "pair": status.pair.as_ref().map(|pair| json!({
+                "state": pair.state, "stored": pair.stored, "unreplicated_blocks": pair.unreplicated_blocks,
+                "first_block": pair.first_block,
+            })),
             "certificate_expires": status.certificate_expires_ms.map(crate::output::time),
             "rules": status.rules.iter().map(|rules| json!({
                 "application": rules.application, "active": rules.active, "known": rules.known,
@@ -214,7 +230,7 @@ fn rules(status: &v1::Status) -> String {
 fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Vec<(Tone, String)> {
     let plain = |text: &str| (Tone::Plain, text.to_owned());
     let tone = match report.state() {
-        "normal" => Tone::Good,
+        "normal" | "standby" => Tone::Good,
         "unreachable" | "halted" => Tone::Bad,
         _ => Tone::Warning,
     };
@@ -229,7 +245,8 @@ fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Ve
         status.member == status.primary && view.is_none_or(|view| view == (status.epoch, status.view));
     let (connected, all) =
         (status.peers.iter().filter(|peer| is_connected(peer, down)).count(), status.peers.len());
-    row[1] = if leads { (Tone::Strong, "primary".to_owned()) } else { plain("backup") };
+    let other = if status.pair.is_some() && status.member != status.primary { "standby" } else { "backup" };
+    row[1] = if leads { (Tone::Strong, "primary".to_owned()) } else { plain(other) };
     row[3] = plain(&status.view.to_string());
     row[4] = plain(&status.executed.to_string());
     row[5] = plain(&status.stable.to_string());
@@ -249,5 +266,11 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("verdict", "string"),
         ("nodes", "objects"),
     ],
-    &[("registry?", "any"), ("spare_operator_keys?", "any"), ("not_asked?", "strings"), ("change?", "any")],
+    &[
+        ("registry?", "any"),
+        ("spare_operator_keys?", "any"),
+        ("not_asked?", "strings"),
+        ("change?", "any"),
+        ("pair?", "any"),
+    ],
 )];

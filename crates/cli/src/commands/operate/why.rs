@@ -21,5 +21,5 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("arithmetic", "string"),
         ("findings", "objects"),
     ],
-    &[("not_seen?", "strings")],
+    &[("not_seen?", "strings"), ("pair?", "any")],
 )];

@@ -15,7 +15,7 @@ use crate::schema::Document;
 use clap::{Args, Subcommand};
 use quorate_testnet::control::{self, NodeState, Request, ask};
 use quorate_testnet::links::Rule;
-use quorate_testnet::{Error, Plan, Testnet, create};
+use quorate_testnet::{Error, Plan, Testnet, create, create_with_standby};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -142,8 +142,8 @@ pub(crate) struct NewTestnet {
     /// The same as DIR
     #[arg(long = "dir", value_name = "DIR", conflicts_with = "dir")]
     named_dir: Option<PathBuf>,
-    /// Number of replicas
-    #[arg(short, default_value_t = 4)]
+    /// Number of replicas; with --standby, 2 by default
+    #[arg(short, default_value_t = 4, default_value_if("standby", "true", "2"))]
     pub(crate) n: u16,
     /// Port of the first replica; each further replica uses the next port. 0 chooses free ports
     #[arg(long, alias = "port", default_value_t = 7238)]
@@ -260,12 +260,13 @@ fn new(context: &Context, options: NewTestnet) -> Result {
         address: options.address,
         registry: options.ledger.registry.into(),
         faults: options.ledger.faults,
-        allow_crash_only: options.ledger.allow_crash_only,
+        allow_crash_only: options.ledger.allow_crash_only || options.ledger.standby,
         operators: options.operators,
         checkpoint_every: options.checkpoint_every,
     };
     check_new(&plan.name)?;
-    let testnet = create(&dir, &plan)?;
+    let testnet =
+        if options.ledger.standby { create_with_standby(&dir, &plan) } else { create(&dir, &plan) }?;
     let trust = read_genesis(&dir.join("genesis.toml"))?;
     let arithmetic = trust.members().quorums().explain();
     let document = json!({

@@ -17,6 +17,10 @@ impl Snapshot<'_> {
         let Some(waits) = self.waits(member) else { return self.of_silent(member) };
         let why = waits.status.as_ref().map(cause_of).unwrap_or_default();
         let (cause, action) = match self.state(member) {
+            "starting" if self.pair.is_some() => (
+                format!("{name} has just started"),
+                "wait: a primary waits for its standby's answer for one view timeout at most".to_owned(),
+            ),
             "starting" if waits.hello.is_none() => (
                 format!("{name} has started; {why}"),
                 format!("start the other members, or repair their links to {name}"),
@@ -63,6 +67,9 @@ impl Snapshot<'_> {
     /// quorum. The ledger is then stuck: a member that lost its votes can vote again only after a
     /// quorum admits its new data directory (L2).
     pub(super) fn of_lost_votes(&self) -> Option<Finding> {
+        if let Some(pair) = &self.pair {
+            return self.of_lost_primary(pair);
+        }
         let has_lost = |status: &&v1::Status| {
             status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
         };
@@ -159,6 +166,16 @@ impl Snapshot<'_> {
                 return finding(
                     member,
                     "history",
+                    format!("{}: {alarm}", self.names[member]),
+                    action.to_owned(),
+                );
+            }
+            if alarm.starts_with(quorate_node::PRIMARY_CLOCK) {
+                let action = "let NTP set the clocks of both machines: the ledger's time follows the primary's \
+                              clock, and never goes back";
+                return finding(
+                    member,
+                    "clock",
                     format!("{}: {alarm}", self.names[member]),
                     action.to_owned(),
                 );

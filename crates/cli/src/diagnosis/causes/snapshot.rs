@@ -1,6 +1,7 @@
 //! Collects the reports of all replicas at one moment, and derives the ledger's overall condition
 //! from them.
 
+use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{Answered, TwoResults, Voters};
 use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::failure::is_silence;
@@ -39,6 +40,8 @@ pub(super) struct Snapshot<'n> {
     pub(super) withheld: Option<String>,
     /// The block for which replicas computed different results.
     pub(super) two_results: Option<TwoResults<'n>>,
+    /// The state of the pair, if the members are one.
+    pub(super) pair: Option<Pair>,
     /// The lowest block that was executed but uncertified in both this snapshot and the previous
     /// one.
     pub(super) uncertified: Option<u64>,
@@ -115,6 +118,7 @@ impl<'n> Snapshot<'n> {
             answers,
             withheld: round.withheld,
             two_results: None,
+            pair: None,
             uncertified: None,
             stopped: BTreeMap::new(),
         };
@@ -155,6 +159,9 @@ impl<'n> Snapshot<'n> {
     /// Counts the members that vote and are in contact with each other. If a member did not answer
     /// this command's query, it still counts as long as other members receive its messages.
     pub(super) fn voting(&self) -> usize {
+        if let Some(pair) = &self.pair {
+            return pair.present();
+        }
         let answered = self.answered().filter_map(|(member, waits)| {
             let heard = (0..self.names.len()).filter(|other| self.hears(member, *other) == Some(true));
             let peers = heard.map(|other| self.names[other]).collect();
@@ -170,7 +177,10 @@ impl<'n> Snapshot<'n> {
 
     pub(super) fn commits_since(&self, before: &Self) -> Commits {
         // Ignore non-voting replicas. They report pending work even when the ledger is not blocked.
-        let takes_part = |snapshot: &Self, member| !["halted", "learner"].contains(&snapshot.state(member));
+        let takes_part = |snapshot: &Self, member| {
+            let is_bypassed = self.pair.is_some() && member == 1 && snapshot.waits(0).is_some();
+            !is_bypassed && !["halted", "learner"].contains(&snapshot.state(member))
+        };
         let something_waits = |snapshot: &Self| {
             let mut waiting = snapshot.answered().filter(|(member, _)| takes_part(snapshot, *member));
             waiting.any(|(_, waits)| waits.requests > 0 || waits.slot.is_some())

@@ -15,6 +15,7 @@ fn healthy() -> Snapshot<'static> {
         answers,
         withheld: None,
         two_results: None,
+        pair: None,
         uncertified: None,
         stopped: BTreeMap::new(),
     }

@@ -257,7 +257,11 @@ fn not_declared(
         return failure.why(reasons(&names)).fix("correct the clocks that quorate status warns of").into();
     }
     let (names, what, fix) = if let Some(names) = those(&|name| says(name, "does not vote")) {
-        (names, "the raise needs the vote of", "try again once quorate status shows every member as normal")
+        (
+            names,
+            "the raise needs the vote of",
+            "try again once quorate status shows every member as normal or standby",
+        )
     } else if let Some(names) = those(&|name| says(name, "can only be raised to")) {
         (
             names,

@@ -35,7 +35,7 @@ impl Raises {
         let trust = client.trust();
         // A few gateways could hide a proposal, but there is none to hide at the newest rules.
         let is_none = answers.iter().flatten().all(|answer| answer.proposals.is_empty())
-            && (answers.len() >= trust.members().quorums().strong()
+            && (answers.len() >= trust.members().quorums().strong() + usize::from(trust.members().is_pair())
                 || trust.genesis().app == operation::APP
                     && client.access().rules_version(raise::LEDGER).await? >= rules::NEWEST);
         if is_none { Ok(None) } else { Self::of_all_members(context, client.clone()).await.map(Some) }

@@ -147,7 +147,8 @@ impl HistoryKeeper {
         let wanted = retained.max(self.shared.opening().unwrap_or_default()).next();
         (self.gap, self.looked) = (Gap { damaged, wanted, first }, Instant::now());
         self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.missing());
-        lock(&self.shared.history.mail).alarm = self.gap.alarm(self.gone_below == Some(first));
+        let mut mail = lock(&self.shared.history.mail);
+        (mail.alarm, mail.first) = (self.gap.alarm(self.gone_below == Some(first)), first);
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use crate::names::word;
 use crate::output::time;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{ErrorCode, LedgerTime, MemberSet, RegistryMode};
+use quorate_types::{ErrorCode, LedgerTime, RegistryMode};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -103,9 +103,8 @@ pub(super) async fn operators(context: &Context) -> Result {
         "proposals": own.iter().map(|one| proposal_document(one, &voters)).collect::<Vec<_>>(),
         "other_proposals": others.iter().map(|one| voters.describe(one, json!({}))).collect::<Vec<_>>(),
     });
-    context
-        .output
-        .data(&document, || text(&settings, &voters, &proposals, known.as_ref().map(seats::newest)));
+    let members = known.as_ref().map(|known| seats::Seating::new(&client, seats::newest(known)));
+    context.output.data(&document, || text(&settings, &voters, &proposals, members));
     Ok(())
 }
 
@@ -128,7 +127,7 @@ fn text(
     settings: &AccessSettings,
     voters: &Voters,
     proposals: &[Proposal],
-    members: Option<&MemberSet>,
+    members: Option<seats::Seating<'_>>,
 ) -> String {
     let Voters { operators, names, .. } = voters;
     if operators.is_empty() {

@@ -2,11 +2,12 @@
 //! request from any machine. If one person holds all keys, `member add --dir` does both steps.
 
 use super::request::{self, Request};
-use super::{addresses, bad_address, client, propose, ready, store};
+use super::{addresses, bad_address, client, pair, propose, ready, store};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::recent;
+use crate::governance::seats::Seating;
 use crate::governance::wait::Wait;
-use crate::governance::{recent, seats};
 use crate::lookalikes::look;
 use crate::names::{check_new, word, words};
 use crate::options::NodeFile;
@@ -175,6 +176,9 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
     };
     let client = client(context).await?;
     let known = recent::current(context, &client).await?.membership().await?;
+    if let Some(name) = &add.replace {
+        pair::check_leaver(Seating::new(&client, &known.set), name)?;
+    }
     check_place(&client, &known, &joiner, add.replace.as_deref())?;
     let faults = add.faults.unwrap_or(known.set.faults);
     let change = Change { remove: add.replace, add: Some(joiner.clone()), faults };
@@ -187,12 +191,14 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
         propose(context, &client, &known, change.clone(), Some(ready)).await
     };
     let wait = if given.is_some() { std::time::Duration::ZERO } else { context.global.timeout };
-    ready::retry_if_too_old(wait, attempt).await.map_err(|failure| explained(failure, &known, &change))
+    ready::retry_if_too_old(wait, attempt)
+        .await
+        .map_err(|failure| explained(failure, (&client, &known), &change))
 }
 
 /// Adds the facts to a refusal of `change` that `--replace` or `--faults` has caused.
-fn explained(failure: Failure, known: &Membership, change: &Change) -> Failure {
-    let (members, faults) = (seats::names_after(&known.set, change).len(), change.faults);
+fn explained(failure: Failure, (client, known): (&Client, &Membership), change: &Change) -> Failure {
+    let (members, faults) = (Seating::new(client, &known.set).names_after(change).len(), change.faults);
     let possible = members.saturating_sub(1) / 3;
     if let Some(name) = change.remove.as_deref().filter(|_| failure.is_why(Refusal::NoSuchMember)) {
         let names = words(known.set.seats.iter().map(|seat| seat.member.name.as_str()));

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::proposal::{Matter, Proposal, pending};
+use crate::governance::seats::Seating;
 use crate::governance::voters::Voters;
 use crate::governance::{seats, wait};
 use crate::key_names::KeyNames;
@@ -40,7 +41,7 @@ pub(super) async fn run(context: &Context) -> Result {
         });
         voters.describe(proposal, own)
     };
-    let arithmetic = seats::arithmetic(known.set.seats.len(), known.set.faults);
+    let arithmetic = Seating::new(&client, &known.set).arithmetic();
     let document = json!({
         "schema": "quorate.member.list.v1", "epoch": known.epoch, "height": known.height.get(),
         "faults": known.set.faults, "arithmetic": arithmetic, "approvals_needed": known.approvals,
@@ -51,7 +52,11 @@ pub(super) async fn run(context: &Context) -> Result {
     });
     context.output.data(&document, || {
         let mut lines = members(&known, &arithmetic);
-        lines.extend(proposals.iter().map(|proposal| voters.entry(proposal, Some(seats::newest(&known)))));
+        lines.extend(
+            proposals
+                .iter()
+                .map(|proposal| voters.entry(proposal, Some(Seating::new(&client, seats::newest(&known))))),
+        );
         match others.len() {
             0 => {}
             1 => lines.push("1 proposal of another kind is pending: quorate proposal list".to_owned()),

@@ -201,7 +201,8 @@ async fn ask_joiner(context: &Context, client: &Client, change: &Change) -> Resu
     };
     // A member that keeps its seat may be one of the gateways, under another address. A newcomer is
     // none, and a gateway could replay its READY after it has stopped.
-    if change.remove.as_ref() == Some(&joiner.name)
+    if (change.remove.as_ref() == Some(&joiner.name)
+        || client.trust().members().by_vote_key(&joiner.vote).is_some())
         && let Some(ready) =
             newest_signed(&ledger, &answers_for(client, node.store).await, joiner.vote, node.store)
     {

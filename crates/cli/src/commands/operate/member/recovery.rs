@@ -1,8 +1,9 @@
 //! The second step of `quorate node recover`, in which the members admit a new data directory (L2).
 
-use super::{client, own_seat, ready, store, submit};
+use super::{client, own_seat, pair, ready, store, submit};
 use crate::context::Context;
 use crate::failure::Result;
+use crate::governance::seats::Seating;
 use crate::governance::{recent, wait};
 use crate::names::word;
 use quorate_client::Membership;
@@ -33,6 +34,7 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
         });
         return Ok(());
     }
+    pair::check_recovery(Seating::new(&client, &known.set), &own.member.name)?;
     let report = async |height: u64, after: &Membership| {
         let from = match context.global.waits {
             true => wait::for_epoch(context, &client, height).await?,

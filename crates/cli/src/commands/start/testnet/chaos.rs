@@ -62,7 +62,7 @@ pub(super) fn run(context: &Context, dir: &Path, plan: &Plan) -> Result {
 /// Returns how many replicas may be disturbed at a time. Without `--faults`, uses the number of
 /// failures that the ledger tolerates. The result is at least 1.
 fn faults(context: &Context, plan: &Plan, trust: &TrustRoot) -> usize {
-    let tolerated = usize::from(trust.members().count()) - trust.members().quorums().strong();
+    let tolerated = trust.members().quorums().crashes();
     let faults = plan.faults.unwrap_or(tolerated).max(1);
     if faults > tolerated {
         context.output.note(format!(

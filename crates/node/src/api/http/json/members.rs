@@ -25,7 +25,7 @@ pub(super) struct Members {
     from_height: u64,
     /// How many members may be faulty: f.
     faults: u16,
-    /// How many members must sign a block.
+    /// How many members must sign a block. In a pair this is 1, and only the first member counts.
     quorum: usize,
     /// A member's position in this list is its number in the `signers` of this epoch's blocks.
     members: Vec<Member>,
@@ -106,11 +106,12 @@ impl Member {
 impl NextEpoch {
     fn of(epoch: Epoch, MemberSet { after, faults, seats }: MemberSet, genesis: &Genesis) -> Self {
         let quorums = u16::try_from(seats.len()).ok().and_then(|count| Quorums::declared(count, faults).ok());
+        let is_pair = genesis.standby() && seats.len() == 2;
         Self {
             epoch: epoch.get(),
             from_height: after.next().get(),
             faults,
-            quorum: quorums.map_or(seats.len(), |quorums| quorums.strong()),
+            quorum: if is_pair { 1 } else { quorums.map_or(seats.len(), |quorums| quorums.strong()) },
             members: seats.into_iter().map(|seat| Member::of(seat, genesis)).collect(),
         }
     }

@@ -158,7 +158,7 @@ pub(super) struct Standing {
     ledger: String,
     name: String,
     version: String,
-    /// One of: normal, view-change, catching-up, starting, learner, halted.
+    /// One of: normal, view-change, catching-up, starting, learner, halted, standby.
     state: String,
     /// What the replica waits for before it can vote. Empty if it is already voting.
     why: String,
@@ -184,6 +184,29 @@ pub(super) struct Standing {
     registry: String,
     /// What needs an operator's attention, such as a disk that is nearly full.
     alarms: Vec<String>,
+    /// Present if the members are a primary and a standby.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pair: Option<Pair>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Pair {
+    /// A primary says one of: in-step, alone, handing-over. A standby says one of: following,
+    /// primary-away.
+    state: String,
+    /// The standby's last block, as far as this node knows.
+    stored: u64,
+    /// How many certified blocks only the primary has.
+    unreplicated_blocks: u64,
+    /// The oldest block that this node has.
+    first_block: u64,
+}
+
+impl From<v1::PairStatus> for Pair {
+    fn from(v1::PairStatus { state, stored, unreplicated_blocks, first_block }: v1::PairStatus) -> Self {
+        Self { state, stored, unreplicated_blocks, first_block }
+    }
 }
 
 impl From<v1::Status> for Standing {
@@ -208,6 +231,7 @@ impl From<v1::Status> for Standing {
             not_ready: status.not_ready,
             registry: status.registry,
             alarms: status.alarms,
+            pair: status.pair.map(Pair::from),
         }
     }
 }

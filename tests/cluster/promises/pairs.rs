@@ -1,0 +1,31 @@
+//! Checks that released programs refuse a pair, whose signatures they would count wrongly.
+//! `.ci/full upgrades` builds these programs and runs the test.
+
+use crate::promises::upgrades::{OLD, program};
+use crate::support::harness::Place;
+use std::process::{Command, Stdio};
+
+#[test]
+#[ignore = "needs QUORATE_OLD"]
+fn released_programs_refuse_the_genesis_of_a_pair() {
+    let place = Place::beside_others(236);
+    let net = place.testnet(&["--standby"]);
+    let refuses = |arguments: &[&str], code: &str| {
+        let mut old = Command::new(program(OLD));
+        old.args(arguments).current_dir(net.dir()).env_clear().env("HOME", place.path("old-home"));
+        let output = old.stdin(Stdio::null()).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && text.contains(code), "{arguments:?}: {text}");
+    };
+    refuses(&["genesis", "check", "genesis.toml"], "Q0103");
+    refuses(&["kv", "put", "a", "1"], "Q0103");
+    net.succeed(&["testnet", "kill", "1"]);
+    refuses(&["node", "run", "--dir", "node1"], "Q0103");
+
+    // Without the new key, the file describes another ledger.
+    let genesis = std::fs::read_to_string(net.dir().join("genesis.toml")).unwrap();
+    let edited = genesis.replace("standby = true\n", "").replace("format = 2", "format = 1");
+    std::fs::write(net.dir().join("edited.toml"), edited).unwrap();
+    let on_edited = ["--genesis", "edited.toml", "-e", &net.api(0), "-k", "keys/client.pem"];
+    refuses(&[&on_edited[..], &["kv", "put", "a", "1"]].concat(), "Q0303");
+}
