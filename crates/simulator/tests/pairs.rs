@@ -4,8 +4,23 @@
 mod allocator;
 mod parallel;
 
+use quorate_simulator::cluster::Network;
 use quorate_simulator::seed::pairs::{PairDraw, REACHED};
-use quorate_simulator::{Report, run_pair_seed};
+use quorate_simulator::{Answer, Cluster, LinkFaults, Report, Setup, run_pair_seed};
+use quorate_types::{Epoch, ErrorCode, Operation, Operations, ReplicaId};
+use std::time::Duration;
+
+const PRIMARY: ReplicaId = ReplicaId::new(0);
+const STANDBY: ReplicaId = ReplicaId::new(1);
+
+fn running_pair() -> Cluster {
+    let setup = Setup { standby: true, ..Setup::of(2) };
+    let mut pair = Cluster::new(&setup, Network::Automatic(LinkFaults::healthy(1_000)), 1);
+    pair.start(PRIMARY);
+    pair.start(STANDBY);
+    pair.run_for(Duration::from_secs(1));
+    pair
+}
 
 fn must_pass(seed: u64) -> Report {
     run_pair_seed(seed).unwrap_or_else(|failure| {
@@ -33,4 +48,35 @@ fn ordinary_clusters_of_one_to_three_members_pass() {
         let report = must_pass((0..1_000).find(is_wanted).expect("some seed draws this size"));
         assert!(report.answered > 0, "{report:?}");
     }
+}
+
+/// P3: a client should not wait at a standby that cannot pass its transaction on.
+#[test]
+fn a_standby_takes_transactions_only_while_it_hears_the_primary() {
+    let mut pair = running_pair();
+    let write = |pair: &mut Cluster, number| {
+        let put = Operations(vec![Operation::Put { key: vec![1], value: vec![2] }]);
+        pair.submit(STANDBY, pair.transaction(0, (1, number), 60_000, &put));
+        pair.run_for(Duration::from_millis(100));
+        pair.answers.pop_front().map(|(_, answer)| answer)
+    };
+    assert!(matches!(write(&mut pair, 0), Some(Answer::Outcome(_))));
+    pair.crash(PRIMARY);
+    let answer = write(&mut pair, 1);
+    assert!(matches!(&answer, Some(Answer::Refused(why)) if why.code == ErrorCode::NotReady), "{answer:?}");
+    pair.start(PRIMARY);
+    pair.run_for(Duration::from_millis(100));
+    assert!(matches!(write(&mut pair, 1), Some(Answer::Outcome(_))));
+}
+
+/// P7: new keys on the same store are no handover.
+#[test]
+fn a_primary_replaces_its_keys_without_the_standby() {
+    let mut pair = running_pair();
+    pair.crash(STANDBY);
+    let rotation = pair.rotate(PRIMARY);
+    pair.submit(PRIMARY, pair.governance_call(1, &rotation));
+    pair.run_for(Duration::from_secs(2));
+    assert_eq!(pair.epoch(PRIMARY), Some(Epoch::new(1)));
+    assert_eq!(pair.checkers.violations, []);
 }

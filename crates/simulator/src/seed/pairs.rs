@@ -19,7 +19,7 @@ use quorate_types::{Epoch, Members, ReplicaId};
 const MACHINES: u16 = 3;
 
 /// What a seed can reach, and the share of seeds that must reach it in a long run, in percent.
-pub const REACHED: [(&str, u64); 14] = [
+pub const REACHED: [(&str, u64); 15] = [
     ("with one to three ordinary members", 10),
     ("with a pair", 70),
     ("with a primary that went on alone", 50),
@@ -33,6 +33,7 @@ pub const REACHED: [(&str, u64); 14] = [
     ("with a pair that became three", 10),
     ("with three that became a pair", 10),
     ("with a fetched state", 20),
+    ("with a damaged state of a primary", 10),
     ("with an old copy of a primary", 10),
 ];
 

@@ -1,10 +1,10 @@
 //! The end of a run with `standby`: the primary alone, then all members, and sometimes a primary
-//! that comes back from an old copy of its disk.
+//! that comes back with a damaged state, or from an old copy of its disk.
 
 use super::operator::seated;
 use super::{MACHINES, PairRun};
-use crate::checkers::progress;
-use crate::cluster::{DiskFault, Network};
+use crate::checkers::{Violation, progress};
+use crate::cluster::{Cluster, DiskFault, Network};
 use crate::link::LinkFaults;
 use crate::seed::{Failure, STEP, Watcher};
 use quorate_pbft::{PairState, Phase, ReplicaStatus};
@@ -29,7 +29,13 @@ impl PairRun<'_> {
         }
         ReplicaId::all(MACHINES).for_each(|machine| self.run.restart(machine));
         self.together(watch)?;
-        self.drawn.old_copy.map_or(Ok(()), |promotions| self.old_copy(promotions, watch))
+        match self.drawn.old_copy {
+            Some(promotions) => self.old_copy(promotions, watch),
+            None if !self.drawn.draw.calm && self.run.cluster.random.permille(400) => {
+                self.damaged_state(watch)
+            }
+            None => self.idle_without_standby(watch),
+        }
     }
 
     /// Takes steps until `done` holds, or fails with `property` once the time for progress is over.
@@ -133,6 +139,45 @@ impl PairRun<'_> {
             cluster.seating(Some(member), cluster.machine_of(member), None)
         };
         self.run.clients.governance_call(cluster, &asked);
+    }
+
+    /// P3: a primary notices that its standby is away even if no block waits for it. Otherwise an
+    /// operator could promote a dead machine.
+    fn idle_without_standby(&mut self, watch: Watcher<'_>) -> Outcome {
+        let cluster = &mut self.run.cluster;
+        let (members, _) = cluster.latest_members();
+        let [primary, standby] = seated(&members)[..] else { return Ok(()) };
+        let machine = cluster.machine_of(primary);
+        cluster.crash(cluster.machine_of(standby));
+        self.until(("L5 the primary commits alone", "the primary is still in step"), watch, |pair| {
+            let standing = pair.run.cluster.status(machine).and_then(|status| status.pair);
+            standing.is_some_and(|standing| standing.state == PairState::Alone)
+        })
+    }
+
+    /// D4, P5: a primary whose state is damaged while the pair is in step repairs it, from its own
+    /// blocks or from the standby. It has lost no votes.
+    fn damaged_state(&mut self, watch: Watcher<'_>) -> Outcome {
+        let cluster = &mut self.run.cluster;
+        let (members, _) = cluster.latest_members();
+        let [primary, _] = seated(&members)[..] else { return Ok(()) };
+        let machine = cluster.machine_of(primary);
+        cluster.network = Network::Automatic(LinkFaults::healthy(1_000));
+        cluster.crash(machine);
+        cluster.damage(machine, DiskFault::StateBits);
+        self.reach("with a damaged state of a primary");
+        // The process ends whenever it reads a damaged page, and its supervisor starts it again.
+        let mut supervised = |cluster: &mut Cluster| {
+            if let Err(what) = cluster.try_start(machine) {
+                cluster.checkers.note(Err(Violation { property: "D4 starts after a crash", what }));
+            }
+            watch(cluster);
+        };
+        self.run.clients.stopped = false;
+        for _ in 0..25 {
+            self.step(&mut supervised)?;
+        }
+        self.together(&mut supervised)
     }
 
     /// P5: copies the primary's disk, lets the ledger go on through `promotions`, and then starts
