@@ -4,5 +4,6 @@ mod migration;
 mod old_installation;
 mod pairs;
 pub(crate) mod released_clients;
+mod reopened;
 pub(crate) mod stored_ledgers;
 pub(crate) mod upgrades;

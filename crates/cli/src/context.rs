@@ -405,11 +405,16 @@ fn hash(text: &str) -> Option<LedgerId> {
 /// Reads a node's configuration file. Environment variables override its values, and a sealed data
 /// directory overrides its addresses.
 pub(crate) fn load_config(file: &NodeFile) -> Result<FileConfig> {
-    let path = file.config.clone().unwrap_or_else(|| file.dir.join("quorate.toml"));
-    let environment = environment().map_err(NodeError::from)?;
-    let mut config = FileConfig::load(&path, environment.into_iter()).map_err(NodeError::from)?;
+    let mut config = config_as_written(file)?;
     config.leave_addresses_if_sealed();
     Ok(config)
+}
+
+/// Like [`load_config`], but a sealed node keeps its addresses and its certificate.
+pub(crate) fn config_as_written(file: &NodeFile) -> Result<FileConfig> {
+    let path = file.config.clone().unwrap_or_else(|| file.dir.join("quorate.toml"));
+    let environment = environment().map_err(NodeError::from)?;
+    Ok(FileConfig::load(&path, environment.into_iter()).map_err(NodeError::from)?)
 }
 
 /// Reads and checks a genesis file.

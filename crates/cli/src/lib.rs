@@ -30,6 +30,7 @@
 // of these macros.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
+mod archive;
 mod args;
 mod checks;
 mod clock;

@@ -1,5 +1,6 @@
 //! Follows the ledger, for `kv watch`, `topic watch` and `block watch`.
 
+use crate::archive::or_way;
 use crate::context::Context;
 use crate::failure::{Failure, Result, tls_fix};
 use crate::key_names::KeyNames;
@@ -67,7 +68,7 @@ pub(crate) async fn blocks<T>(
     let mut blocks = client.blocks(first_height(client, watch).await?);
     let mut names = KeyNames::default();
     loop {
-        let block = after_outages(context, async || blocks.next().await).await?;
+        let block = or_way(client, after_outages(context, async || blocks.next().await).await).await?;
         let found = of(&block);
         if !found.is_empty() && context.output.shows_names() {
             names.add(client, senders(&block)).await;

@@ -77,6 +77,24 @@ async fn balance(client: &Client, owner: &PublicKey) -> u64 {
     read.state.leaves[0].value.as_deref().map_or(0, |value| u64::from_be_bytes(value.try_into().unwrap()))
 }
 
+/// Only a program with the application can execute the last blocks, so it does the reopening.
+#[tokio::test]
+async fn tokens_outlast_the_loss_of_two_disks() {
+    let net = Net::new("tokens");
+    let issuer = net.client().await;
+    assert_eq!(answer(&issuer.execute_payload("tokens", b"issue 100").await.unwrap()), (true, "100".into()));
+    net.run(&["testnet", "down", "net"]);
+    for node in ["node0", "node2"] {
+        std::fs::remove_dir_all(net.dir().join("net").join(node).join("data")).unwrap();
+    }
+    net.run(&["testnet", "reopen", "net"]);
+    let (again, payee) = (net.client().await, Ed25519Signer::generate().public_key());
+    assert_ne!(again.trust().ledger(), issuer.trust().ledger());
+    let pay = format!("pay {} 30", hex::encode(payee.0));
+    assert!(answer(&again.execute_payload("tokens", pay.as_bytes()).await.unwrap()).0);
+    assert_eq!(balance(&again, &again.public_key().unwrap()).await, 70);
+}
+
 /// Two concurrent payments each spend the whole balance. Only one may take effect.
 #[tokio::test]
 async fn tokens_cannot_be_spent_twice() {

@@ -262,11 +262,15 @@ pub enum ConfigError {
 
 impl FileConfig {
     /// O1: if the data directory is sealed, gives up the configured addresses. The new ledger's node may
-    /// need them, and a client that still used them would read stale values.
+    /// need them, and a client that still used them would read stale values. The certificate does not
+    /// name the loopback address, so TLS stays on only if it also decides who may connect.
     pub fn leave_addresses_if_sealed(&mut self) {
         if quorate_storage::directory::is_sealed(&self.node.dir) {
             self.api.listen = SocketAddr::from(([127, 0, 0, 1], 7239));
             self.peer.listen = SocketAddr::from(([127, 0, 0, 1], 0));
+            if self.api.tls_clients.is_none() {
+                (self.api.tls_cert, self.api.tls_key) = (None, None);
+            }
         }
     }
 

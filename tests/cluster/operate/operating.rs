@@ -11,15 +11,17 @@ use std::sync::Mutex;
 pub(crate) const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 const ACCESS: &str = include_str!("../../../docs/operate/access.md");
 const BACKUP: &str = include_str!("../../../docs/operate/backup.md");
+pub(crate) const DISASTER: &str = include_str!("../../../docs/operate/disaster.md");
 const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
 const MONITORING: &str = include_str!("../../../docs/operate/monitoring.md");
 const SET_UP: &str = include_str!("../../../docs/operate/one-organisation.md");
 const TLS: &str = include_str!("../../../docs/operate/tls-and-keys.md");
 const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
 /// All pages for operators, except the one on consortia, which `organisations` runs.
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
     ACCESS,
     BACKUP,
+    DISASTER,
     MEMBERS,
     MONITORING,
     SET_UP,
@@ -40,7 +42,7 @@ impl Blocks {
     }
 
     /// Returns the only shell block of `page` that starts with `begin`, and counts it as run.
-    fn take(&self, page: &'static str, begin: &str) -> &'static str {
+    pub(crate) fn take(&self, page: &'static str, begin: &str) -> &'static str {
         let mut found = pages::blocks(page);
         found.retain(|block| block.starts_with(begin));
         let [block] = found[..] else { panic!("{} blocks begin with {begin:?}", found.len()) };
@@ -207,7 +209,7 @@ fn one_organisation(blocks: &Blocks) {
     alice.run("quorate kv put hello again; quorate topic append orders last-order");
     alice.until("quorate -e https://10.0.0.1:7238 topic read orders | grep last-order");
 
-    // Two disks are lost. The ledger stops, but its data can be exported.
+    // Two disks are lost. The ledger stops, and is reopened.
     for (machine, name) in [(&carol, "carol"), (&dave, "dave")] {
         machine.stop_node();
         std::fs::remove_dir_all(machine.home.join(name).join("data")).unwrap();
@@ -216,8 +218,7 @@ fn one_organisation(blocks: &Blocks) {
         machine.run(&format!("quorate node recover --dir {name}; quorate node run --dir {name} &"));
     }
     alice.until("quorate why | grep lost-votes");
-    alice.run(blocks.take(BACKUP, "quorate backup create /backups/final"));
-    alice.run("grep again keys.json; grep orders topics.json; grep last-order orders.json");
+    super::reopening::page::follow(blocks, [&alice, &bob, &carol, &dave]);
 }
 
 /// Four organisations found a private ledger, and one of them encrypts its node's keys. Their

@@ -36,6 +36,11 @@ impl Page {
 
 /// Checks that `printed` has the lines that the page shows after `block`.
 fn compared(block: &str, printed: String) -> String {
+    compared_on(PAGE, block, printed)
+}
+
+/// Like [`compared`], for any `page`.
+pub(crate) fn compared_on(page: &str, block: &str, printed: String) -> String {
     // The program separates columns with tabs, where a terminal and the page align them.
     let words = |text: &str| -> String {
         text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ") + "\n").collect()
@@ -43,7 +48,7 @@ fn compared(block: &str, printed: String) -> String {
     // On a busy machine, any member may have become the primary.
     let lines = |text: &str| words(text).replace(" primary ", " backup ");
     // A line that is only `…` stands for lines that the page leaves out.
-    let expected = lines(shown::output_of(PAGE, block)).replace("\n…\n", "\n");
+    let expected = lines(shown::output_of(page, block)).replace("\n…\n", "\n");
     let expected = expected.trim_start_matches("…\n");
     assert_eq!(shown::first_missing(expected, &lines(&printed)), None, "{block}\n{printed}");
     printed

@@ -9,6 +9,7 @@ mod key;
 mod member;
 mod node;
 mod proposal;
+pub(super) mod reopen;
 mod reopened_stores;
 mod rules;
 mod status;
@@ -60,6 +61,9 @@ pub(crate) enum Command {
     /// Copy a replica's ledger, and restore a replica from the copy
     #[command(subcommand)]
     Backup(backup::Command),
+    /// Start a new ledger from the last state of one that has lost its quorum, or clone a ledger
+    #[command(subcommand)]
+    Reopen(reopen::Command),
     /// Check the files of a replica's ledger against the genesis, offline
     #[command(after_help = "Exit codes: 0 the ledger is valid, 6 the ledger is not what the members \
                             signed")]
@@ -102,6 +106,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     proposal::DOCUMENTS,
     rules::DOCUMENTS,
     backup::DOCUMENTS,
+    reopen::DOCUMENTS,
     verify::DOCUMENTS,
     status::DOCUMENTS,
     health::DOCUMENTS,
@@ -154,6 +159,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Backup(backup::Command::Restore { backup, file }) => {
             backup::restore(context, &backup, &file)
         }
+        Command::Reopen(command) => reopen::run(context, &command),
         Command::Verify(command) => verify::run(context, &command),
         Command::Status => return online(status::run(context)),
         Command::Health { deep } => return online(health::run(context, deep)),

@@ -5,6 +5,7 @@ mod clocks;
 mod links;
 mod members;
 mod pair;
+mod reopening;
 mod results;
 mod snapshot;
 mod stopped;
@@ -120,6 +121,7 @@ pub(crate) fn compare(
         "arithmetic": trust.members().quorums().explain(),
         "findings": findings.iter().map(|finding| now.document(finding)).collect::<Vec<_>>(),
         "not_seen": now.not_seen(),
+        "last_resort": now.last_resort(&findings),
     });
     let exit = match (commits, present) {
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
@@ -149,7 +151,7 @@ impl Snapshot<'_> {
     fn findings(&self, commits: Commits) -> Vec<Finding> {
         let mut findings: Vec<Finding> =
             (0..self.names.len()).filter_map(|member| self.of_member(member)).collect();
-        findings.splice(0..0, self.of_lost_votes());
+        findings.splice(0..0, self.of_sealed().or_else(|| self.of_lost_votes()));
         findings.extend(self.of_rivals());
         findings.extend(self.of_links());
         findings.extend(self.of_disks());
@@ -200,6 +202,8 @@ impl Snapshot<'_> {
         }
         let unseen = |text| indented("  ", Tone::Strong, "not seen:").and(Tone::Plain, format!(" {text}"));
         lines.extend(self.not_seen().into_iter().map(unseen));
+        let last = |text| indented("  ", Tone::Strong, "last resort:").and(Tone::Plain, format!(" {text}"));
+        lines.extend(self.last_resort(findings).map(last));
         lines
     }
 

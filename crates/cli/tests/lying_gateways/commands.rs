@@ -18,9 +18,9 @@ use tokio::runtime::Runtime;
 /// `dev` and `testnet` sign, but only through the nodes that they have started.
 const OTHERS: &str = "app get, backup, block, client list, client show, completions, console, debug, \
     dev, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
-    node check, node downgrade, node init, node run, node set-aside, node status, receipt, rules show, \
-    schema, status, testnet, tls, topic history, topic list, topic read, topic watch, tx show, verify, \
-    version, why";
+    node check, node downgrade, node init, node run, node set-aside, node status, receipt, reopen, \
+    rules show, schema, status, testnet, tls, topic history, topic list, topic read, topic watch, tx show, \
+    verify, version, why";
 const FIRST: &str = "--key net/keys/operator.pem";
 const SECOND: &str = "--key net/keys/operator2.pem";
 const CLIENT: &str = "--key net/keys/client.pem";

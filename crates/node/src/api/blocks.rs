@@ -179,9 +179,10 @@ impl Subscription {
 fn lacks(shared: &Shared, height: Seq) -> String {
     let first = with_blocks(shared, |blocks| Ok(blocks.first()));
     if let (Some(opening), Ok(first)) = (shared.opening().filter(|opening| height < *opening), &first) {
+        // The SDKs recognise a pruned block by the words "has removed block".
         return format!(
-            "ask an archive of the old ledger for block {height}: this node's ledger was reopened at block \
-             {opening}, and it has the blocks from {first} on"
+            "the reopening at block {opening} has removed block {height}: ask an archive of the old ledger; \
+             as for this node, it has the blocks from {first} on"
         );
     }
     let first = first.map_or_else(|_| String::new(), |first| format!("; it has the blocks from {first} on"));

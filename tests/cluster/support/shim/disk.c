@@ -1,7 +1,8 @@
 /*
  * Simulates failing disks, full disks and power cuts. Tests preload this library into replicas.
  *
- * It handles only regular files below QUORATE_SHIM_ROOT with "/data/" in their path.
+ * It handles only regular files below QUORATE_SHIM_ROOT with "/data/" in their path. If
+ * QUORATE_SHIM_ALL is set, it handles the other files there too.
  *
  * QUORATE_SHIM_FAULTS: a directory of switches. If it has a file `full`, writes that make a file
  * longer fail with ENOSPC. If it has a file `eio`, syncs fail with EIO. The content of the switch
@@ -73,8 +74,8 @@ static int is_watched(int fd, char *path) {
     if (length <= 0) return 0;
     path[length] = 0;
     struct stat found;
-    return strncmp(path, root, strlen(root)) == 0 && strstr(path, "/data/") && fstat(fd, &found) == 0 &&
-           S_ISREG(found.st_mode) && found.st_nlink > 0;
+    return strncmp(path, root, strlen(root)) == 0 && (strstr(path, "/data/") || getenv("QUORATE_SHIM_ALL")) &&
+           fstat(fd, &found) == 0 && S_ISREG(found.st_mode) && found.st_nlink > 0;
 }
 
 /* Whether the switch file `fault` exists and applies to this path. */
@@ -307,8 +308,9 @@ static void record_name(char operation, const char *path, const char *to, const 
     char folder[PATH_MAX], whole[PATH_MAX], names[PATH_MAX], kept[PATH_MAX + 64], line[PATH_MAX], id[32] = "-";
     if (!name || name == path) return;
     snprintf(folder, sizeof folder, "%.*s", (int)(name - path), path);
-    if (!realpath(folder, whole) || !names_of(whole, names)) return;
-    count_change();
+    int is_listed = realpath(folder, whole) && names_of(whole, names);
+    if (is_listed || getenv("QUORATE_SHIM_ALL")) count_change();
+    if (!is_listed) return;
     if (lost && access(lost, F_OK) == 0) {
         snprintf(id, sizeof id, "%d-%u", (int)getpid(), count++);
         snprintf(kept, sizeof kept, "%s.%s", names, id);

@@ -1,6 +1,7 @@
 //! `quorate block`: shows blocks. Each block is verified first, with the genesis as the root of
 //! trust.
 
+use crate::archive::{note_way, or_way};
 use crate::commands::ledger::tx::operation_text;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -45,7 +46,7 @@ pub(crate) async fn run(context: &Context, command: Block) -> Result {
     match command {
         Block::Show { height } => {
             let height = if height == "latest" { 0 } else { parse(&height)? };
-            let block = client.block(height).await?;
+            let block = or_way(&client, client.block(height).await).await?;
             let names = KeyNames::of(&client, senders(&block)).await;
             let mut document = document(&client, &block, &names);
             document["schema"] = json!("quorate.block.show.v1");
@@ -103,10 +104,11 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
         let block = match client.block(height).await {
             Err(error) if error.is_pruned() && !begins_there && height < newest => {
                 context.output.note(format!("no reachable gateway has the blocks before {}", height + 1));
+                note_way(context, client).await;
                 rest = None;
                 break;
             }
-            block => block?,
+            block => or_way(client, block).await?,
         };
         if context.output.is_json() {
             names.add(client, senders(&block)).await;

@@ -1,5 +1,6 @@
 //! `quorate history`: who wrote a key or a topic, and when.
 
+use crate::archive::{note_way, or_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::tx::is_pruned;
 use crate::context::Context;
@@ -137,7 +138,8 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     let mut is_over = false;
     for _ in 0..asked.range.limit {
         let next = with_note(context, source.next()).await;
-        let Some(write) = next.map_err(|error| stopped(error, last.as_ref(), &subject))? else {
+        let next = next.map_err(|error| stopped(error, last.as_ref(), &subject));
+        let Some(write) = or_way(&client, next).await? else {
             is_over = true;
             break;
         };
@@ -167,6 +169,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     }
     if let Some(gap) = source.gap(asked.down_to).filter(|_| is_over) {
         context.output.note(gap);
+        note_way(context, &client).await;
     }
     if let Some(height) = source.stale_at() {
         context.output.note(format!(

@@ -1,5 +1,6 @@
 //! `quorate tx`: submits, looks up and cancels transactions.
 
+use crate::archive::{or_way, with_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::bench::{self, Bench};
 use crate::context::Context;
@@ -238,7 +239,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
     match outcome {
         // The transaction failed, but looking it up worked, so the command succeeds.
         Outcome::Failed(_) => Ok(()),
-        outcome => committed(outcome).map(|_| ()),
+        outcome => or_way(&client, committed(outcome)).await.map(|_| ()),
     }
 }
 
@@ -248,11 +249,12 @@ async fn show(context: &Context, id: &str) -> Result {
     let outcome = client.outcome(id, Duration::ZERO).await?;
     let Some(done) = outcome.done() else {
         if is_pruned(&outcome) {
-            return Err(Failure::new(ErrorCode::Pruned)
+            let failure = Failure::new(ErrorCode::Pruned)
                 .what(format!("no replica that answers has transaction {id}"))
                 .why("they lack old blocks, so either its block was removed, or it has not been executed")
                 .fix("ask a replica that keeps all blocks: --endpoint URL")
-                .fix(format!("if it was sent just now, wait for it: quorate tx status {id} --wait")));
+                .fix(format!("if it was sent just now, wait for it: quorate tx status {id} --wait"));
+            return Err(with_way(&client, failure).await);
         }
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("transaction {id} has no known outcome"))

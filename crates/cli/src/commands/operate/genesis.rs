@@ -1,6 +1,6 @@
 //! `quorate genesis`: creates, shows and checks the file that defines a ledger.
 
-mod named_keys;
+pub(super) mod named_keys;
 mod warnings;
 
 use crate::clock::wall_ms;
@@ -153,7 +153,7 @@ fn new(context: &Context, options: NewGenesis) -> Result {
 
 /// Rejects clearly wrong names and addresses in `genesis`, so that they never reach nodes or
 /// clients.
-fn refuse_slips(genesis: &Genesis) -> Result {
+pub(super) fn refuse_slips(genesis: &Genesis) -> Result {
     genesis.names().try_for_each(|name| check_new(name))?;
     // Do not reject a bad address if the ledger has a single member; a warning is enough. The
     // ledger can still work: the member has no peers, and clients can give the right address with
@@ -204,7 +204,7 @@ fn public_key(text: &str) -> Result<PublicKey> {
 
 /// Reads a member given as `MEMBER.toml@HOST:PORT`. The file must be signed with both the member's
 /// vote key and its transport key, as proof that the member possesses them (G5).
-fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
+pub(super) fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
     let (path, address) = text.rsplit_once('@').ok_or_else(|| {
         Failure::input(format!("{text:?} is not a member"), "a member is given as MEMBER.toml@HOST:PORT")
             .fix("write it like this: --member alice/member.toml@10.0.0.1:7238")
@@ -275,7 +275,7 @@ fn note(context: &Context, warnings: &[String]) {
     }
 }
 
-fn all_warnings(genesis: &Genesis) -> Vec<String> {
+pub(super) fn all_warnings(genesis: &Genesis) -> Vec<String> {
     let applications = quorate_ledger::applications();
     let names: Vec<String> = applications.iter().map(|application| application.name().to_owned()).collect();
     warnings(genesis, wall_ms(), &names)

@@ -4,7 +4,7 @@ mod check;
 
 use super::member;
 use super::reopened_stores::check_replaceable;
-use crate::context::{Context, load_config, read_genesis};
+use crate::context::{Context, config_as_written, load_config, read_genesis};
 use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
 use crate::governance::wait::Wait;
@@ -102,6 +102,7 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     let config = config_of(context, file)?;
     check_replaceable(&config.node.dir)?;
     if !join {
+        super::reopen::check_never_signed(&config)?;
         super::backup::check_never_used(&config)?;
     }
     let store = if join { quorate_node::init_recovered(&config)? } else { quorate_node::init(&config)? };
@@ -201,7 +202,11 @@ pub(crate) fn run(
     }
     let damaged_store_exit = damaged_store_exit()?;
     let mut config = config_of(context, file)?;
-    config.api.listen = listen.unwrap_or(config.api.listen);
+    if let Some(listen) = listen {
+        // An archive that others can reach needs its certificate.
+        config.api = config_as_written(file)?.api;
+        config.api.listen = listen;
+    }
     config.peer.listen = peer_listen.unwrap_or(config.peer.listen);
     let (is_terminal, colour) = (std::io::stderr().is_terminal(), context.output.colours_stderr());
     quorate_node::init_logging_with_colour(&config, is_terminal, colour).map_err(bad_log_level)?;

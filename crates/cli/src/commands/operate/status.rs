@@ -1,5 +1,6 @@
 //! `quorate status`: shows every replica's state, and whether the ledger can commit.
 
+use crate::archive::Predecessor;
 use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::{Clocks, WrongClock};
@@ -55,10 +56,12 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     let clocks = Clocks::compare(statuses(), &trust.genesis().parameters, survey.took);
     let documents: Vec<Value> = survey.reports.iter().map(|report| document(report, &down)).collect();
     let change = survey.roster.change.as_ref();
+    let predecessor = Predecessor::agreed(statuses(), quorums.weak());
     let document = json!({
         "schema": "quorate.status.v1",
         "ledger": trust.ledger().to_string(),
         "name": trust.genesis().name,
+        "predecessor": predecessor.map(Predecessor::document),
         "arithmetic": quorums.explain(),
         "crash_only": quorums.is_crash_only(),
         "present": pair.as_ref().map_or(voters.present(), Pair::present),
@@ -78,7 +81,9 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     context.output.toned_table(&document, &columns, &rows);
     context.output.note(quorums.explain());
     context.output.note_line(&Line::new(tone_of(exit), verdict));
-    for text in unseen(survey, &voters).into_iter().chain(changes(survey)) {
+    for text in
+        unseen(survey, &voters).into_iter().chain(changes(survey)).chain(predecessor.map(Predecessor::text))
+    {
         context.output.note(text);
     }
     for text in clocks
@@ -173,6 +178,7 @@ fn document(report: &Report, down: &BTreeSet<String>) -> Value {
             "node": status.node,
             "member": status.member,
             "state": status.state,
+            "sealed": status.sealed,
             "why": status.why,
             "not_ready": status.not_ready,
             "version": status.version,
@@ -247,6 +253,9 @@ fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Ve
         (status.peers.iter().filter(|peer| is_connected(peer, down)).count(), status.peers.len());
     let other = if status.pair.is_some() && status.member != status.primary { "standby" } else { "backup" };
     row[1] = if leads { (Tone::Strong, "primary".to_owned()) } else { plain(other) };
+    if status.sealed {
+        (row[1], row[2].1) = (plain("archive"), "sealed".to_owned());
+    }
     row[3] = plain(&status.view.to_string());
     row[4] = plain(&status.executed.to_string());
     row[5] = plain(&status.stable.to_string());
@@ -265,6 +274,7 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("present", "integer"),
         ("verdict", "string"),
         ("nodes", "objects"),
+        ("predecessor?", "any"),
     ],
     &[
         ("registry?", "any"),

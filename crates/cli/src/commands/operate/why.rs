@@ -4,10 +4,24 @@ use crate::context::Context;
 use crate::diagnosis::causes::diagnose;
 use crate::failure::Result;
 use crate::schema::Document;
+use quorate_types::ErrorCode;
 
 pub(crate) async fn run(context: &Context) -> Result<u8> {
-    let diagnosis = diagnose(context).await?;
+    let diagnosis = diagnose(context).await.map_err(|failure| match failure.code {
+        ErrorCode::NoQuorum => failure.with_default_fix().fix(
+            "as a last resort, if too many disks are lost, start a new ledger from the directories and backups \
+             that are left (docs/operate/disaster.md): quorate reopen all SOURCE... --out new",
+        ),
+        _ => failure,
+    })?;
     context.output.lines(&diagnosis.document, &diagnosis.lines);
+    if let Some(dir) = context.whole_network()
+        && diagnosis.document.to_string().contains("quorate reopen all")
+    {
+        context
+            .output
+            .note(format!("to reopen this testnet in place: quorate testnet reopen {}", dir.display()));
+    }
     Ok(diagnosis.exit)
 }
 
@@ -21,5 +35,5 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("arithmetic", "string"),
         ("findings", "objects"),
     ],
-    &[("not_seen?", "strings"), ("pair?", "any")],
+    &[("not_seen?", "strings"), ("pair?", "any"), ("last_resort?", "any")],
 )];

@@ -4,6 +4,7 @@
 mod chaos;
 mod logs;
 mod net;
+mod reopen;
 mod up;
 
 use crate::clock::millis;
@@ -33,6 +34,11 @@ pub(crate) enum Command {
         #[command(flatten)]
         dir: Directory,
     },
+    /// Stop the replicas, start a new ledger from their last state, and run it in their place
+    ///
+    /// This is `quorate reopen all` for a testnet that has lost too many disks. The old directories
+    /// move into the folder archive-1, or archive-2 and so on. The keys of clients and operators stay.
+    Reopen(reopen::Reopen),
     /// Show which replicas are running, and which of their links are cut or disturbed
     Status {
         #[command(flatten)]
@@ -203,6 +209,7 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             context.output.note("stopped");
             Ok(())
         }
+        Command::Reopen(options) => reopen::run(context, &options),
         Command::Status { dir } => status(context, dir.path()),
         Command::Logs(options) => logs::run(&options),
         Command::Kill { node, signal, dir } => act(context, dir.path(), &Request::Signal { node, signal }),
@@ -389,6 +396,11 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("endpoints", "strings"),
         ],
         &[],
+    ),
+    (
+        "testnet.reopen",
+        crate::commands::operate::reopen::REOPENED,
+        &[("dir", "string"), ("archive", "string")],
     ),
     ("testnet.status", &[("dir", "string"), ("nodes", "objects"), ("links", "objects")], &[]),
 ];

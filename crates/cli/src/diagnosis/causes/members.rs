@@ -17,6 +17,10 @@ impl Snapshot<'_> {
         let Some(waits) = self.waits(member) else { return self.of_silent(member) };
         let why = waits.status.as_ref().map(cause_of).unwrap_or_default();
         let (cause, action) = match self.state(member) {
+            _ if waits.status.as_ref().is_some_and(|status| status.sealed) => (
+                format!("{name} is an archive: its data directory is sealed, so it serves only old blocks"),
+                "none; stop it once nobody needs these blocks".to_owned(),
+            ),
             "starting" if self.pair.is_some() => (
                 format!("{name} has just started"),
                 "wait: a primary waits for its standby's answer for one view timeout at most".to_owned(),
@@ -52,7 +56,9 @@ impl Snapshot<'_> {
 
     /// Returns advice for getting a replica out of the non-voting `learner` state.
     fn learner_fix(&self, why: &str) -> String {
-        if self.of_lost_votes().is_some() {
+        if self.of_sealed().is_some() {
+            "see sealed above: no quorum is left that could admit a new data directory".to_owned()
+        } else if self.of_lost_votes().is_some() {
             "see lost-votes above: no quorum is left that could admit a new data directory".to_owned()
         } else if why.starts_with(ErrorCode::Amnesia.code()) {
             "restore the right disk; if it is lost, move the data directory away, and run on its machine, before \
@@ -70,10 +76,7 @@ impl Snapshot<'_> {
         if let Some(pair) = &self.pair {
             return self.of_lost_primary(pair);
         }
-        let has_lost = |status: &&v1::Status| {
-            status.state == "learner" && !status.why.starts_with(quorate_node::VOTES_FROM)
-        };
-        let lost: Vec<usize> = self.statuses().filter(has_lost).map(|status| index(status.member)).collect();
+        let lost = self.with_lost_votes();
         let others = self.others(&lost);
         (others.len() < self.quorum).then(|| Finding {
             replica: None,
@@ -85,10 +88,11 @@ impl Snapshot<'_> {
                 self.quorum,
                 others.len()
             ),
-            action: "if these disks are lost, the ledger has stopped for good, and no backup revives it: save \
-                     its data as 'If too many disks are lost' in docs/operate/backup.md says. Only a node's own \
-                     data directory, exactly as the node left it, can still vote"
-                .to_owned(),
+            action: format!(
+                "only a node's own data directory, exactly as the node left it, can still vote. If these disks \
+                 are lost, {}",
+                self.reopen_advice()
+            ),
         })
     }
 

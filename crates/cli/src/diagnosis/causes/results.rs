@@ -35,7 +35,8 @@ impl Snapshot<'_> {
                 |(version, members): (&&str, &Vec<usize>)| format!("{} run {version}", self.list(members));
             cause += &format!("; {}", versions.iter().map(runs).collect::<Vec<_>>().join(", "));
         }
-        Finding { replica: None, phase: "results".to_owned(), cause, action: RESULTS_FIX.to_owned() }
+        let action = format!("{RESULTS_FIX}. If the window is full, {}", self.reopen_advice());
+        Finding { replica: None, phase: "results".to_owned(), cause, action }
     }
 
     /// Explains why the executed block at `height` has no certificate. Either too few members

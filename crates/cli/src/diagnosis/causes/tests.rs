@@ -403,6 +403,33 @@ fn lost_votes_of_more_members_than_may_fail_cannot_be_replaced() {
 }
 
 #[test]
+fn the_command_to_reopen_names_the_survivors_and_admits_a_loss() {
+    let last_resort = |snapshot: &Snapshot<'_>| snapshot.last_resort(&snapshot.findings(Commits::Idle));
+    let mut snapshot = healthy();
+    snapshot.kill(3);
+    assert_eq!(last_resort(&snapshot), None);
+    snapshot.kill(2);
+    assert!(last_resort(&snapshot).unwrap().ends_with(": quorate reopen all node0 node1 --out new"));
+
+    let mut snapshot = healthy();
+    snapshot.names[0] = "-a b";
+    for member in [1, 2, 3] {
+        snapshot.answers[member as usize] = Some(Ok(waits(member, "learner")));
+    }
+    let action = &snapshot.findings(Commits::Idle)[0].action;
+    assert!(action.ends_with(": quorate reopen all './-a b' --out new --accept-loss"), "{action}");
+    assert_eq!(last_resort(&snapshot), None);
+
+    // Sealed members have lost nothing, and need no second reopening.
+    for member in [1, 2] {
+        snapshot.of(member).status.as_mut().unwrap().sealed = true;
+    }
+    let findings = snapshot.findings(Commits::Idle);
+    assert_eq!(findings[0].phase, "sealed");
+    assert!(findings.iter().all(|finding| !finding.action.contains("quorate ")), "{findings:?}");
+}
+
+#[test]
 fn a_block_with_two_results_is_the_first_finding_and_names_the_versions() {
     let mut snapshot = healthy();
     snapshot.two_results =

@@ -1,6 +1,7 @@
 //! `quorate kv watch`: prints each change to the watched keys, and can run a command for each
 //! change.
 
+use crate::archive::or_way;
 use crate::checks::has_keys;
 use crate::context::Context;
 use crate::escape::shown;
@@ -48,7 +49,7 @@ pub(super) async fn follow(
     has_keys(&client)?;
     let from = first_height(&client, watch).await?;
     let mut changes = client.kv().watch(name.unwrap_or(prefix), from);
-    let gap = after_outages(context, async || changes.expiry_gap().await).await?;
+    let gap = or_way(&client, after_outages(context, async || changes.expiry_gap().await).await).await?;
     let complete_from = gap.as_ref().map_or(Some(from.max(1)), |gap| gap.complete_from);
     // Without a first block, the user has asked for nothing that happened while the watch was starting.
     let gap = gap.filter(|_| watch.from.is_some() || complete_from.is_none());
@@ -57,7 +58,8 @@ pub(super) async fn follow(
     }
     let mut names = KeyNames::default();
     loop {
-        let (height, change) = after_outages(context, async || changes.next().await).await?;
+        let (height, change) =
+            or_way(&client, after_outages(context, async || changes.next().await).await).await?;
         if name.is_some_and(|name| change.key != name) {
             continue;
         }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// Reads each of `texts` as `[NAME=]KEY`. A key without a name is called `kind` followed by its
 /// index, such as `client0`.
-pub(super) fn read(kind: &str, texts: &[String]) -> Result<Vec<NamedKey>> {
+pub(in crate::commands::operate) fn read(kind: &str, texts: &[String]) -> Result<Vec<NamedKey>> {
     let mut seen = BTreeSet::new();
     let named = |(index, text): (usize, &String)| {
         let (name, key) = split(text);

@@ -1,0 +1,114 @@
+//! Shows the way to the blocks of the ledger that a reopened ledger continues. They stay in the old
+//! members' sealed data directories, the archives (O1).
+
+use crate::context::Context;
+use crate::failure::Failure;
+use quorate_client::{Client, ErrorCode, v1};
+use quorate_types::LedgerId;
+use serde_json::{Value, json};
+
+/// Where a node listens on a sealed data directory, unless it is told otherwise.
+pub(crate) const ARCHIVE_ADDRESS: &str = "127.0.0.1:7239";
+
+/// The ledger from whose last state the present one was reopened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Predecessor {
+    ledger: LedgerId,
+    /// The old ledger's last block.
+    end: u64,
+    /// The present ledger's first block.
+    opening: u64,
+}
+
+impl Predecessor {
+    /// The predecessor that `weak` of the `statuses` name, or all of them if there are fewer. No proof
+    /// covers it, so one gateway's word does not count against the others.
+    pub(crate) fn agreed<'s>(statuses: impl Iterator<Item = &'s v1::Status>, weak: usize) -> Option<Self> {
+        let claims: Vec<Option<Self>> = statuses.map(Self::named_in).collect();
+        let is_agreed = |claim: &Self| {
+            claims.iter().filter(|other| **other == Some(*claim)).count() >= weak.min(claims.len())
+        };
+        claims.iter().flatten().copied().find(is_agreed)
+    }
+
+    fn named_in(status: &v1::Status) -> Option<Self> {
+        let named = status.predecessor.as_ref()?;
+        let ledger = LedgerId(named.ledger_id[..].try_into().ok()?);
+        Some(Self { ledger, end: named.end_height, opening: named.opening_height })
+    }
+
+    /// Asks the gateways of `client`. Returns `None` for a ledger that began with its genesis.
+    pub(crate) async fn of(client: &Client) -> Option<Self> {
+        let (answers, trust) = (client.status().await, client.trust());
+        let statuses = answers.iter().filter_map(|(_, status)| status.as_ref().ok());
+        let own = statuses.filter(|status| status.ledger_id == trust.ledger().0);
+        Self::agreed(own, trust.members().quorums().weak())
+    }
+
+    pub(crate) fn document(self) -> Value {
+        json!({ "ledger": self.ledger.to_string(), "end_height": self.end, "opening_height": self.opening })
+    }
+
+    pub(crate) fn text(self) -> String {
+        format!(
+            "this ledger was reopened: its block {} follows block {} of the ledger {}",
+            self.opening, self.end, self.ledger
+        )
+    }
+
+    /// How to run the present command against an archive.
+    pub(crate) fn way(self) -> String {
+        format!(
+            "this ledger was reopened at block {}, and blocks up to {} are in the archive: start an old node \
+             with quorate node run --dir OLD, then repeat this command with --genesis {} -e {ARCHIVE_ADDRESS}",
+            self.opening, self.end, self.ledger
+        )
+    }
+}
+
+/// Prints the way to the archive, if the ledger has one.
+pub(crate) async fn note_way(context: &Context, client: &Client) {
+    if let Some(predecessor) = Predecessor::of(client).await {
+        context.output.note(predecessor.way());
+    }
+}
+
+/// Adds the way to the archive to a `failure` that a block from before the opening can cause.
+pub(crate) async fn with_way(client: &Client, failure: Failure) -> Failure {
+    if ![ErrorCode::Pruned, ErrorCode::Unknown].contains(&failure.code) {
+        return failure;
+    }
+    match Predecessor::of(client).await {
+        Some(predecessor) => failure.with_default_fix().fix(predecessor.way()),
+        None => failure,
+    }
+}
+
+/// Applies [`with_way`] to the failure in `result`.
+pub(crate) async fn or_way<T>(client: &Client, result: Result<T, impl Into<Failure>>) -> Result<T, Failure> {
+    match result.map_err(Into::into) {
+        Ok(value) => Ok(value),
+        Err(failure) => Err(with_way(client, failure).await),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_gateway_cannot_invent_a_predecessor() {
+        let naming = |id: Vec<u8>| v1::Status {
+            predecessor: Some(v1::Predecessor { ledger_id: id, end_height: 7, opening_height: 128 }),
+            ..v1::Status::default()
+        };
+        let (true_one, lie, silent) = (naming(vec![1; 32]), naming(vec![2; 32]), v1::Status::default());
+        let agreed = |statuses: &[&v1::Status]| {
+            Predecessor::agreed(statuses.iter().copied(), 2).map(|found| found.ledger)
+        };
+        assert_eq!(agreed(&[&lie, &silent, &silent]), None);
+        assert_eq!(agreed(&[&lie, &true_one, &silent, &true_one]), Some(LedgerId([1; 32])));
+        assert_eq!(agreed(&[&true_one]), Some(LedgerId([1; 32])));
+        assert_eq!(agreed(&[&naming(vec![1; 31])]), None);
+    }
+}

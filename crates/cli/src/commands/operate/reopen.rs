@@ -1,0 +1,308 @@
+//! `quorate reopen`: starts a new ledger from the last state of an old one (O1 – O8).
+//!
+//! [`places`] finds the sources, [`derive`] computes the end and the opening from them, and [`report`]
+//! says what that means for users. [`signing`] gives a member its data directory, and [`whole`] does
+//! all steps for all members.
+
+mod choices;
+mod derive;
+pub(crate) mod files;
+mod members;
+mod places;
+mod plan_file;
+mod report;
+mod settings;
+mod signing;
+mod steps;
+mod whole;
+
+use crate::clock::wall_ms;
+use crate::context::{Context, load_config};
+use crate::failure::{Failure, Result};
+use crate::names::{word, words};
+use crate::options::NodeFile;
+use crate::schema::{Document, Fields};
+pub(crate) use choices::Options;
+use clap::Subcommand;
+use derive::{Ending, Stage};
+use files::typed;
+use places::{CONFIG, Old, Place};
+use plan_file::Plan;
+use quorate_node::NodeError;
+use quorate_types::{ErrorCode, LedgerTime};
+use report::Report;
+use serde_json::json;
+use signing::NewNode;
+pub(super) use signing::check_never_signed;
+use std::path::{Path, PathBuf};
+pub(crate) use whole::Whole;
+
+const SOURCES: &str = "A source is a backup, the directory of a stopped node, or a copy of one. The old genesis \
+                       is that of the first such directory; backups alone need --genesis FILE. \
+                       docs/operate/disaster.md explains all steps.";
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Do all steps at once: show the plan, seal the sources, and create the new members' directories
+    ///
+    /// The command refuses while a quorum of the old members votes. If it is interrupted, repeat it.
+    #[command(after_help = SOURCES)]
+    All {
+        /// The surviving directories and backups
+        #[arg(required = true, value_name = "SOURCE")]
+        sources: Vec<PathBuf>,
+        /// Directory for the new genesis and the members' directories; must be empty or not exist
+        #[arg(long, value_name = "DIR")]
+        out: PathBuf,
+        /// A member of the new ledger. By default the members have the old names and addresses
+        #[arg(long = "member", value_name = "NAME@HOST:PORT")]
+        members: Vec<String>,
+        /// Do not ask before sealing
+        #[arg(short, long)]
+        yes: bool,
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Keep a stopped node from ever voting again; its directory becomes an archive
+    ///
+    /// This cannot be undone. Once enough members are sealed, the old ledger can commit nothing more.
+    Seal {
+        #[command(flatten)]
+        file: NodeFile,
+    },
+    /// Find the old ledger's last block, say whether anything is lost, and write a plan to sign
+    #[command(after_help = SOURCES)]
+    Plan {
+        /// The surviving directories and backups
+        #[arg(required = true, value_name = "SOURCE")]
+        sources: Vec<PathBuf>,
+        /// A new member's member.toml file, followed by the address that other members connect to
+        #[arg(long = "member", required = true, value_name = "MEMBER.toml@HOST:PORT")]
+        members: Vec<String>,
+        /// File to write the plan to
+        #[arg(long, default_value = "plan.toml", value_name = "FILE")]
+        out: PathBuf,
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Check a plan against the sources. With --dir, also store the state and sign as a new member
+    ///
+    /// Repeat the plan's options. Once a quorum has signed, the command finishes the member's data
+    /// directory and writes the genesis; those who signed earlier run it once more.
+    #[command(after_help = SOURCES)]
+    Sign {
+        /// The plan; the command adds the signature to this file
+        plan: PathBuf,
+        /// The surviving directories and backups. Include the original of your own node
+        #[arg(required = true, value_name = "SOURCE")]
+        sources: Vec<PathBuf>,
+        /// Directory of the new member, with vote.pem and transport.pem; it gets a quorate.toml if it
+        /// has none
+        #[arg(long)]
+        dir: Option<PathBuf>,
+        #[command(flatten)]
+        options: Options,
+    },
+}
+
+pub(crate) fn run(context: &Context, command: &Command) -> Result {
+    match command {
+        Command::All { sources, out, members, yes, options } => {
+            let mut document =
+                Whole { sources, members, options, out, yes: *yes, is_testnet: false }.run(context)?;
+            document["schema"] = json!("quorate.reopen.all.v1");
+            let next = document["next"].as_array().into_iter().flatten().filter_map(|step| step.as_str());
+            let next: String = next.map(|step| format!("\nnext: {step}")).collect();
+            context.output.data(&document, || format!("created the new ledger in {}{next}", out.display()));
+            Ok(())
+        }
+        Command::Seal { file } => seal(context, file),
+        Command::Plan { sources, members, out, options } => plan(context, sources, members, out, options),
+        Command::Sign { plan, sources, dir, options } => {
+            sign(context, plan, sources, dir.as_deref(), options)
+        }
+    }
+}
+
+fn seal(context: &Context, file: &NodeFile) -> Result {
+    let data = match &file.config {
+        Some(_) => load_config(file)?.node.dir,
+        None => {
+            // The environment may move the data directory, as it does for `node run`.
+            let moved = std::env::var_os("QUORATE_NODE__DIR").is_some_and(|dir| !dir.is_empty());
+            if moved && file.dir.join(CONFIG).exists() {
+                load_config(file)?.node.dir
+            } else {
+                Place::find(&file.dir)?.data
+            }
+        }
+    };
+    if !quorate_node::is_initialised(&data) {
+        return Err(Failure::new(ErrorCode::NotInitialised)
+            .what(format!("{} is not a node's data directory", data.display()))
+            .why("it has no META.toml")
+            .fix("name the directory of a stopped node with --dir; a backup needs no seal"));
+    }
+    let seal = quorate_storage::reopen::seal(&data).map_err(NodeError::from)?;
+    let node = quorate_node::store_at(&data).map_err(NodeError::from)?.node;
+    let document = json!({
+        "schema": "quorate.reopen.seal.v1", "dir": data.display().to_string(), "node": node,
+        "store": seal.store.to_string(), "successors": seal.successors.iter().map(ToString::to_string).collect::<Vec<_>>(),
+    });
+    context
+        .output
+        .data(&document, || format!("sealed {}: {} never votes with it again", data.display(), word(&node)));
+    context
+        .output
+        .note("next: give a copy of this data directory, but no key, to whoever runs quorate reopen plan");
+    Ok(())
+}
+
+fn plan(context: &Context, sources: &[PathBuf], members: &[String], out: &Path, options: &Options) -> Result {
+    let (choices, old) = (options.choices()?, Old::find(context, sources)?);
+    old.check_outside(out)?;
+    if out.symlink_metadata().is_ok() {
+        return Err(Failure::new(ErrorCode::AlreadyInitialised)
+            .what(format!("{} exists", out.display()))
+            .why("a plan is never overwritten, because it may hold signatures")
+            .fix("choose another file: --out FILE"));
+    }
+    let members =
+        members.iter().map(|text| members::from_file(text, &old, &choices)).collect::<Result<Vec<_>>>()?;
+    let scratch = std::env::temp_dir();
+    let ending = Ending::find(context, &old, &choices, (Stage::Sealed(None), &scratch))?;
+    let successor = ending.successor(members, LedgerTime(wall_ms()))?;
+    let report = Report::new(context, &ending, &successor)?.accepted(context, options)?;
+    successor.plan().write(out)?;
+    let mut document = report.document();
+    document["schema"] = json!("quorate.reopen.plan.v1");
+    document["file"] = json!(out.display().to_string());
+    context.output.checks(&document, || report.text());
+    let loss = if report.may_lose() { " --accept-loss" } else { "" };
+    context.output.note(format!(
+        "next: each new member signs, one after the other: quorate reopen sign {} SOURCE... --dir DIR{}{loss}\n\
+         next: the owner of each surviving node runs that command too, with the original among the sources; \
+         without --dir it only checks",
+        typed(out),
+        choices.typed()
+    ));
+    Ok(())
+}
+
+fn sign(
+    context: &Context,
+    file: &Path,
+    sources: &[PathBuf],
+    dir: Option<&Path>,
+    options: &Options,
+) -> Result {
+    if dir.is_some() && file.metadata().map_or(file == Path::new("-"), |found| !found.is_file()) {
+        return Err(Failure::input(
+            format!("{} is not a file", file.display()),
+            "the signature is added to the plan's file",
+        )
+        .fix("save the plan in a file, and name that"));
+    }
+    let (mut plan, choices) = (Plan::read(file)?, options.choices()?);
+    choices.check_repeats(&plan.choices)?;
+    let old = Old::find(context, sources)?;
+    derive::check_ledger(&old, &plan)?;
+    let node = dir.map(|dir| NewNode::open(context, dir, &plan, &old)).transpose()?;
+    if node.is_some() {
+        old.check_outside(file)?;
+    }
+    let stage = Stage::Sealed(Some(plan.opening.ledger));
+    let scratch = std::env::temp_dir();
+    let ending = Ending::find(context, &old, &choices, (stage, &scratch))?;
+    let successor = ending.confirm(&plan)?;
+    let report = Report::new(context, &ending, &successor)?.accepted(context, options)?;
+    let mut signers = successor.signers(&plan)?;
+    if let Some(node) = &node {
+        node.sign(context, &ending, &successor, &mut plan)?;
+        plan.write(&files::resolved(file))?;
+        signers = successor.signers(&plan)?;
+    }
+    let needed = successor.trust.members().quorums().strong();
+    let finished = node.as_ref().filter(|_| signers.len() >= needed);
+    if let Some(node) = finished {
+        signing::name_successor(context, &old, &plan);
+        node.finish(&successor, &signers)?;
+    }
+    let names: Vec<&str> = signers.iter().map(|(id, _)| successor.name_of(*id)).collect();
+    let mut document = report.document();
+    document["schema"] = json!("quorate.reopen.sign.v1");
+    document["signed_by"] = json!(names);
+    document["needed"] = json!(needed);
+    document["finished"] = json!(finished.is_some());
+    document["genesis"] = json!(finished.map(|node| node.config.node.genesis.display().to_string()));
+    let by = if names.is_empty() { String::new() } else { format!(": {}", words(names.iter().copied())) };
+    let verdict =
+        format!("the plan matches the sources; it needs {needed} signatures, and has {}{by}", names.len());
+    context.output.checks(&document, || format!("{}\n{verdict}", report.text()));
+    match (finished, &node) {
+        (Some(node), _) => {
+            let certificate = settings::missing_certificate(&node.member, &node.dir);
+            let rest = [
+                format!("start the node: quorate node run --dir {}", typed(&node.dir)),
+                format!(
+                    "send {} to those who signed earlier; they run this command once more",
+                    file.display()
+                ),
+                format!(
+                    "give {} to the clients, and to members without sources",
+                    node.config.node.genesis.display()
+                ),
+            ];
+            certificate.into_iter().chain(rest).for_each(|step| context.output.note(format!("next: {step}")));
+        }
+        (None, Some(_)) => context.output.note(format!(
+            "next: send {} to another member; once a quorum has signed it, run this command again",
+            file.display()
+        )),
+        (None, None) => {}
+    }
+    Ok(())
+}
+
+/// What every command says about the end and the opening.
+pub(crate) const REOPENED: Fields = &[
+    ("old_ledger", "hash"),
+    ("end_height", "integer"),
+    ("end_time", "time"),
+    ("end_header", "hash"),
+    ("certified", "proof"),
+    ("later", "objects"),
+    ("lossless", "boolean"),
+    ("losses", "strings"),
+    ("counted", "strings"),
+    ("incomplete_topics", "objects"),
+    ("name", "string"),
+    ("ledger", "hash"),
+    ("clone", "boolean"),
+    ("created", "time"),
+    ("opening_height", "integer"),
+    ("opening_header", "hash"),
+    ("state_root", "hash"),
+    ("members", "objects"),
+    ("operators", "objects"),
+    ("warnings", "strings"),
+];
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "reopen.all",
+        REOPENED,
+        &[("out", "string"), ("genesis", "string"), ("sealed", "strings"), ("next", "strings")],
+    ),
+    ("reopen.plan", REOPENED, &[("file", "string")]),
+    (
+        "reopen.seal",
+        &[("dir", "string"), ("node", "string"), ("store", "string"), ("successors", "strings")],
+        &[],
+    ),
+    (
+        "reopen.sign",
+        REOPENED,
+        &[("signed_by", "strings"), ("needed", "integer"), ("finished", "boolean"), ("genesis", "any")],
+    ),
+];

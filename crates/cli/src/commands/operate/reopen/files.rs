@@ -1,0 +1,60 @@
+//! Writes small files so that a kill or a power cut leaves either the whole file or none.
+
+use crate::escape::shell_word;
+use crate::failure::{Failure, Result};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+/// `path` as one word of a shell command.
+pub(super) fn typed(path: &Path) -> String {
+    shell_word(path.as_os_str().as_bytes())
+}
+
+pub(crate) fn at<T>(path: &Path, result: io::Result<T>) -> Result<T> {
+    result.map_err(|error| Failure::io(path, &error))
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+pub(crate) fn make_folder(path: &Path) -> Result {
+    at(path, std::fs::create_dir_all(path).and_then(|()| sync_parent(path)))
+}
+
+pub(crate) fn rename(from: &Path, to: &Path) -> Result {
+    at(from, std::fs::rename(from, to).and_then(|()| sync_parent(to)).and_then(|()| sync_parent(from)))
+}
+
+/// Lets `fill` create a draft beside `path`, which then takes the place of `path`.
+pub(super) fn through_draft(path: &Path, fill: impl FnOnce(&Path) -> Result) -> Result {
+    let mut draft = path.as_os_str().to_owned();
+    draft.push(".draft");
+    let draft = PathBuf::from(draft);
+    if draft.symlink_metadata().is_ok() {
+        at(&draft, std::fs::remove_file(&draft))?;
+    }
+    fill(&draft)?;
+    at(&draft, File::open(&draft).and_then(|file| file.sync_all()))?;
+    rename(&draft, path)
+}
+
+/// Creates or replaces the file at `path`.
+pub(crate) fn write(path: &Path, text: &str) -> Result {
+    through_draft(path, |draft| {
+        at(path, File::create_new(draft).and_then(|mut file| file.write_all(text.as_bytes())))
+    })
+}
+
+/// Where `path` leads once links are followed. Its last parts need not exist.
+pub(super) fn resolved(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let below = |known: &Path| {
+        let (real, rest) = (known.canonicalize().ok()?, path.strip_prefix(known).ok()?);
+        Some(real.components().chain(rest.components()).collect())
+    };
+    path.ancestors().find_map(below).unwrap_or_else(|| path.clone())
+}

@@ -1,0 +1,48 @@
+//! Shows what a long reopening is doing: with a spinner on a terminal, and otherwise with a line every
+//! few seconds.
+
+use crate::output::Output;
+use indicatif::{ProgressBar, ProgressStyle};
+use std::io::IsTerminal;
+use std::sync::Mutex;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
+const SPIN_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Runs `work`, which is called `what`. It may report how far it has come. The display has a thread of
+/// its own, so that it goes on while `work` waits for a disk.
+pub(super) fn step<T>(output: Output, what: &str, work: impl FnOnce(&dyn Fn(String)) -> T) -> T {
+    let spins = !output.quiet && !output.is_json() && std::io::stderr().is_terminal();
+    let (detail, begun) = (Mutex::new(String::new()), Instant::now());
+    let text = || {
+        let detail = detail.lock().map(|detail| detail.clone()).unwrap_or_default();
+        let colon = if detail.is_empty() { "" } else { ": " };
+        format!("{what}{colon}{detail} ({} s)", begun.elapsed().as_secs())
+    };
+    let (running, ended) = channel::<()>();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let style = ProgressStyle::with_template("  {spinner} {wide_msg}");
+            let bar = if spins { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+            bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+            let interval = if spins { SPIN_INTERVAL } else { LINE_INTERVAL };
+            while ended.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                if spins {
+                    bar.set_message(text());
+                    bar.tick();
+                } else {
+                    output.note(format!("  {}", text()));
+                }
+            }
+            bar.finish_and_clear();
+        });
+        let _running = running;
+        work(&|reached| {
+            if let Ok(mut detail) = detail.lock() {
+                *detail = reached;
+            }
+        })
+    })
+}

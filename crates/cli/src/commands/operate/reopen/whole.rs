@@ -1,0 +1,356 @@
+//! `quorate reopen all`: seals, creates keys, plans and signs, for all members at once (O8).
+//!
+//! Nothing is sealed before the user has seen the plan. From the moment that the plan is in the output
+//! directory, a repeated command goes on with it.
+
+use super::choices::{Choices, Options};
+use super::derive::{self, Ending, Stage};
+use super::files::{self, at, typed};
+use super::members;
+use super::places::{CONFIG, Old};
+use super::plan_file::Plan;
+use super::report::Report;
+use super::settings::{Settings, missing_certificate};
+use super::signing::{self, GENESIS, KEYS, NewNode, RECORD};
+use crate::clock::wall_ms;
+use crate::commands::operate::key::MemberFile;
+use crate::context::Context;
+use crate::diagnosis::quorum::Voters;
+use crate::diagnosis::survey::Survey;
+use crate::failure::{Failure, Result};
+use crate::names::{word, words};
+use crate::options::KeyUse;
+use crate::output::to_stderr;
+use crate::runtime::online;
+use quorate_crypto::{Ed25519Signer, KeyError, Signer};
+use quorate_node::{FileConfig, NodeError};
+use quorate_proof::genesis_file;
+use quorate_types::{ErrorCode, GenesisMember, LedgerTime};
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::{BufRead, Read};
+use std::path::{Path, PathBuf};
+
+const PLAN: &str = "plan.toml";
+/// The folder for temporary files. It also shows that the output directory is that of an unfinished run.
+const UNFINISHED: &str = "reopen.unfinished";
+
+/// A reopening on one machine.
+pub(crate) struct Whole<'a> {
+    pub(crate) sources: &'a [PathBuf],
+    /// `NAME@HOST:PORT` for each new member. Empty for the old ones.
+    pub(crate) members: &'a [String],
+    pub(crate) options: &'a Options,
+    pub(crate) out: &'a Path,
+    /// Whether to seal without asking.
+    pub(crate) yes: bool,
+    /// The nodes of a testnet are known to be stopped, and share one genesis file.
+    pub(crate) is_testnet: bool,
+}
+
+impl Whole<'_> {
+    /// Returns the JSON document of the result, without a schema.
+    pub(crate) fn run(&self, context: &Context) -> Result<Value> {
+        let (choices, old) = (self.options.choices()?, Old::find(context, self.sources)?);
+        let asked = self.members.iter().map(|text| members::from_name(text, &old, &choices));
+        let asked = asked.collect::<Result<Vec<_>>>()?;
+        old.check_outside(self.out)?;
+        let (scratch, is_new) = (self.out.join(UNFINISHED), !self.out.exists());
+        let holds =
+            || std::fs::read_dir(self.out).into_iter().flatten().flatten().map(|entry| entry.file_name());
+        let is_used = || holds().any(|name| name != UNFINISHED && name != "lost+found");
+        if is_used() && !scratch.exists() && !self.out.join(PLAN).exists() {
+            return Err(self.taken());
+        }
+        files::make_folder(self.out)?;
+        let lock = at(self.out, File::open(self.out))?;
+        if matches!(lock.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
+            return Err(Failure::new(ErrorCode::StoreLocked)
+                .what(format!("another reopening writes to {}", self.out.display())));
+        }
+        files::make_folder(&scratch)?;
+        let done = self.reopen(context, &old, &choices, asked);
+        if done.is_ok() || !is_used() || self.out.join(PLAN).exists() {
+            // What cannot be removed does no harm.
+            let _ = std::fs::remove_dir_all(&scratch);
+            if is_new {
+                let _ = std::fs::remove_dir(self.out);
+            }
+        }
+        done
+    }
+
+    fn taken(&self) -> Failure {
+        Failure::new(ErrorCode::AlreadyInitialised)
+            .what(format!("{} is not empty", self.out.display()))
+            .why("the new ledger needs a directory of its own")
+            .fix(self.begin_again())
+    }
+
+    fn begin_again(&self) -> String {
+        match self.is_testnet {
+            true => format!("to begin again, delete {}", self.out.display()),
+            false => "choose another directory: --out DIR".to_owned(),
+        }
+    }
+
+    fn reopen(
+        &self,
+        context: &Context,
+        old: &Old,
+        choices: &Choices,
+        asked: Vec<GenesisMember>,
+    ) -> Result<Value> {
+        let (file, scratch) = (self.out.join(PLAN), self.out.join(UNFINISHED));
+        let is_repeated = file.exists();
+        let mut plan = match is_repeated {
+            true => self.earlier_plan(old, choices, &asked)?,
+            false => self.first_plan(context, old, choices, asked)?,
+        };
+        // Like any signer, believe only the sources as they are now.
+        let ending =
+            Ending::find(context, old, choices, (Stage::Sealed(Some(plan.opening.ledger)), &scratch))?;
+        let successor = ending.confirm(&plan).map_err(|failure| failure.only_fix(self.begin_again()))?;
+        let report = Report::new(context, &ending, &successor)?.accepted(context, self.options)?;
+        if is_repeated {
+            report.show(context);
+        }
+        let open = |member: &GenesisMember| {
+            let dir = self.directory_of(member)?;
+            let config = FileConfig::load(&dir.join(CONFIG), std::iter::empty()).map_err(NodeError::from)?;
+            NewNode::with_config(context, (&dir, config), &plan, old)
+        };
+        let nodes = plan.members.iter().map(open).collect::<Result<Vec<_>>>()?;
+        nodes.iter().try_for_each(|node| node.sign(context, &ending, &successor, &mut plan))?;
+        plan.write(&file)?;
+        let signers = successor.signers(&plan)?;
+        signing::name_successor(context, old, &plan);
+        nodes.iter().try_for_each(|node| node.finish(&successor, &signers))?;
+        let genesis = self.out.join(GENESIS);
+        if !genesis.exists() {
+            files::write(&genesis, &genesis_file::print(successor.trust.genesis()))?;
+        }
+        let sealed: Vec<String> = stores(&ending).iter().map(|data| data.display().to_string()).collect();
+        let mut document = report.document();
+        if !self.is_testnet {
+            document["out"] = json!(self.out.display().to_string());
+            document["genesis"] = json!(genesis.display().to_string());
+            document["next"] = json!(self.next_steps(&nodes, !sealed.is_empty()));
+        }
+        document["sealed"] = json!(sealed);
+        Ok(document)
+    }
+
+    /// The plan of an earlier run, if that had the same arguments.
+    fn earlier_plan(&self, old: &Old, choices: &Choices, asked: &[GenesisMember]) -> Result<Plan> {
+        let plan = Plan::read(&self.out.join(PLAN))?;
+        let keyless = |member: &GenesisMember| members::keyless(&member.name, &member.peer, &member.api);
+        let has_members = asked.is_empty() || plan.members.iter().map(keyless).eq(asked.iter().cloned());
+        if derive::check_ledger(old, &plan).is_err() || *choices != plan.choices || !has_members {
+            return Err(self
+                .taken()
+                .why("it holds a reopening of another ledger, or with other members or options"));
+        }
+        Ok(plan)
+    }
+
+    /// Shows the plan, asks, seals, and writes the members' keys and then the plan.
+    fn first_plan(
+        &self,
+        context: &Context,
+        old: &Old,
+        choices: &Choices,
+        asked: Vec<GenesisMember>,
+    ) -> Result<Plan> {
+        let scratch = self.out.join(UNFINISHED);
+        let passphrase = context.passphrase()?;
+        if passphrase.as_ref().is_some_and(|words| words.is_empty()) {
+            return Err(KeyError::EmptyPassphrase(self.out.display().to_string()).into());
+        }
+        let ending = Ending::find(context, old, choices, (Stage::Preview, &scratch))?;
+        let last = members::last(&ending);
+        if choices.clone.is_none() && !self.is_testnet {
+            check_stopped(context, old, &last)?;
+        }
+        let mut members = if asked.is_empty() { last.clone() } else { asked };
+        let mut keys = Vec::new();
+        for member in &mut members {
+            let dir = self.directory_of(member)?;
+            if dir.join(RECORD).exists() || dir.join("data").exists() {
+                return Err(self.taken());
+            }
+            let pair = [Ed25519Signer::generate(), Ed25519Signer::generate()];
+            (member.vote, member.transport) = (pair[0].public_key(), pair[1].public_key());
+            keys.push(pair);
+        }
+        let successor = ending.successor(members, LedgerTime(wall_ms()))?;
+        let report = Report::new(context, &ending, &successor)?.accepted(context, self.options)?;
+        report.show(context);
+        self.warn(context, old, choices);
+        let stores = stores(&ending);
+        if choices.clone.is_none() && !self.yes {
+            ask(context, &report, &stores)?;
+        }
+        drop(ending);
+        stores
+            .iter()
+            .try_for_each(|data| quorate_storage::reopen::seal(data).map(drop))
+            .map_err(NodeError::from)?;
+        let words = passphrase.as_ref().map(|words| words.as_str());
+        for (member, keys) in successor.trust.genesis().members.iter().zip(&keys) {
+            let dir = self.directory_of(member)?;
+            // An interrupted run may have left files, but has signed nothing with them.
+            if dir.exists() {
+                at(&dir, std::fs::remove_dir_all(&dir))?;
+            }
+            files::make_folder(&dir)?;
+            for (name, key) in KEYS.iter().zip(keys) {
+                key.write_file(&dir.join(name), words)?;
+            }
+            let describe =
+                |draft: &Path| MemberFile::write(draft, &member.name, &keys[0], &keys[1]).map(drop);
+            files::through_draft(&dir.join("member.toml"), describe)?;
+            let genesis = if self.is_testnet { "../genesis.toml" } else { GENESIS };
+            // The settings of the original name its certificates and logs, which a clone must not use.
+            let model = old.model_for(member, &last).filter(|_| choices.clone.is_none() || self.is_testnet);
+            let passphrase_file = context.global.passphrase_file.as_deref();
+            Settings { member, model, genesis, passphrase_file }.write(&dir)?;
+        }
+        let plan = successor.plan();
+        plan.write(&self.out.join(PLAN)).map(|()| plan)
+    }
+
+    fn warn(&self, context: &Context, old: &Old, choices: &Choices) {
+        let mut configs = old.places.iter().filter_map(|place| place.config.as_ref());
+        if context.global.passphrase_file.is_none()
+            && configs.any(|config| config.node.key_passphrase_file.is_some())
+        {
+            context
+                .output
+                .note("warning: the old keys are encrypted; to encrypt the new ones: --passphrase-file FILE");
+        }
+        if choices.clone.is_some() && self.members.is_empty() {
+            context
+                .output
+                .note("warning: the clone has the original's addresses; for others: --member NAME@HOST:PORT");
+        }
+    }
+
+    /// The old ledger has accepted any name, but not every name suits a directory.
+    fn directory_of(&self, member: &GenesisMember) -> Result<PathBuf> {
+        let name = member.name.as_str();
+        let is_reserved = ["", ".", "..", UNFINISHED, "lost+found"].contains(&name)
+            || [PLAN, GENESIS].contains(&name.trim_end_matches(".draft"));
+        if is_reserved || name.contains(['/', '\0']) {
+            return Err(Failure::input(
+                format!("{} cannot be the name of a directory", word(name)),
+                "each member gets a directory with its name",
+            )
+            .fix("name the new members: --member NAME@HOST:PORT"));
+        }
+        Ok(self.out.join(name))
+    }
+
+    fn next_steps(&self, nodes: &[NewNode], has_sealed: bool) -> Vec<String> {
+        let seal = has_sealed
+            .then(|| "if a source is a copy, seal its original: quorate reopen seal --dir DIR".to_owned());
+        let certificates = nodes.iter().filter_map(|node| missing_certificate(&node.member, &node.dir));
+        let dirs: Vec<String> = nodes.iter().map(|node| typed(&node.dir)).collect();
+        let rest = [
+            format!("move each directory to its machine, and leave no copy: {}", dirs.join(" ")),
+            "start each node: quorate node run --dir DIR".to_owned(),
+            format!("give the clients {}, and restart them", self.out.join(GENESIS).display()),
+        ];
+        seal.into_iter().chain(certificates).chain(rest).collect()
+    }
+}
+
+/// The sources that the command seals.
+fn stores(ending: &Ending<'_>) -> Vec<PathBuf> {
+    let stores =
+        ending.sources.iter().filter(|source| ending.choices.clone.is_none() && source.store().is_some());
+    stores.map(|source| source.path().to_owned()).collect()
+}
+
+/// Fails unless the user answers yes.
+fn ask(context: &Context, report: &Report<'_>, stores: &[PathBuf]) -> Result {
+    let stores: Vec<String> = stores.iter().map(|data| typed(data)).collect();
+    let question = match stores.is_empty() {
+        true => "Open the new ledger?".to_owned(),
+        false => format!("Seal {}, which cannot be undone, and open the new ledger?", stores.join(" and ")),
+    };
+    if context.output.is_json() {
+        context.output.note(report.text());
+    }
+    if !context.output.quiet || std::io::IsTerminal::is_terminal(&std::io::stdin()) {
+        to_stderr(format!("{question} Type yes or no."));
+    }
+    let mut answer = String::new();
+    // Whatever cannot be read is no yes.
+    let _ = std::io::stdin().lock().take(64).read_line(&mut answer);
+    if ["yes", "y"].contains(&answer.trim().to_lowercase().as_str()) {
+        return Ok(());
+    }
+    Err(Failure::input("nothing was sealed or created", "the answer was not yes")
+        .fix("repeat the command and type yes; in a script, add --yes"))
+}
+
+/// Fails if a quorum of the old members still votes. Two ledgers would then grant the same locks.
+fn check_stopped(context: &Context, old: &Old, last: &[GenesisMember]) -> Result {
+    let mut context = context.clone();
+    let global = &mut context.global;
+    (global.genesis, global.key_use) = (Some(old.genesis_file.display().to_string()), KeyUse::Nothing);
+    let mut configs = old.places.iter().filter_map(|place| place.config.as_ref());
+    if let Some(config) =
+        configs.find(|config| config.peer.gateways_trust.as_ref().is_some_and(|file| file.exists()))
+    {
+        global.use_node_tls(config);
+    }
+    if !global.has_endpoint_option {
+        global.endpoint =
+            last.iter().map(|member| member.api.clone()).filter(|api| !api.is_empty()).collect();
+    }
+    let unseen = |why: &str| {
+        context.output.note(format!(
+            "warning: cannot tell whether old members still vote ({why}); make sure that they are stopped"
+        ));
+    };
+    online(async {
+        let survey = match Survey::take(&context).await {
+            Ok(survey) => survey,
+            Err(failure) => {
+                if !failure.is_silence() && failure.code != ErrorCode::WrongLedger {
+                    unseen(&failure.sentence());
+                }
+                return Ok(());
+            }
+        };
+        let trust = survey.client.trust();
+        let is_alive = match trust.members().is_pair() {
+            true => survey.statuses().any(|status| {
+                status.state == "normal"
+                    || status.pair.as_ref().is_some_and(|pair| pair.state == "following" && !status.sealed)
+            }),
+            false => {
+                Voters::connected(survey.statuses(), &survey.down()).present()
+                    >= trust.members().quorums().strong()
+            }
+        };
+        if !is_alive {
+            survey.reports.iter().filter(|report| report.is_refused()).for_each(|report| {
+                unseen(&format!("{} turns this command away", report.subject()));
+            });
+            return Ok(());
+        }
+        Err(Failure::new(ErrorCode::StoreLocked)
+            .what("a quorum of the old members still votes")
+            .why(format!(
+                "a second ledger would grant the same locks; these nodes answer: {}",
+                words(survey.statuses().map(|status| status.node.as_str()))
+            ))
+            .fix(
+                "to replace a lost disk, use quorate node recover; for a copy to test with, add --clone NAME",
+            )
+            .fix("to reopen all the same, stop the nodes first"))
+    })
+}

@@ -1,0 +1,110 @@
+//! Reopens testnets in place, after several kinds of disaster.
+
+use super::{ALONE, Nodes, client_of, entries, json, lose_disks, printed, refused, until_it_commits, words};
+use crate::support::harness::{Place, all_equal, until};
+use crate::support::load::Load;
+use crate::tools::commands::check;
+use serde_json::Value;
+
+#[test]
+fn a_ledger_with_two_results_goes_on_with_the_result_of_the_program() {
+    let place = Place::beside_others(166);
+    let net = place.testnet(&[]);
+    json(&net, "kv put flag up");
+    until("all replicas have the same blocks", || all_equal(&net));
+    net.succeed(&words("testnet down"));
+    for node in ["node1", "node3"] {
+        let config = net.dir().join(node).join("quorate.toml");
+        std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + "corrupt-key = \"flag\"\n")
+            .unwrap();
+    }
+    net.succeed(&words("testnet up --detach --only 0,1,2,3"));
+    let mut why = String::new();
+    until("the results differ", || {
+        net.run(&words("--timeout 1s kv put a 1"));
+        why = printed(&net, "why").1;
+        why.contains("ledger  results")
+    });
+    assert!(why.contains("quorate reopen all node0 node1 node2 node3 --out new"), "{why}");
+    assert!(why.contains("quorate testnet reopen"), "{why}");
+
+    let report = json(&net, "testnet reopen --accept-loss --wait 60s");
+    check(&place, &report);
+    assert!(
+        report["later"].as_array().unwrap().iter().any(|later| later["outcome"] == "committed"),
+        "{report}"
+    );
+    assert_eq!(json(&net, "kv get flag")["value"], "up");
+    json(&net, "kv put a 2");
+    until("all replicas have the same blocks", || all_equal(&net));
+    json(&net, "verify archive-1/node0 --genesis archive-1/genesis.toml");
+}
+
+#[test]
+fn a_ledger_without_operators_stays_on_rules_1_and_gets_an_operator() {
+    let place = Place::beside_others(167);
+    let net = place.new_testnet(&ALONE);
+    lose_disks(&net, "node0");
+    std::fs::remove_file(net.dir().join("genesis.toml")).unwrap();
+    json(&net, "key new --role replica --out solo");
+    let client_key = json(&net, "key show keys/client.pem")["public"].as_str().unwrap().to_owned();
+    json(
+        &net,
+        &format!(
+            "genesis new --name bare --allow-crash-only --client {client_key} --member solo/member.toml@{}",
+            net.api(0)
+        ),
+    );
+    std::fs::copy(net.dir().join("node0/quorate.toml"), net.dir().join("solo/quorate.toml")).unwrap();
+    json(&net, "node init --dir solo");
+    let nodes = Nodes::start(&net, "solo");
+    until_it_commits(&net, "");
+    json(&net, "topic append log one");
+    drop(nodes);
+
+    let rules = |client: &str| json(&net, &format!("{client} rules show"))["rules"][0]["active"].clone();
+    let report = json(&net, "reopen all solo --out new --yes");
+    assert_eq!((&report["lossless"], &report["operators"]), (&true.into(), &Value::Array(Vec::new())));
+    let nodes = Nodes::start(&net, "new/solo");
+    until_it_commits(&net, &client_of("new"));
+    assert_eq!(rules(&client_of("new")), 1);
+    drop(nodes);
+
+    let boss = json(&net, "key new --out boss.pem")["public"].as_str().unwrap().to_owned();
+    json(&net, &format!("reopen all new/solo --out newer --yes --operator boss={boss}"));
+    let (_nodes, client) = (Nodes::start(&net, "newer/solo"), client_of("newer"));
+    until_it_commits(&net, &client);
+    json(&net, "--genesis newer/genesis.toml --key boss.pem rules raise");
+    assert_eq!(rules(&client), quorate_types::rules::NEWEST);
+    assert_eq!(entries(&net, &client, "log"), ["one"]);
+}
+
+#[test]
+fn a_pair_that_loses_its_primary_in_step_keeps_every_acknowledged_write() {
+    let place = Place::beside_others(168);
+    // Two ordinary members become a pair.
+    let net = place.testnet(&["-n", "2", "--allow-crash-only", "--checkpoint-every", "8"]);
+    assert_eq!(json(&net, "testnet reopen --standby --wait 60s")["lossless"], true);
+    let is_in_step = || printed(&net, "status").0 == Some(0);
+    until("the pair is in step", is_in_step);
+    let load = Load::start(&net, 2);
+    load.progress(20);
+    let receipts = load.stop();
+    until("the pair is in step", is_in_step);
+    let written = json(&net, "kv list --prefix client")["entries"].clone();
+    net.succeed(&words("testnet kill 0"));
+    until("the primary is down", || json(&net, "testnet status")["nodes"][0]["state"] == "down");
+    lose_disks(&net, "node0");
+
+    // Only the primary knows whether it has gone on alone.
+    refused(&net, "testnet reopen", "Q0106", "node0's store is not among the sources");
+    let report = json(&net, "testnet reopen --accept-loss --wait 60s");
+    let last = receipts.iter().map(|receipt| receipt.header.height.get()).max();
+    assert!(
+        report["end_height"].as_u64() >= last && report["archive"].as_str().unwrap().ends_with("archive-2"),
+        "{report}"
+    );
+    assert_eq!(json(&net, "kv list --prefix client")["entries"], written);
+    assert!(std::fs::read_to_string(net.dir().join("genesis.toml")).unwrap().contains("standby = true"));
+    until("the new pair is in step", is_in_step);
+}
