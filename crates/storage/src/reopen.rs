@@ -24,3 +24,6 @@ pub use end::{Certified, End, Search, find_end};
 pub use error::{Flaw, ReopenError};
 pub use loss::{Doubt, Loss};
 pub use source::{Source, Store};
+
+#[cfg(test)]
+mod tests;

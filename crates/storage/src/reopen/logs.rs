@@ -160,7 +160,7 @@ impl Logs {
                         self.batches.entry(batch.digest()).or_insert(batch);
                     }
                     Some(CheckedRecord::Batch(batch)) => {
-                        drop(self.batches.entry(batch.digest()).or_insert(batch))
+                        self.batches.entry(batch.digest()).or_insert(batch);
                     }
                     Some(CheckedRecord::Prepared(certificate)) => {
                         let slot = self.slots.entry((epoch, certificate.seq)).or_default();
