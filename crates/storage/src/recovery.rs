@@ -335,6 +335,8 @@ pub fn recover<D: Disk>(
     // Start one block before `first`, so that `headers` includes the local checkpoint. The core
     // compares that header with the checkpoint's certificate (K4).
     let mut height = if first > Seq::new(1) { first.previous() } else { first };
+    // A fetched state may lie billions of heights above the log's checkpoint (O5).
+    height = height.max(blocks.first().previous());
     while height <= machine.height() {
         // The replica needs no vote on a damaged block below the local checkpoint.
         let header = match blocks.header(height) {
