@@ -3,6 +3,7 @@
 
 mod distinct;
 mod pairs;
+mod reopening;
 
 use crate::seed::Report;
 use distinct::Distinct;

@@ -6,7 +6,8 @@ use crate::cluster::{Cluster, StoredOutcome};
 use crate::imitations::imitation;
 use crate::random::Random;
 use quorate_engine::Answer;
-use quorate_types::{ErrorCode, Governance, Operation, Operations, ReplicaId, SignedTransaction};
+use quorate_ledger::State;
+use quorate_types::{ErrorCode, Governance, Operation, Operations, ReplicaId, SessionId, SignedTransaction};
 use std::collections::BTreeMap;
 
 /// The load that clients create. Rates are in permille.
@@ -69,6 +70,16 @@ impl Clients {
             tokens: BTreeMap::new(),
             answered: 0,
             stopped: false,
+        }
+    }
+
+    /// Continues the sessions of `old` in a reopened ledger, which begins with `state`. Each client
+    /// goes back to its lowest unused number, and so signs its lost transactions anew.
+    pub(crate) fn resume(&mut self, cluster: &Cluster, state: &State, old: &Self) {
+        let operator = self.workload.clients;
+        self.next[operator] = old.next[operator];
+        for (next, key) in self.next[..operator].iter_mut().zip(cluster.client_keys()) {
+            *next = state.session(key.0, SessionId::new(1)).map_or(0, |session| session.low.get());
         }
     }
 

@@ -7,6 +7,7 @@ mod epochs;
 mod faults;
 mod instances;
 mod pair_checks;
+mod reopening;
 mod seats;
 mod setup;
 mod wire;

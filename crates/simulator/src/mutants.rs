@@ -2,13 +2,14 @@
 //! it takes to detect each.
 
 use crate::seed::{Failure, Report};
-use crate::{run_pair_seed, run_seed};
+use crate::{run_pair_seed, run_reopening_seed, run_seed};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Random simulator runs cannot detect these mutants, because the mutants violate none of the
-/// properties that such runs check. Scripted scenarios and unit tests detect them instead.
-const LEFT_TO_OTHER_TESTS: [Mutant; 8] = [
+/// properties that such runs check, or do so only at a very rare moment. Scripted scenarios and unit
+/// tests detect them instead.
+const LEFT_TO_OTHER_TESTS: [Mutant; 10] = [
     Mutant::NullBatchIsEmptyBatch,
     Mutant::AcceptOtherStatePart,
     Mutant::ProveExpiryTooLate,
@@ -17,6 +18,8 @@ const LEFT_TO_OTHER_TESTS: [Mutant; 8] = [
     Mutant::WaitForFullWindow,
     Mutant::KeepShortTimeout,
     Mutant::EndKeysWithoutBlock,
+    Mutant::ReopenLowestView,
+    Mutant::CheckLastEpochOnly,
 ];
 
 /// The mutants that change only what a pair does.
@@ -32,12 +35,31 @@ pub const OF_PAIRS: [Mutant; 9] = [
     Mutant::HandOverAlone,
 ];
 
+/// The mutants that change only what a reopening does.
+pub const OF_REOPENING: [Mutant; 9] = [
+    Mutant::ReopenWithoutLogs,
+    Mutant::ReopenCommittedOnly,
+    Mutant::ReopenLowestView,
+    Mutant::ReopenBeyondEpoch,
+    Mutant::CountLearnersStore,
+    Mutant::IgnoreLostVotes,
+    Mutant::CheckLastEpochOnly,
+    Mutant::TooFewSealedStores,
+    Mutant::OpenWithoutGap,
+];
+
 /// Runs `seed` as the kind of run that can detect `mutant`.
 ///
 /// # Errors
 /// Returns the first property that the run violated.
 pub fn run_against(mutant: Mutant, seed: u64) -> Result<Report, Box<Failure>> {
-    if OF_PAIRS.contains(&mutant) { run_pair_seed(seed) } else { run_seed(seed) }
+    if OF_PAIRS.contains(&mutant) {
+        run_pair_seed(seed)
+    } else if OF_REOPENING.contains(&mutant) {
+        run_reopening_seed(seed)
+    } else {
+        run_seed(seed)
+    }
 }
 
 /// The mutants that seeds must detect.

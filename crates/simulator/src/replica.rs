@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Log segments are small, so that each run fills several of them.
-const SEGMENT_BYTES: usize = 16 * 1024;
+pub(crate) const SEGMENT_BYTES: usize = 16 * 1024;
 /// Block files are kept small, so that even a short simulation fills several of them and can prune
 /// the oldest.
 const BLOCK_FILE_BYTES: usize = 16 * 1024;

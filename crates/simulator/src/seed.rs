@@ -2,6 +2,7 @@
 //! then without (the healing phase). The checkers look for violations in both phases.
 
 pub mod pairs;
+pub mod reopening;
 
 use crate::checkers::{Violation, progress};
 use crate::clients::Clients;

@@ -14,6 +14,8 @@ mod expiry;
 mod memory;
 #[path = "known_failures/removed_keys.rs"]
 mod removed_keys;
+#[path = "known_failures/reopening.rs"]
+mod reopening;
 #[path = "known_failures/short_views.rs"]
 #[allow(dead_code, reason = "only the known_failures tests use the other items")]
 mod short_views;
@@ -329,6 +331,15 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CommitUnsyncedPages, crashes_damage_no_state),
     (Mutant::RemovePagesEarly, killed_commits_keep_the_old_pages),
     (Mutant::TrustUnsyncedCheckpoint, found_checkpoints_are_durable),
+    (Mutant::ReopenWithoutLogs, || reopening::only_logs_prove_the_last_block().is_ok()),
+    (Mutant::ReopenCommittedOnly, || reopening::only_logs_prove_the_last_block().is_ok()),
+    (Mutant::ReopenLowestView, || reopening::a_later_view_has_replaced_a_batch().is_ok()),
+    (Mutant::ReopenBeyondEpoch, || reopening::a_recovery_is_prepared(&[0, 1]).is_ok()),
+    (Mutant::CountLearnersStore, || reopening::a_recovery_is_prepared(&[0, 3]).is_ok()),
+    (Mutant::CheckLastEpochOnly, || reopening::a_recovery_is_prepared(&[0, 3]).is_ok()),
+    (Mutant::TooFewSealedStores, || reopening::a_recovery_is_prepared(&[0]).is_ok()),
+    (Mutant::IgnoreLostVotes, || reopening::a_survivor_has_lost_votes().is_ok()),
+    (Mutant::OpenWithoutGap, || quorate_simulator::run_reopening_seed(0).is_ok()),
 ];
 
 #[test]

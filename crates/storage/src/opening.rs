@@ -11,7 +11,7 @@ use crate::blocks::{BlockStore, StoredBlock};
 use crate::directory::unfinished::{Unfinished, remove_mark};
 use crate::directory::{DataDirectory, DirectoryError, Identity, STATE_FOLDER, create_folder, store_at};
 use crate::disk::{Disk, RealDisk};
-use crate::log::{LogError, SegmentedLog};
+use crate::log::{LogError, RecoveredLog, SegmentedLog};
 use crate::reopened::{self, Reopened};
 use crate::state::folder::damaged;
 use crate::state::{StateStore, is_damage};
@@ -254,6 +254,19 @@ pub fn finish(
 /// # Errors
 /// If a disk fails, or `store` holds another state.
 pub fn begin_stores<D: Disk>(store: &StateStore, blocks: D, log: D, proof: StateProof) -> io::Result<()> {
+    begin_stores_with(store, blocks, |ledger| SegmentedLog::open(log, ledger), proof)
+}
+
+/// Like [`begin_stores`], but `open_log` opens the log. Simulations need small segments.
+///
+/// # Errors
+/// As [`begin_stores`].
+pub fn begin_stores_with<D: Disk>(
+    store: &StateStore,
+    blocks: D,
+    open_log: impl FnOnce(LedgerId) -> Result<(SegmentedLog<D>, RecoveredLog), LogError>,
+    proof: StateProof,
+) -> io::Result<()> {
     let (ledger, hash) = (proof.header.ledger, header_hash(&proof.header));
     let stored = store.stored().filter(|(state, _)| state.header_hash == hash);
     let (state, _) = stored.ok_or_else(|| damaged("the state of the opening is not stored"))?;
@@ -271,11 +284,10 @@ pub fn begin_stores<D: Disk>(store: &StateStore, blocks: D, log: D, proof: State
         stable_checkpoint: checkpoint.clone(),
         local_checkpoint: checkpoint,
     };
-    let written =
-        SegmentedLog::open(log, ledger).and_then(|(mut log, found)| match found.records.as_slice() {
-            [] | [Record::Anchor { .. }] => log.add_salt(&[anchor]),
-            _ => Err(LogError::Disk(damaged("a node has voted with this log"))),
-        });
+    let written = open_log(ledger).and_then(|(mut log, found)| match found.records.as_slice() {
+        [] | [Record::Anchor { .. }] => log.add_salt(&[anchor]),
+        _ => Err(LogError::Disk(damaged("a node has voted with this log"))),
+    });
     written.map_err(|error| if let LogError::Disk(error) = error { error } else { damaged(error) })
 }
 

@@ -28,21 +28,31 @@ fn read_only_directories_of_every_format_give_their_last_block() {
         let root = place.path().join(sample.split_once('/').unwrap().1);
         let text = std::fs::read_to_string(root.join("genesis.toml")).unwrap();
         let genesis = quorate_proof::genesis_file::parse(&text).unwrap();
-        let paths: Vec<_> = (0..2).map(|at| root.join(format!("node{at}/data"))).filter(|path| path.exists()).collect();
+        let paths: Vec<_> =
+            (0..2).map(|at| root.join(format!("node{at}/data"))).filter(|path| path.exists()).collect();
         paths.iter().for_each(|path| drop(seal(path).unwrap()));
         let before = files_in(&root);
         let set_modes = |file: u32| {
-            let mode = |path: &Path| std::fs::Permissions::from_mode(if path.is_dir() { file | 0o100 } else { file });
+            let mode = |path: &Path| {
+                std::fs::Permissions::from_mode(if path.is_dir() { file | 0o100 } else { file })
+            };
             before.keys().for_each(|path| std::fs::set_permissions(path, mode(path)).unwrap());
         };
         set_modes(0o400);
         let sources: Vec<_> = paths.iter().map(|path| Source::open(path, &genesis).unwrap()).collect();
         let program = applications().into();
-        let end = find_end(&Search::new(&genesis, &program, Scratch::Folder(place.path().to_owned())), &sources, |_| {});
+        let end = find_end(
+            &Search::new(&genesis, &program, Scratch::Folder(place.path().to_owned())),
+            &sources,
+            |_| {},
+        );
         set_modes(0o600);
         let end = end.unwrap();
         let blocks = quorate_storage::RealDisk::open(&paths[0].join("blocks")).unwrap();
-        assert!(end.header.height >= quorate_storage::backup::newest_height(&blocks, end.header.ledger).unwrap(), "{sample}");
+        assert!(
+            end.header.height >= quorate_storage::backup::newest_height(&blocks, end.header.ledger).unwrap(),
+            "{sample}"
+        );
         assert_eq!((&end.losses[..], &end.flaws[..]), (&[][..], &[][..]), "{sample}");
         assert!(before == files_in(&root), "{sample}");
     }

@@ -10,7 +10,9 @@ mod mutants;
 use quorate_simulator::campaign::{Campaign, Total, publish};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
-use quorate_simulator::{Failure, Report, pair_story, run_draw, run_pair_seed, run_seed, shrink, story};
+use quorate_simulator::{
+    Failure, Report, pair_story, run_draw, run_pair_seed, run_reopening_seed, run_seed, shrink, story,
+};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
@@ -33,6 +35,9 @@ quorate-sim --twins-trace I                       print the events of a Twins sc
 
 With --pairs, the seeds draw pairs and clusters of one to three members. It goes with all options
 but --campaign and those of Twins. The markers for --into then say `pairs`.
+
+With --reopen, each seed cuts all power, and opens a new ledger from the disks that survive. It goes
+with --count, --seed and --mutants. The markers for --into then say `reopen`.
 
 With --count:
   --traces FILE    write each seed's trace (a hash of its messages) to FILE. A refactoring must
@@ -72,6 +77,7 @@ struct Options {
     traces: Option<PathBuf>,
     task: Task,
     pairs: bool,
+    reopen: bool,
 }
 
 impl Options {
@@ -88,6 +94,7 @@ impl Options {
             traces: None,
             task: Task::Run,
             pairs: false,
+            reopen: false,
         }
     }
 
@@ -99,7 +106,7 @@ impl Options {
 
 fn options() -> Result<Options, String> {
     let mut options = Options::new();
-    let mut arguments = std::env::args().skip(1).filter(|name| name != "--pairs");
+    let mut arguments = std::env::args().skip(1).filter(|name| name != "--pairs" && name != "--reopen");
     while let Some(name) = arguments.next() {
         if name == "--help" {
             println!("{USAGE}");
@@ -147,6 +154,11 @@ fn options() -> Result<Options, String> {
     {
         return Err("--pairs goes with neither --campaign nor Twins".to_owned());
     }
+    options.reopen = std::env::args().any(|name| name == "--reopen");
+    let is_plain = matches!(options.task, Task::Run | Task::Mutants) && options.campaign.is_none();
+    if options.reopen && (options.pairs || !is_plain) {
+        return Err("--reopen goes only with --count, --seed and --mutants; it draws pairs itself".to_owned());
+    }
     if options.jobs == 0 {
         options.jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     }
@@ -165,8 +177,15 @@ enum Ended {
     Panicked,
 }
 
-fn run(seed: u64, pairs: bool) -> Ended {
-    match catch_unwind(|| if pairs { run_pair_seed(seed) } else { run_seed(seed) }) {
+fn run(seed: u64, options: &Options) -> Ended {
+    let run = if options.pairs {
+        run_pair_seed
+    } else if options.reopen {
+        run_reopening_seed
+    } else {
+        run_seed
+    };
+    match catch_unwind(|| run(seed)) {
         Ok(Ok(report)) => Ended::Passed(Box::new(report)),
         Ok(Err(failure)) => Ended::Failed(failure),
         Err(_) => Ended::Panicked,
@@ -194,7 +213,7 @@ fn run_seeds(
                     if seed >= seeds.end {
                         return;
                     }
-                    let why = match run(seed, options.pairs) {
+                    let why = match run(seed, options) {
                         Ended::Passed(report) => {
                             if options.count == 1 {
                                 let report = Report { states: BTreeSet::new(), ..(*report).clone() };
@@ -211,6 +230,9 @@ fn run_seeds(
                         Ended::Panicked => "a panic (see above)".to_owned(),
                     };
                     failed.store(true, Ordering::Relaxed);
+                    if options.reopen {
+                        return eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim --reopen --seed {seed}");
+                    }
                     let kind = if options.pairs { " --pairs" } else { "" };
                     eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim{kind} --seed {seed}; see --trace and --shrink");
                 }
@@ -236,6 +258,9 @@ fn run_all(options: &Options) -> ExitCode {
     if options.pairs {
         return finish(options, &total, &total.text_of_pairs(), &total.table_of_pairs());
     }
+    if options.reopen {
+        return finish(options, &total, &total.text_of_reopenings(), &total.table_of_reopenings());
+    }
     finish(options, &total, &total.text(), &total.table())
 }
 
@@ -259,11 +284,15 @@ fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
 /// together tested too little, for example because they injected too few faults.
 fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode {
     print_text(text);
-    let missing = if options.pairs { total.shortfalls_of_pairs() } else { total.shortfalls() };
+    let (missing, section) = match (options.pairs, options.reopen) {
+        (true, _) => (total.shortfalls_of_pairs(), "pairs"),
+        (_, true) => (total.shortfalls_of_reopenings(), "reopen"),
+        _ => (total.shortfalls(), "campaign"),
+    };
     for what in &missing {
         eprintln!("{what}");
     }
-    let published = publish_result(options, if options.pairs { "pairs" } else { "campaign" }, table);
+    let published = publish_result(options, section, table);
     if missing.is_empty() { published } else { ExitCode::FAILURE }
 }
 

@@ -3,16 +3,19 @@
 
 use super::Violation;
 use quorate_crypto::header_hash;
-use quorate_ledger::ExecutedBlock;
+use quorate_ledger::{ExecutedBlock, SealedBlock};
 use quorate_storage::{BlockStore, SimulatedDisk};
 use quorate_types::{Digest, Header, ReplicaId, Seq};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The block executed at each height, and the height that each member has reached.
 #[derive(Debug, Default)]
 pub struct Agreement {
     blocks: BTreeMap<Seq, Digest>,
     at: BTreeMap<ReplicaId, Seq>,
+    /// The agreed blocks in order, if they are kept.
+    kept: Option<Vec<Arc<SealedBlock>>>,
 }
 
 impl Agreement {
@@ -32,6 +35,7 @@ impl Agreement {
         match self.blocks.get(&height) {
             None => {
                 self.blocks.insert(height, block.header_hash);
+                self.kept.iter_mut().for_each(|kept| kept.push(block.sealed.clone()));
                 (Ok(()), true)
             }
             Some(hash) if *hash == block.header_hash => (Ok(()), false),
@@ -82,6 +86,19 @@ impl Agreement {
     /// blocks than the member had executed.
     pub(crate) fn restarted(&mut self, member: ReplicaId, blocks: &BlockStore<SimulatedDisk>) {
         self.at.insert(member, blocks.tip());
+    }
+
+    pub(crate) fn keep_blocks(&mut self) {
+        self.kept = Some(Vec::new());
+    }
+
+    pub(crate) fn blocks_kept(&self) -> &[Arc<SealedBlock>] {
+        self.kept.as_deref().expect("the cluster must keep its blocks")
+    }
+
+    /// Makes `opening` the first block of a reopened ledger (O5).
+    pub(crate) fn begin_at(&mut self, opening: &Header) {
+        self.blocks.insert(opening.height, header_hash(opening));
     }
 
     pub(crate) fn height(&self) -> u64 {

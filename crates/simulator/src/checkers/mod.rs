@@ -18,6 +18,7 @@ pub(crate) mod pairs;
 pub(crate) mod progress;
 mod read_index;
 mod reference;
+mod reopening;
 pub(crate) mod repairs;
 
 use crate::expected_log::LostRecords;

@@ -72,6 +72,12 @@ impl Reference {
         }
     }
 
+    /// O4: continues in the ledger with `genesis`.
+    pub(crate) fn reopen(&mut self, genesis: &Genesis) {
+        self.access.reopen(genesis);
+        (self.time, self.ends, self.ended_leases) = (genesis.created, Vec::new(), Vec::new());
+    }
+
     /// Checks the next agreed block.
     pub(crate) fn block(
         &mut self,

@@ -57,6 +57,9 @@ impl Cluster {
                 self.checkers.reported(self.member_of(member), &report);
                 if self.genesis.standby() {
                     self.note_pair_report(member, &report);
+                } else if report == Report::Amnesia {
+                    let epoch = self.epoch(member);
+                    self.nodes[member.index()].lost_votes_in.extend(epoch);
                 }
                 if let (Some(script), Report::ViewActive { view, .. }) = (&mut self.script, &report) {
                     script.entered(self.now, *view);

@@ -10,6 +10,7 @@ mod large_requests;
 mod memory;
 mod recovery;
 mod removed_keys;
+mod reopening;
 mod short_views;
 mod state_store;
 mod transfer;

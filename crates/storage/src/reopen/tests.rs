@@ -159,7 +159,10 @@ fn a_block_or_checkpoint_above_the_end_is_a_loss() {
     ] {
         let source = old.sealed(1, &holds);
         let end = old.end(&[&good, &source]).unwrap();
-        assert_eq!((end.header.height.get(), end.losses), (6, vec![Loss::Beyond { source, height: Seq::new(height) }]));
+        assert_eq!(
+            (end.header.height.get(), end.losses),
+            (6, vec![Loss::Beyond { source, height: Seq::new(height) }])
+        );
     }
 }
 
@@ -215,7 +218,8 @@ fn two_certified_chains_are_refused_at_their_first_difference() {
 #[test]
 fn end_at_needs_a_state_below_and_blocks_up_to_it() {
     let old = Ledger::of(4);
-    let at = |sources: &[&PathBuf], height| old.end_with(sources, |search| search.end_at = Some(Seq::new(height)));
+    let at =
+        |sources: &[&PathBuf], height| old.end_with(sources, |search| search.end_at = Some(Seq::new(height)));
     let whole = old.sealed(0, &Holds::certified(14));
     for height in [3, 12, 14] {
         let end = at(&[&whole], height).unwrap();

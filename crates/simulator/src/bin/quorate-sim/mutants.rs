@@ -3,7 +3,7 @@
 //! unmodified code. A panic does not count as a detection.
 
 use crate::{Options, publish_result};
-use quorate_simulator::mutants::{Detection, OF_PAIRS, noticed_by_seeds, run_against, table};
+use quorate_simulator::mutants::{Detection, OF_PAIRS, OF_REOPENING, noticed_by_seeds, run_against, table};
 use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
@@ -17,7 +17,9 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
     // Panics do not count as detections, so hide their messages.
     std::panic::set_hook(Box::new(|_| {}));
     let is_wanted = |mutant: &Mutant| {
-        options.mutant.is_none_or(|wanted| wanted == *mutant) && (!options.pairs || OF_PAIRS.contains(mutant))
+        options.mutant.is_none_or(|wanted| wanted == *mutant)
+            && (!options.pairs || OF_PAIRS.contains(mutant))
+            && (!options.reopen || OF_REOPENING.contains(mutant))
     };
     let wanted: Vec<Mutant> = noticed_by_seeds().filter(is_wanted).collect();
     let next = AtomicU64::new(0);

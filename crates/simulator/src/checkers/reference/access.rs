@@ -130,6 +130,13 @@ impl Access {
         }
     }
 
+    /// O4: a reopening drops the proposals and the old members, and keeps all rights.
+    pub(super) fn reopen(&mut self, genesis: &Genesis) {
+        let new = Self::of(genesis);
+        (self.ledger, self.proposals) = (new.ledger, new.proposals);
+        (self.member_names, self.member_keys) = (new.member_names, new.member_keys);
+    }
+
     /// Whether the ledger's rules allow changes to clients and operators.
     pub(super) fn can_change(&self) -> bool {
         self.version >= FIRST_VERSION

@@ -9,7 +9,7 @@ const RAISES: u64 = 1 << 41;
 
 impl PairRun<'_> {
     /// Sometimes raises the rules, takes the standby's disk away, or changes the members.
-    pub(super) fn operate(&mut self) {
+    pub(in crate::seed) fn operate(&mut self) {
         self.raise();
         let Some(members) = self.settled_members() else { return };
         if self.run.cluster.random.permille(self.drawn.lost_disks) {

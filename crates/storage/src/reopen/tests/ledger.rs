@@ -69,7 +69,8 @@ impl Ledger {
 
     /// Two members are a pair.
     pub(super) fn named(name: &str, members: u16) -> Self {
-        let named = |name: &str| NamedKey { name: name.to_owned(), key: TestSigner::named(name).public_key() };
+        let named =
+            |name: &str| NamedKey { name: name.to_owned(), key: TestSigner::named(name).public_key() };
         let member = |id| {
             let transport = TestSigner::named(&format!("transport {id}")).public_key();
             GenesisMember::new(format!("node{id}"), key(id).public_key(), transport)
@@ -130,7 +131,8 @@ impl Ledger {
     /// The header of block `height`.
     pub(super) fn header(&self, height: u64) -> Header {
         let mut machine = Machine::genesis(&self.genesis, self.program.clone()).unwrap();
-        let execute = |seq| machine.execute(Seq::new(seq), Some(Arc::new(HashedBatch::new(self.batch(seq, 0)))));
+        let execute =
+            |seq| machine.execute(Seq::new(seq), Some(Arc::new(HashedBatch::new(self.batch(seq, 0)))));
         (1..=height).map(execute).fold(None, |_, block| Some(block.header.clone())).unwrap()
     }
 
@@ -166,7 +168,10 @@ impl Ledger {
         let backups = backups.take(members.quorums().strong() - 1);
         let prepares = backups.map(|backup| self.signed(epoch, &prepare, backup)).collect();
         let proposal = self.signed(epoch, &Statement::PrePrepare { view, seq, digest }, primary).1;
-        [Record::Batch(batch), Record::Prepared(PreparedCertificate { epoch, view, seq, digest, proposal, prepares })]
+        [
+            Record::Batch(batch),
+            Record::Prepared(PreparedCertificate { epoch, view, seq, digest, proposal, prepares }),
+        ]
     }
 
     /// The records of a slot that is committed in view 0 of epoch 0.
@@ -179,7 +184,8 @@ impl Ledger {
 
     /// A proposal of view 0 that `signer` has signed.
     pub(super) fn proposal(&self, seq: u64, signer: u16) -> Record {
-        let statement = Statement::PrePrepare { view: View::ZERO, seq: Seq::new(seq), digest: self.digest(seq, 0) };
+        let statement =
+            Statement::PrePrepare { view: View::ZERO, seq: Seq::new(seq), digest: self.digest(seq, 0) };
         let (signer, signature) = self.signed(Epoch::ZERO, &statement, ReplicaId::new(signer));
         let pre_prepare = SignedStatement { epoch: Epoch::ZERO, signer, statement, signature };
         Record::Proposal(Proposal { pre_prepare, batch: self.batch(seq, 0) })
@@ -217,9 +223,11 @@ impl Ledger {
     pub(super) fn fill(&self, path: &Path, member: u16, holds: &Holds) {
         let mut directory = self.open(path, member);
         let disk = |path: PathBuf| RealDisk::open(&path).unwrap();
-        let store = StateStore::open(Arc::new(disk(directory.state().unwrap())), self.id, TreeSizes::TINY).unwrap();
+        let store =
+            StateStore::open(Arc::new(disk(directory.state().unwrap())), self.id, TreeSizes::TINY).unwrap();
         let mut blocks = BlockStore::open_with(disk(directory.blocks()), self.id, 1_500, Seq::ZERO).unwrap();
-        let mut machine = Machine::genesis_in(&self.genesis, self.program.clone(), store.empty_tree()).unwrap();
+        let mut machine =
+            Machine::genesis_in(&self.genesis, self.program.clone(), store.empty_tree()).unwrap();
         let (mut epoch, mut checkpoint) = (Epoch::ZERO, CheckpointProof::Genesis);
         for seq in 1..=holds.blocks {
             let block = machine.execute(Seq::new(seq), Some(Arc::new(HashedBatch::new(self.batch(seq, 0)))));
@@ -265,7 +273,9 @@ impl Ledger {
         let mut backup = Backup::open(&path, self.id).unwrap();
         backup.copy_blocks(&RealDisk::open(&node.join("blocks")).unwrap(), Seq::new(height), |_| {}).unwrap();
         let Ok(crate::state::OpenedState::Open(state)) = crate::state::open_state(&node, self.id) else {
-            backup.finish_without_checkpoint(&Machine::genesis(&self.genesis, self.program.clone()).unwrap()).unwrap();
+            backup
+                .finish_without_checkpoint(&Machine::genesis(&self.genesis, self.program.clone()).unwrap())
+                .unwrap();
             return path;
         };
         let mut draft = backup.begin_state().unwrap();
@@ -279,9 +289,14 @@ impl Ledger {
     }
 
     /// Finds the end, and checks that no source has changed and no temporary file is left.
-    pub(super) fn end_with(&self, paths: &[&PathBuf], change: impl FnOnce(&mut Search<'_>)) -> Result<End, ReopenError> {
+    pub(super) fn end_with(
+        &self,
+        paths: &[&PathBuf],
+        change: impl FnOnce(&mut Search<'_>),
+    ) -> Result<End, ReopenError> {
         let before = files_in(self.place.path());
-        let mut search = Search::new(&self.genesis, &self.program, Scratch::Folder(self.place.path().to_owned()));
+        let mut search =
+            Search::new(&self.genesis, &self.program, Scratch::Folder(self.place.path().to_owned()));
         search.sizes = TreeSizes::TINY;
         change(&mut search);
         let sources: Result<Vec<_>, _> = paths.iter().map(|path| Source::open(path, &self.genesis)).collect();

@@ -66,5 +66,8 @@ fn a_store_in_use_is_not_sealed_but_can_get_its_successors() {
 fn the_sample_of_a_sealed_directory_opens() {
     let path = format!("{}/../../tests/ledgers/sealed", env!("CARGO_MANIFEST_DIR"));
     let seal = seal_of(path.as_ref()).unwrap().unwrap();
-    assert_eq!((seal.store.0, seal.recovered, seal.successors), ([0x11; 16], false, vec![LedgerId([0x33; 32])]));
+    assert_eq!(
+        (seal.store.0, seal.recovered, seal.successors),
+        ([0x11; 16], false, vec![LedgerId([0x33; 32])])
+    );
 }

@@ -3,7 +3,7 @@
 use super::ledger::{Holds, Ledger, copy_of, spoil};
 use super::{doubts, later};
 use crate::backup::Backup;
-use crate::reopen::{Doubt, Loss, ReopenError, };
+use crate::reopen::{Doubt, Loss, ReopenError};
 use quorate_types::{ErrorCode, Record, Seq};
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,10 @@ fn a_backup_alone_gives_its_last_block_and_a_loss() {
     let old = Ledger::of(4);
     for height in [2, 10] {
         let end = old.end(&[&old.backup(height)]).unwrap();
-        assert_eq!((&end.header, doubts(&end), &end.flaws[..]), (&old.header(height), vec![(0, vec![])], &[][..]));
+        assert_eq!(
+            (&end.header, doubts(&end), &end.flaws[..]),
+            (&old.header(height), vec![(0, vec![])], &[][..])
+        );
     }
 }
 
@@ -46,7 +49,8 @@ fn a_damaged_store_does_not_count_and_the_rest_of_it_is_used() {
     let old = Ledger::of(4);
     let holds = Holds::certified(10).with(old.prepared(0, 12, 0)).with(old.prepared(0, 11, 0));
     let (intact, other) = (old.sealed(0, &holds), old.sealed(1, &Holds::certified(6)));
-    let remove = |path: PathBuf| std::fs::remove_dir_all(&path).and_then(|()| std::fs::create_dir(path)).unwrap();
+    let remove =
+        |path: PathBuf| std::fs::remove_dir_all(&path).and_then(|()| std::fs::create_dir(path)).unwrap();
     type Damage<'a> = &'a dyn Fn(&Path);
     let cases: [(Damage<'_>, u64, &str); 10] = [
         (&|path| spoil(path, ".pages", &[0; 300]), 12, "the state"),
@@ -68,7 +72,13 @@ fn a_damaged_store_does_not_count_and_the_rest_of_it_is_used() {
         assert_eq!(end.header, old.header(height), "{why}");
         assert!(end.flaws[0].source == damaged && end.flaws[0].what.contains(why), "{why}: {:?}", end.flaws);
         assert!(end.counted == ["node1"] && doubts(&end).len() == 1, "{why}: {end:?}");
-        assert!(!old.end(&[&damaged, &intact, &other]).unwrap().losses.iter().any(|loss| matches!(loss, Loss::TooFewStores { .. })));
+        assert!(
+            !old.end(&[&damaged, &intact, &other])
+                .unwrap()
+                .losses
+                .iter()
+                .any(|loss| matches!(loss, Loss::TooFewStores { .. }))
+        );
     }
 }
 
