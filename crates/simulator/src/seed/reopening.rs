@@ -34,7 +34,7 @@ pub const REACHED: [(&str, u64); 17] = [
     ("with nothing lost from u disks", 60),
     ("with blocks that only logs had", 30),
     ("with a reported loss", 50),
-    ("with a true loss", 10),
+    ("with a true loss", 5),
     ("with a new ledger", 95),
     ("with a new member that fetched the opening", 10),
 ];

@@ -6,11 +6,13 @@
 //! A node starts only if the directory has META.toml. That file is therefore the first to leave,
 //! and the last to arrive.
 
+use super::seal::SEALED;
 use super::{
     DataDirectory, DirectoryError, Identity, LOCK, META, STATE_FOLDER, create_folder, has_running_node,
     sync_folder,
 };
-use crate::{reopened, state_file};
+use crate::disk::{RealDisk, replace_file};
+use crate::{lost_votes, reopened, state_file};
 use quorate_types::StoreId;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,8 +24,17 @@ const ASIDE: &str = "set-aside-";
 /// What a node keeps in its data directory. Other files, such as `lost+found`, are left alone. The
 /// log comes last, because no new directory is made in a place that still has one. `reopened.redb`
 /// stays, because it serves the next directory as well, and no peer would supply it.
-const CONTENTS: [&str; 8] =
-    [META, "blocks", STATE_FOLDER, state_file::NAME, "state.redb.damaged", "handovers", "transfer", "wal"];
+const CONTENTS: [&str; 9] = [
+    META,
+    SEALED,
+    "blocks",
+    STATE_FOLDER,
+    state_file::NAME,
+    "state.redb.damaged",
+    "handovers",
+    "transfer",
+    "wal",
+];
 
 fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
@@ -75,6 +86,15 @@ fn move_files(names: &[&str], from: &Path, to: &Path) -> io::Result<()> {
     sync_folder(to).and_then(|()| sync_folder(from))
 }
 
+/// Lets the old files keep their record of lost votes, in case they become a source of a reopening
+/// (O3). The original stays, since it also bars a new store from the same epoch of a pair (P5).
+fn copy_lost_votes(from: &Path, to: &Path) -> io::Result<()> {
+    match std::fs::read(from.join(lost_votes::FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        bytes => replace_file(&mut RealDisk::open(to)?, lost_votes::FILE, &bytes?),
+    }
+}
+
 fn numbers_set_aside(path: &Path) -> Vec<u32> {
     let names = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.file_name());
     let mut numbers: Vec<u32> =
@@ -111,6 +131,7 @@ pub fn set_aside(path: &Path) -> Result<Option<PathBuf>, DirectoryError> {
         .find(|folder| !names.iter().any(|name| exists(&folder.join(name))))
         .expect("some number is unused");
     create_folder(&folder)
+        .and_then(|()| copy_lost_votes(path, &folder))
         .and_then(|()| names.iter().try_for_each(|name| move_files(&[name], path, &folder)))
         .map_err(|error| DirectoryError::Io(path.to_owned(), error))?;
     Ok(Some(folder))

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 /// The name of the file.
-const SEALED: &str = "SEALED";
+pub(super) const SEALED: &str = "SEALED";
 
 /// What a sealed data directory was before it was sealed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Tests sealing (O1).
 
 use super::ledger::{Holds, Ledger, files_in};
-use crate::directory::{DirectoryError, store_at};
+use crate::directory::{DirectoryError, set_aside, store_at};
 use crate::reopen::{Source, name_successor, seal, seal_of};
 use quorate_types::LedgerId;
 
@@ -42,6 +42,17 @@ fn the_seal_of_another_store_vouches_for_nothing() {
     std::fs::copy(sealed.join("SEALED"), empty.join("SEALED")).unwrap();
     assert_eq!(seal_of(&empty).unwrap(), None);
     assert_eq!(seal(&empty).unwrap().store, store);
+}
+
+#[test]
+fn a_store_that_is_set_aside_keeps_its_seal_and_its_lost_votes() {
+    let old = Ledger::of(4);
+    let path = old.sealed(0, &Holds::certified(2));
+    super::note_lost_votes(&path, 0);
+    let store = |path| Source::open(path, &old.genesis).unwrap().store().cloned().unwrap();
+    let (before, aside) = (store(&path), set_aside(&path).unwrap().unwrap());
+    assert!(before.sealed && before.lost_votes.len() == 1 && !path.join("SEALED").exists());
+    assert_eq!(store(&aside), before);
 }
 
 #[test]
