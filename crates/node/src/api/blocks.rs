@@ -174,10 +174,16 @@ impl Subscription {
     }
 }
 
+/// The oldest block that a node serves if its block files begin at `first`. An opening is in no
+/// file, and is served as long as the block after it.
+pub(crate) fn oldest_served(shared: &Shared, first: Seq) -> Seq {
+    shared.opening().filter(|opening| opening.next() == first).unwrap_or(first)
+}
+
 /// The error message for a missing block at `height`. The message also says which blocks this node
 /// has.
 fn lacks(shared: &Shared, height: Seq) -> String {
-    let first = with_blocks(shared, |blocks| Ok(blocks.first()));
+    let first = with_blocks(shared, |blocks| Ok(blocks.first())).map(|first| oldest_served(shared, first));
     if let (Some(opening), Ok(first)) = (shared.opening().filter(|opening| height < *opening), &first) {
         // The SDKs recognise a pruned block by the words "has removed block".
         return format!(

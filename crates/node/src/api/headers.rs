@@ -4,6 +4,7 @@
 //! all of it. Hashes take its place: the walk begins at a certificate, and follows the parents down.
 
 use crate::api::access_log;
+use crate::api::blocks::oldest_served;
 use crate::api::service::{Service, with_blocks};
 use prost::Message;
 use quorate_api::{certificate_to, header_to, v1};
@@ -33,7 +34,8 @@ impl Service {
     pub(crate) fn headers(&self, asked: v1::GetHeadersRequest) -> Result<v1::Headers, Status> {
         access_log::reads(|| json!({ "headers-from": asked.from_height }));
         let (oldest, certified) =
-            with_blocks(&self.shared, |blocks| Ok((blocks.first().get(), blocks.proven().get())))?;
+            with_blocks(&self.shared, |blocks| Ok((blocks.first(), blocks.proven().get())))?;
+        let oldest = oldest_served(&self.shared, oldest).get();
         let removed = |height| Status::out_of_range(self.lacks(height));
         let heights =
             heights(asked, oldest, certified).ok_or_else(|| removed(Seq::new(asked.from_height)))?;
@@ -69,6 +71,7 @@ impl Service {
         let (stored, certificate) = with_blocks(&self.shared, |blocks| {
             Ok((blocks.stored_bytes(header.height)?, blocks.certificate(header.height)?))
         })?;
+        let stored = stored.or((self.shared.opening() == Some(header.height)).then_some(0));
         let (header, certificate) = (header_to(header), certificate.as_ref().map(certificate_to));
         let beside = u64::from(header.tx_count) * BYTES_PER_TRANSACTION
             + certificate.as_ref().map_or(0, Message::encoded_len) as u64;
