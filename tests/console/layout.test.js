@@ -3,42 +3,16 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
 import { after, test } from "node:test";
 import { generateKey, op, publicKeyText } from "../../crates/client/js/src/node.js";
 import { PROGRAM, Testnet } from "../../crates/client/js/test/support/testnet.js";
-import { go, launch, nextFrame, openTab, press, profile, shows } from "./support/browser.js";
+import { go, launch, openTab, press, profile, shows } from "./support/browser.js";
 import { serve } from "./support/console.js";
+import { visit } from "./support/looks.js";
 import { findOverlaps } from "./support/overlaps.js";
 
 const browser = await launch();
 after(() => browser.close());
-
-async function look(page, name) {
-  const found = [];
-  for (const width of [1440, 768, 390]) {
-    for (const colorScheme of ["light", "dark"]) {
-      await Promise.all([page.setViewportSize({ width, height: 900 }), page.emulateMedia({ colorScheme })]);
-      await nextFrame(page);
-      const picture = `${name}-${width}-${colorScheme}`;
-      found.push(...(await page.evaluate(findOverlaps)).map((fault) => `${picture}: ${fault}`));
-      if (process.env.SCREENSHOTS)
-        await page.screenshot({ path: join(process.env.SCREENSHOTS, `${picture}.png`), fullPage: true });
-    }
-  }
-  await page.setViewportSize({ width: 1440, height: 900 });
-  return found;
-}
-
-async function visit(page, scene, pages) {
-  const found = [];
-  for (const [name, route] of Object.entries(pages)) {
-    await go(page, route);
-    await page.getByText("Searching").waitFor({ state: "detached" });
-    found.push(...(await look(page, `${scene}-${name}`)));
-  }
-  return found;
-}
 
 /** Writes data of every kind, with long names among it. Returns the pages that show it. */
 async function fill(net) {

@@ -58,7 +58,7 @@ function decidingView(votes) {
  * come from the records of the others, in `phases`.
  * @param {Diagram} diagram @param {number} member @param {Vote[]} record @param {number} quorum
  */
-function addLane({ phases, arrows, stops }, member, record, quorum) {
+function addLane({ phases, arrows, stops, isPair }, member, record, quorum) {
   /** @param {string} kind */
   const got = (kind) => firstOfEach(record.filter((vote) => vote.kind === kind));
   const [proposal] = got("pre-prepare");
@@ -76,10 +76,18 @@ function addLane({ phases, arrows, stops }, member, record, quorum) {
     for (const from of phases[column].senders.filter((from) => from !== member)) {
       arrows.push({ column, from, to: member, style: sendersOf(counted).includes(from) ? "" : "late" });
     }
-    if (counted.length < needed) continue;
+    if (counted.length < needed || (isPair && needed === 0)) continue;
     stops.push({ column: column + 1, member, us: proposal && (counted.at(-1) ?? proposal).us - proposal.us });
   }
 }
+
+/** What the phases mean in a pair. */
+const PAIR_PHASES = [
+  "The primary proposes a batch of transactions.",
+  "Nobody confirms it: a standby never votes.",
+  "One COMMIT fixes its place in the ledger.",
+  "In step, the primary signs once both have it.",
+];
 
 /**
  * Null if no replica has a record of the block.
@@ -147,6 +155,12 @@ export async function agreementOf(live, block, signal) {
     view,
     slot: header.height,
   };
+  if (members.isPair) {
+    diagram.isPair = true;
+    diagram.title = `How block ${height} was committed`;
+    for (const [column, text] of PAIR_PHASES.entries()) diagram.phases[column].text = text;
+    if (!found.has(1)) diagram.lanes[1].note = "Standby, no record";
+  }
   for (const { member, votes } of records) addLane(diagram, member, votes, members.quorum);
   return diagram;
 }

@@ -20,6 +20,7 @@ import { number } from "../ui/words.js";
  * @property {Arrow[]} arrows
  * @property {Stop[]} stops
  * @property {readonly number[]} [signers] The signers of the block's own certificate.
+ * @property {boolean} [isPair] Whether only the first lane signs.
  * @property {string} times What the times count from.
  * @property {bigint} view
  * @property {bigint} [slot]
@@ -45,9 +46,13 @@ export function drawDiagram(diagram) {
 }
 
 /** @param {Diagram} diagram */
-const lineKeys = ({ slot, times }) => [
+const lineKeys = ({ slot, times, isPair }) => [
   h("span.key", null, "Signed vote"),
-  slot ? h("span.key.late", null, "Not needed for the quorum") : h("span.key.suspicion", null, "Suspicion, not signed"),
+  isPair
+    ? null
+    : slot
+      ? h("span.key.late", null, "Not needed for the quorum")
+      : h("span.key.suspicion", null, "Suspicion, not signed"),
   h("span.end", null, times, h("span.narrow", null, ", in ms")),
 ];
 
@@ -87,7 +92,7 @@ function lanes(diagram) {
     diagram.lanes.map((lane, member) => life(lane, member, end)),
     [...late, ...diagram.arrows.filter((arrow) => arrow.style !== "late")].map((each) => arrow(each, diagram)),
     diagram.stops.map(stop),
-    diagram.signers && certificate(diagram.lanes.length, diagram.signers),
+    diagram.signers && certificate(diagram, diagram.signers),
   ];
   return [
     steps(diagram, false),
@@ -108,9 +113,9 @@ function life({ note, tone }, member, end) {
 }
 
 /** @param {Arrow} arrow @param {Diagram} diagram */
-function arrow({ column, from, to, style }, { phases, lanes }) {
-  const ends = { x1: x(column), y1: y(from), x2: x(column + 1), y2: y(to ?? (lanes.length - 1) / 2) };
-  return h("line.vote", { class: style, "data-vote": `${phases[column]?.kind} ${from}`, ...ends });
+function arrow({ column, from, to, style }, diagram) {
+  const ends = { x1: x(column), y1: y(from), x2: x(column + 1), y2: y(to ?? (signing(diagram) - 1) / 2) };
+  return h("line.vote", { class: style, "data-vote": `${diagram.phases[column]?.kind} ${from}`, ...ends });
 }
 
 /** @param {Stop} stop */
@@ -127,12 +132,15 @@ function stop({ column, member, us, style }) {
   return h("svg.stop", place, h("rect", { x: -30, y: -10, width: 60, height: 20, rx: 10 }), h("text", { y: 4 }, time));
 }
 
-/** @param {number} members @param {readonly number[]} signers */
-const certificate = (members, signers) =>
+/** How many lanes can sign. @param {Diagram} diagram */
+const signing = ({ lanes, isPair }) => (isPair ? 1 : lanes.length);
+
+/** @param {Diagram} diagram @param {readonly number[]} signers */
+const certificate = (diagram, signers, members = signing(diagram)) =>
   h(
     "svg.certificate",
     { x: "100%", y: y((members - 1) / 2) },
     h("circle", { r: 24 }),
     h("g.seal.large", null, sealArcs(members, signers)),
-    h("text", { y: 42 }, `${signers.length} of ${members}`),
+    h("text", { y: 42 }, diagram.isPair ? "Primary" : `${signers.length} of ${members}`),
   );

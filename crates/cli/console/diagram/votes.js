@@ -39,10 +39,10 @@ export class Votes {
         return null;
       }
     }
-    // A backup can sign a proposal too, but that means nothing.
+    // A backup can sign a proposal too, and a standby any vote, but that means nothing.
     return votes.filter(
       ({ kind, view, member }) =>
-        (kind !== "pre-prepare" && kind !== "new-view") || member === members.primary(view ?? 0n),
+        (kind !== "pre-prepare" && kind !== "new-view" && !members.isPair) || member === members.primary(view ?? 0n),
     );
   }
 

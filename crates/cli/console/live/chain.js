@@ -4,7 +4,7 @@ import { Members } from "./members.js";
 import { WINDOW_MS } from "./timeline.js";
 
 /** @typedef {import("../sdk/index.js").Ledger} Ledger */
-/** A verified header, and the names of its epoch's members. @typedef {Awaited<ReturnType<Ledger["headers"]>>["headers"][number] & { names: string[] }} Certified */
+/** A verified header, and what the page needs to know of its epoch's members. @typedef {Awaited<ReturnType<Ledger["headers"]>>["headers"][number] & { names: string[], isPair: boolean }} Certified */
 
 /** Transactions are counted in periods of this length. */
 export const BUCKET_MS = 300;
@@ -20,7 +20,10 @@ const UNSURE_MS = 2000;
 export async function readHeaders(ledger, options) {
   const { headers, oldest } = await ledger.headers(options);
   /** @type {Certified[]} */
-  const blocks = headers.map((each) => ({ ...each, names: new Members(ledger.trust, each.header.epoch).names }));
+  const blocks = headers.map((each) => {
+    const { names, isPair } = new Members(ledger.trust, each.header.epoch);
+    return { ...each, names, isPair };
+  });
   return { blocks: blocks.reverse(), oldest };
 }
 

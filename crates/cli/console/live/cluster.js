@@ -1,6 +1,6 @@
 // What the replicas report about themselves. Nothing here is proven.
 
-import { decodeMessage, decodeStatement } from "../sdk/index.js";
+import { decodeMessage, decodeStatement, hex } from "../sdk/index.js";
 import { Timeline } from "./timeline.js";
 
 /** @typedef {import("../sdk/wire/messages.js").Waits} Waits */
@@ -147,11 +147,30 @@ export class Cluster {
     return this.reports.filter((report) => report.answers);
   }
 
+  /** Whether all replicas that answer say that they are sealed. */
+  get isArchive() {
+    const answering = this.answering();
+    return answering.length > 0 && answering.every(({ status }) => status?.sealed);
+  }
+
   /** The highest view that more than `faults` replicas report, so that no liar chooses it. @param {number} faults */
   view(faults) {
     const views = this.answering().map((report) => report.status?.view ?? 0n);
     views.sort((a, b) => Number(b - a));
     return views[faults] ?? views.at(-1) ?? null;
+  }
+
+  /**
+   * The ledger from which this one was reopened, if more than `faults` replicas name the same, or all that were asked.
+   * @param {number} faults
+   */
+  predecessor(faults) {
+    const named = this.reports.flatMap(({ status }) => status?.predecessor ?? []);
+    const texts = named.map(
+      ({ ledgerId, endHeight, openingHeight }) => `${hex(ledgerId)} ${endHeight} ${openingHeight}`,
+    );
+    const needed = Math.min(faults + 1, this.reports.length);
+    return named.find((_, at) => texts.filter((text) => text === texts[at]).length >= needed) ?? null;
   }
 
   /**

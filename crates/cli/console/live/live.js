@@ -61,6 +61,11 @@ export class Live {
     return new Members(this.ledger.trust);
   }
 
+  /** The ledger from which this one was reopened, by the replicas' word. */
+  get predecessor() {
+    return this.cluster.predecessor(this.ledger.trust.members.faults);
+  }
+
   /** Names a gateway by its address, never by its own word. @param {number} gateway */
   gatewayName(gateway) {
     const { name, address } = this.cluster.reports[gateway]?.gateway ?? {};

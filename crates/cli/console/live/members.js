@@ -8,10 +8,12 @@ export class Members {
     this.names = set.members.map((member) => member.name);
     this.quorum = set.quorum;
     this.faults = set.faults;
+    /** Whether the first member is a primary that signs alone, and the second its standby. */
+    this.isPair = set.isPair;
   }
 
   /** The member that leads `view`. @param {bigint} view */
   primary(view) {
-    return Number((this.epoch + view) % BigInt(this.names.length));
+    return this.isPair ? 0 : Number((this.epoch + view) % BigInt(this.names.length));
   }
 }

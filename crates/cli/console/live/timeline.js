@@ -38,13 +38,19 @@ function conditionOf({ report, process, member }, now) {
     if (process && process.since_ms < GAP_MS) return { tone: "warning", word: "Starting" };
     return { tone: "fault", word: "No answer", since: now - (report.gateway.silent_ms ?? 0) };
   }
+  if (status.sealed) return { tone: "warning", word: "Sealed" };
+  if (status.state === "standby") {
+    return status.pair?.state === "primary-away"
+      ? { tone: "warning", word: "Waiting" }
+      : { tone: "backup", word: "Standby" };
+  }
   if (status.state === "halted") return { tone: "fault", word: "Halted" };
   if (status.state !== "normal") return { tone: "warning", word: STATES.get(status.state) ?? "Not voting" };
   const began = report.events.findLast(({ kind, view }) => kind === "view-active" && view === status.view);
   const since = began && report.timeOf(began);
   if (member === null) return { tone: "backup", word: "Gateway", since };
   return status.primary === member
-    ? { tone: "primary", word: "Primary", view: status.view, since }
+    ? { tone: "primary", word: "Primary", view: status.pair ? undefined : status.view, since }
     : { tone: "backup", word: "Backup", since };
 }
 

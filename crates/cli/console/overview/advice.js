@@ -3,6 +3,7 @@
 import { h } from "../ui/dom.js";
 import { notice } from "../ui/parts.js";
 import { list, sentence } from "../ui/words.js";
+import { pairState } from "./pair.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../live/server.js").Finding} Finding */
@@ -66,6 +67,16 @@ function hint({ cluster, members }) {
   const primary = cluster.replicas.find(({ timeline }) => timeline.condition.tone === "primary");
   const stopping = members.names.length - members.quorum + 1;
   if (!cluster.why) return notice("hint", "Asking the replicas…", null);
+  if (members.isPair) {
+    const [first, second] = members.names;
+    const promote = ["To swap the two, run ", h("code", null, "quorate member promote"), " while both are up."];
+    return cluster.testnet
+      ? notice("hint", "Try a failure.", [
+          `Kill ${second}, and ${first} goes on alone. Kill ${first}, and the ledger waits for it. `,
+          promote,
+        ])
+      : notice("hint", "No findings.", ["A standby never takes over by itself. ", promote]);
+  }
   if (!cluster.testnet || !primary || stopping < 2) {
     return notice("hint", "No findings.", "Every replica that was asked votes, and is connected to the others.");
   }
@@ -75,8 +86,13 @@ function hint({ cluster, members }) {
 
 /** @param {Live} live */
 export function advice(live) {
-  const { why, testnet } = live.cluster;
-  const tone = why?.commits === "blocked" ? "fault" : "warning";
+  const { why, testnet, isArchive } = live.cluster;
+  if (isArchive)
+    return [notice("hint", "No findings.", "An archive needs no other replica. Stop it once nobody needs its blocks.")];
+  const tone =
+    why?.commits === "blocked" || (live.members.isPair && pairState(live)?.name === "Primary away")
+      ? "fault"
+      : "warning";
   const groups = EFFECTS.map(({ holds }) => testnet?.replicas.filter(holds) ?? []);
   const others = why?.findings.filter(({ replica }) => !groups.flat().some(({ name }) => name === replica)) ?? [];
   const all = [

@@ -90,13 +90,16 @@ export class Latest {
   }
 
   #diagramCard() {
+    // A pair has no view changes.
+    const { isPair } = this.#live.members;
+    if (isPair) this.#showsViewChange = false;
     const diagram = (this.#showsViewChange ? this.#viewChange : this.#agreement)?.diagram;
     /** @param {string} title @param {boolean} isViewChange */
     const tab = (title, isViewChange) =>
       button(title, () => (this.#showsViewChange = isViewChange), {
         "aria-pressed": String(this.#showsViewChange === isViewChange),
       });
-    const tabs = h("div.end.tabs.full", null, tab("Latest block", false), tab("Last view change", true));
+    const tabs = !isPair && h("div.end.tabs.full", null, tab("Latest block", false), tab("Last view change", true));
     const title = diagram?.title ?? (this.#showsViewChange ? "How the primary changes" : "How a block is agreed");
     const body = diagram ? drawDiagram(diagram) : empty(this.#whyNoDiagram());
     return card(title, [diagram && verified("Signatures verified"), tabs], body);
@@ -126,7 +129,11 @@ export class Latest {
       "Blocks",
       [this.#rows.length > 0 && verified(), h("div.end", null, hold)],
       this.#rows.length > 0 ? list : empty(this.#whyNoBlocks()),
-      h("footer", null, "One arc for each member. Green: its signature is valid."),
+      h(
+        "footer",
+        null,
+        `One arc for each ${this.#live.members.isPair ? "signer" : "member"}. Green: its signature is valid.`,
+      ),
     );
   }
 

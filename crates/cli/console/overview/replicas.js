@@ -119,9 +119,17 @@ export class ReplicasCard {
   #controls(name) {
     const process = this.#live.cluster.testnet?.replicas.find((replica) => replica.name === name);
     if (!process) return null;
+    const { isPair, names } = this.#live.members;
+    const warning =
+      isPair && name === names[0] && `The ledger stops while ${name} is down. ${names[1]} does not take over.`;
     /** @param {string} key @param {string} title */
     const control = (key, title) => {
-      const props = { key, "aria-label": `${title} ${name}`, "aria-disabled": this.#busy.has(process.index) && "true" };
+      const props = {
+        key,
+        title: (title === "Kill" || title === "Pause") && warning,
+        "aria-label": `${title} ${name}`,
+        "aria-disabled": this.#busy.has(process.index) && "true",
+      };
       return button(title, () => this.#control(title, process), props);
     };
     const isUp = process.state !== "down";

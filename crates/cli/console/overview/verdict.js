@@ -3,6 +3,7 @@
 import { h } from "../ui/dom.js";
 import { seal } from "../ui/parts.js";
 import { age, count, number } from "../ui/words.js";
+import { pairState, pairWords } from "./pair.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../ui/dom.js").Child} Child */
@@ -20,7 +21,8 @@ function lostPrimary({ cluster, members }) {
 /** @param {Live} live @returns {[Child, Child]} */
 function words(live) {
   const { cluster, members } = live;
-  if (!cluster.why) return ["Asking the replicas…", `A commit needs ${members.quorum} of ${members.names.length}.`];
+  const needs = members.isPair ? `the primary, ${members.names[0]}` : `${members.quorum} of ${members.names.length}`;
+  if (!cluster.why) return ["Asking the replicas…", `A commit needs ${needs}.`];
   const { commits, present } = cluster.why;
   const [all, spare] = [members.names.length, present - members.quorum];
   const voters =
@@ -35,6 +37,13 @@ function words(live) {
       "What this browser has verified stays true, but the ledger may have moved on.",
     ];
   }
+  if (cluster.isArchive) {
+    return [
+      ["This is an archive. ", h("em", null, "Its nodes are sealed.")],
+      "They serve the old blocks and receipts, and never vote. To go on, use the genesis of the reopened ledger.",
+    ];
+  }
+  if (members.isPair) return pairWords(live);
   if (commits === "blocked" || (spare < 0 && commits === "idle")) {
     const answer = cluster.replicas.filter(({ member, report }) => member !== null && report?.answers).length;
     const rest =
@@ -60,7 +69,8 @@ function words(live) {
 }
 
 /** @param {Live} live */
-function figures({ chain, cluster, members }) {
+function figures(live) {
+  const { chain, cluster, members } = live;
   const newest = chain.recent[0];
   const view = cluster.view(members.faults);
   const isStale = newest && Date.now() - Number(newest.header.timeMs) > STALE_MS;
@@ -77,7 +87,7 @@ function figures({ chain, cluster, members }) {
     null,
     figure("Verified block", block ?? "–"),
     figure("Transactions/s", number(rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate))),
-    figure("View", view === null ? "–" : number(view)),
+    members.isPair ? figure("Pair", pairState(live)?.name ?? "–") : figure("View", view === null ? "–" : number(view)),
   );
 }
 

@@ -4,32 +4,37 @@ import { agreementOf } from "../diagram/agreement.js";
 import { drawDiagram } from "../diagram/draw.js";
 import { readHeaders } from "../live/chain.js";
 import { oneLine } from "../proof/operations.js";
-import { signerTiles } from "../proof/steps.js";
+import { signerTiles, whoSigned } from "../proof/steps.js";
 import { wholeHash } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, fields, heading, icon, link, linkButton, seal, table, verified } from "../ui/parts.js";
 import { to, wholeNumber } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
 import { count, moment, number, shortHash } from "../ui/words.js";
+import { firstBlock, reopenedFrom, whyNoBlock } from "./reopened.js";
 
 /** @typedef {import("../live/chain.js").Certified} Certified */
 /** @typedef {Awaited<ReturnType<import("../sdk/index.js").Ledger["block"]>>["transactions"]} Transactions */
 
 const PAGE = 15;
 
-/** @param {Certified} block @param {bigint} newest */
-function head(block, newest) {
-  const { header, signers, names, certifiedBy } = block;
-  const signed = h("b", null, `${signers.length} of ${count(names.length, "member")} signed`);
+/** @param {Certified} block @param {bigint} oldest @param {bigint} newest */
+function head(block, oldest, newest) {
+  const { header, signers, certifiedBy } = block;
+  const signed = h("b", null, `${whoSigned(block)} signed`);
   const what =
     certifiedBy === header.height
       ? " it"
       : [" ", link(to.block(certifiedBy), `block ${number(certifiedBy)}`), ", which builds on it"];
   const turning = [
-    linkButton(header.height > 1n && to.block(header.height - 1n), icon("back"), "Older"),
+    linkButton(header.height > oldest && to.block(header.height - 1n), icon("back"), "Older"),
     linkButton(header.height < newest && to.block(header.height + 1n), "Newer", icon("next")),
   ];
-  const text = [signed, what, ". This browser checked their signatures against the pinned genesis."];
+  const text = [
+    signed,
+    what,
+    `. This browser checked ${signers.length === 1 ? "its signature" : "their signatures"} against the pinned genesis.`,
+  ];
   return heading(`Block ${number(header.height)}`, text, {
     before: seal(block, "large"),
     after: h("div.end", null, turning),
@@ -73,7 +78,12 @@ export function blockPage({ live, subject, signal }) {
   let first = 0;
   const task = new Task(async () => {
     if (!height) throw new Error("a block’s height is a whole number, 1 or more");
-    const [block] = (await readHeaders(ledger, { from: height, limit: 1, signal })).blocks;
+    const explain = async (/** @type {unknown} */ error) => {
+      await live.cluster.polled;
+      const old = live.predecessor;
+      throw old && height < old.openingHeight ? new Error(whyNoBlock(old)) : error;
+    };
+    const [block] = (await readHeaders(ledger, { from: height, limit: 1, signal }).catch(explain)).blocks;
     if (!block) throw new Error(`no replica has sent block ${number(height)}, so the ledger may not be that long yet`);
     const contents = new Task(async () => (await ledger.block(height, { signal, timeoutMs: 60_000 })).transactions);
     return {
@@ -95,7 +105,11 @@ export function blockPage({ live, subject, signal }) {
       [verified(), turning],
       all.length > 0
         ? table("transactions", ["#", "Operation", "Id", "Result"], rows)
-        : empty("This block only fills a slot, or moves the ledger’s time."),
+        : empty(
+            live.predecessor && height === live.predecessor.openingHeight
+              ? `This is the opening block. ${reopenedFrom(live.predecessor)}`
+              : "This block only fills a slot, or moves the ledger’s time.",
+          ),
     );
   }
 
@@ -109,7 +123,7 @@ export function blockPage({ live, subject, signal }) {
       [headerCard(block), signers],
     ];
     return [
-      head(block, chain.height),
+      head(block, firstBlock(live), chain.height),
       h(
         "div.columns",
         null,

@@ -6,12 +6,14 @@ import { button, card, empty, heading, icon, linkButton, seal, table, verified }
 import { address, to, wholeNumber } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
 import { count, moment, number, shortHash } from "../ui/words.js";
+import { firstBlock, reopenedFrom } from "./reopened.js";
 import { counted, summaryOf } from "./summary.js";
 
 const PAGE = 20;
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
-export function blocksPage({ live: { ledger, chain }, query, signal }) {
+export function blocksPage({ live, query, signal }) {
+  const { ledger, chain } = live;
   const top = wholeNumber(query.get("from")) || null;
   /** @type {Map<bigint, import("../ui/dom.js").Child>} */
   const summaries = new Map();
@@ -81,7 +83,11 @@ export function blocksPage({ live: { ledger, chain }, query, signal }) {
   /** @param {Awaited<ReturnType<typeof read>>} page */
   function list({ blocks, oldest }) {
     const [first, last] = [blocks[0]?.header.height, blocks.at(-1)?.header.height];
-    const pruned = oldest !== null && `The replica that answered keeps no blocks below ${number(oldest)}.`;
+    const old = live.predecessor;
+    const pruned =
+      old && (last ?? top ?? 0n) <= firstBlock(live)
+        ? reopenedFrom(old)
+        : oldest !== null && `The replica that answered keeps no blocks below ${number(oldest)}.`;
     if (first === undefined || last === undefined)
       return card(
         "No blocks",
@@ -103,6 +109,7 @@ export function blocksPage({ live: { ledger, chain }, query, signal }) {
     );
   }
 
-  const text = "A quorum of members signs each block. This browser checks their signatures against the pinned genesis.";
-  return { title: "Blocks", section: "Blocks", view: () => [heading("Blocks", text), task.show("the blocks", list)] };
+  const text = () =>
+    `${live.members.isPair ? "The primary" : "A quorum of members"} signs each block. This browser checks the signatures against the pinned genesis.`;
+  return { title: "Blocks", section: "Blocks", view: () => [heading("Blocks", text()), task.show("the blocks", list)] };
 }

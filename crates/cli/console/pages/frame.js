@@ -7,6 +7,7 @@ import { button, icon, notice } from "../ui/parts.js";
 import { address } from "../ui/routes.js";
 import { causeOf } from "../ui/task.js";
 import { count, list, sentence, shortHash } from "../ui/words.js";
+import { reopenedFrom } from "./reopened.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../ui/dom.js").Child} Child */
@@ -22,6 +23,8 @@ const SECTIONS = [
 ];
 /** More liars than this share one notice. */
 const MAX_NOTICES = 4;
+/** From here on, heights need wider columns. Those of a reopened ledger have up to 13 digits. */
+const LONG_HEIGHT = 10_000_000n;
 
 /** @param {Child} [rest] */
 export function topBar(rest) {
@@ -123,18 +126,24 @@ function viewOf(page) {
 /** @param {Live} live @param {Page & { key: string }} page */
 export function frame(live, page) {
   const { name, id } = live.genesis;
+  const origin = live.predecessor ? ` ${reopenedFrom(live.predecessor)}` : "";
   const links = SECTIONS.map(([title, href]) =>
     h("a", { href, "aria-current": title === page.section && "page" }, title),
   );
   const pin = h(
     "a.pin",
-    { href: "#/members", title: `The pinned genesis: ledger ${hex(id)}` },
+    { href: "#/members", title: `The pinned genesis: ledger ${hex(id)}${origin && "."}${origin}` },
     icon("pin"),
     h("b", null, name),
     h("code", null, shortHash(id, 4)),
   );
   return [
     topBar([h("nav", { "aria-label": "Pages" }, links), search(), pin]),
-    h("main", { tabindex: -1 }, notices(live), h("div.page", { key: page.key }, viewOf(page))),
+    h(
+      "main",
+      { tabindex: -1, class: live.chain.height >= LONG_HEIGHT && "long-heights" },
+      notices(live),
+      h("div.page", { key: page.key }, viewOf(page)),
+    ),
   ];
 }

@@ -7,9 +7,10 @@ import { button, card, empty, notice, table, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { Task, causeOf } from "../ui/task.js";
 import { age, moment, number } from "../ui/words.js";
+import { reopenedFrom } from "./reopened.js";
 
 /** @typedef {import("../sdk/index.js").PastWrite | import("../sdk/index.js").PastEntry} Write */
-/** @typedef {AsyncIterable<Write> & { ended: string | null, completeFrom: bigint | null }} Search */
+/** @typedef {AsyncIterable<Write> & { ended: string | null, completeFrom: bigint | null, predecessor: import("./reopened.js").Predecessor | null }} Search */
 
 /** One step reads this many blocks, or finds this many writes. */
 export const BLOCKS_AT_A_TIME = 2000;
@@ -43,6 +44,8 @@ export function historyCard(search, unit, sender) {
     const from = search.completeFrom === null ? "" : ` back to ${unit} ${number(search.completeFrom)}`;
     if (task.isBusy) return writes.length > 0 ? `Searching${from}…` : "Searching…";
     if (search.ended === "complete") return "This is the whole history.";
+    if (search.ended === "reopened" && search.predecessor)
+      return `Searched back to the opening. ${reopenedFrom(search.predecessor)}`;
     if (search.ended === "pruned") return `Searched${from}. The replicas keep no earlier blocks.`;
     return [
       from && `Searched${from}.`,

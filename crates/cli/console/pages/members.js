@@ -10,6 +10,7 @@ import { to } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
 import { count, list, moment, number, shortHash, shortKey } from "../ui/words.js";
 import { hearingCard } from "./hearing.js";
+import { firstBlock, predecessorCard } from "./reopened.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../sdk/index.js").Trust} Trust */
@@ -26,9 +27,15 @@ const MODES = {
 
 /** No signature covers an address, so the verified card shows none. @param {Trust} trust */
 function membersCard({ epoch, members }) {
-  const rows = members.members.map(({ name, vote }) => ({
+  const rows = members.members.map(({ name, vote }, seat) => ({
     key: name,
-    cells: [h("b", null, name), h("code.soft", { title: publicKeyText(vote) }, shortKey(vote))],
+    cells: [
+      [
+        h("b", null, name),
+        members.isPair && [" ", seat === 0 ? h("span.tag.primary", null, "Primary") : h("span.tag", null, "Standby")],
+      ],
+      h("code.soft", { title: publicKeyText(vote) }, shortKey(vote)),
+    ],
   }));
   return card(
     `Members of epoch ${number(epoch)}`,
@@ -46,24 +53,30 @@ function changeOf({ sets }, epoch) {
     these.filter(({ name }) => !those.some((other) => other.name === name)).map(({ name }) => name);
   /** @param {typeof before[number]} member */
   const identity = ({ vote, transport, store }) => [vote, transport, store ?? new Uint8Array()].map(hex).join();
+  const promoted =
+    sets[epoch].isPair && !(sets[epoch - 1].isPair && before[0].name === after[0].name) ? after[0] : null;
+  /** A promotion records the store of a member of the genesis. @param {typeof before[number]} old @param {typeof old} member */
+  const isPromoted = (old, member) =>
+    member === promoted && !old.store && identity(old) === identity({ ...member, store: null });
   const renewed = after.filter((member) =>
-    before.some((old) => old.name === member.name && identity(old) !== identity(member)),
+    before.some((old) => old.name === member.name && identity(old) !== identity(member) && !isPromoted(old, member)),
   );
   const changes = [
     [only(after, before), "joined"],
     [only(before, after), "left"],
     [renewed.map(({ name }) => name), "got new keys or a new disk"],
+    [promoted ? [promoted.name] : [], "became the primary"],
   ];
   const told = changes.flatMap(([names, what]) => (names.length > 0 ? `${list([...names])} ${what}` : []));
   return told.join("; ") || `tolerates ${count(sets[epoch].faults, "faulty member")}`;
 }
 
-/** @param {Trust} trust */
-function epochsCard(trust) {
+/** @param {Trust} trust @param {bigint} first The ledger's first block. */
+function epochsCard(trust, first) {
   const rows = trust.sets.map(({ after }, epoch) => {
     const cells = [
       [h("b", null, number(epoch)), h("span.soft", null, `\u2003${changeOf(trust, epoch)}`)],
-      h("span.soft", null, `from block ${number(after + 1n)}`),
+      h("span.soft", null, `from block ${number(epoch === 0 ? first : after + 1n)}`),
     ];
     return { key: String(epoch), href: epoch > 0 ? to.block(after) : undefined, cells };
   });
@@ -168,18 +181,23 @@ export function membersPage({ live, signal }) {
     proposalsCard(live, signal),
   ];
   function view() {
-    const [{ trust }, { names, quorum, faults }] = [live.ledger, live.members];
+    const [{ trust }, { names, quorum, faults, isPair }] = [live.ledger, live.members];
     const tolerated =
       faults > 0
         ? `The ledger stays correct even if ${count(faults, "member lies", "members lie")}.`
         : "The ledger tolerates no member that lies.";
     const stacks = [
-      [membersCard(trust), epochsCard(trust), genesisCard(live), proposals()],
+      [membersCard(trust), epochsCard(trust, firstBlock(live)), genesisCard(live), predecessorCard(live), proposals()],
       [hearingCard(live.cluster.replicas), operators(), clients()],
     ];
     return [
       heading(`${count(names.length, "member keeps", "members keep")} this ledger.`, [
-        h("b", null, `A commit needs ${count(quorum, "signature")}.`),
+        h(
+          "b",
+          null,
+          `A commit needs ${isPair ? `the signature of ${names[0]}, the primary` : count(quorum, "signature")}.`,
+        ),
+        isPair && ` ${names[1]} keeps a copy, and never takes over by itself.`,
         ` ${tolerated}`,
       ]),
       h(

@@ -51,7 +51,7 @@ function subjectView({ live, signal }, { what, title, read, body, history }) {
       ? [`This ${what} is proven at `, block, ", and a quorum confirmed that no later write had committed."]
       : [`This ${what} is proven at `, block, `, which is ${age(timeMs)} old.`];
     const { trust } = live.ledger;
-    const before = height > 0n && seal({ names: new Members(trust, trust.owner(height)).names, signers }, "large");
+    const before = height > 0n && seal({ ...new Members(trust, trust.owner(height)), signers }, "large");
     const actions = [
       button("Read again", () => task.run()),
       proof && saveButton("Save proof", "proof.json", () => proof.toFile()),

@@ -5,11 +5,13 @@ import { fromHex, verifyProof } from "../sdk/index.js";
 import { redraw } from "../ui/dom.js";
 import { button, heading, saveButton } from "../ui/parts.js";
 import { Task } from "../ui/task.js";
+import { reopenedFrom } from "./reopened.js";
 
 const FILE_NAME = "receipt.json";
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
-export function transactionPage({ live: { ledger }, subject, signal }) {
+export function transactionPage({ live, subject, signal }) {
+  const { ledger } = live;
   const proven = provenView(ledger, signal);
   let copyTitle = "Copy link";
   const task = new Task(async () => {
@@ -34,7 +36,9 @@ export function transactionPage({ live: { ledger }, subject, signal }) {
     if (!found) {
       const text =
         "No replica has sent a receipt for this id. That proves nothing: the transaction may still be waiting, or its block may have been pruned.";
-      return heading("No outcome is known.", text, { after: button("Ask again", () => task.run()) });
+      return heading("No outcome is known.", [text, live.predecessor && ` ${reopenedFrom(live.predecessor)}`], {
+        after: button("Ask again", () => task.run()),
+      });
     }
     const text = () => found.text;
     return proven(found.proof, {

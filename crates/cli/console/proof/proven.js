@@ -9,7 +9,7 @@ import { count, moment, number, ordinal, sentence, shortKey } from "../ui/words.
 import { MAX_SHOWN, deedList, deedsOf } from "./operations.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "./state.js";
 import { senderView } from "./sender.js";
-import { proofCard, signedBy } from "./steps.js";
+import { proofCard, signedBy, whoSigned } from "./steps.js";
 
 /** @typedef {import("../sdk/index.js").VerifiedProof} Proof */
 /** @typedef {import("../ui/dom.js").Child} Child */
@@ -121,8 +121,8 @@ export function provenView(ledger, signal) {
     const failure = proof.kind === "receipt" && describeFailure(proof.result, proof.transaction.app);
     const signed = [
       failure && `${sentence(failure)} `,
-      h("b", null, `${proof.signers.length} of ${count(proof.members.length, "member")} signed`),
-      " this result. This browser checked their signatures against the pinned genesis.",
+      h("b", null, `${whoSigned(signedBy(proof))} signed`),
+      ` this result. This browser checked ${proof.signers.length === 1 ? "its signature" : "their signatures"} against the pinned genesis.`,
     ];
     const cards = [
       said.card,

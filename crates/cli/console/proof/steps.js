@@ -14,12 +14,12 @@ const MAX_TILES = 8;
 /** So much of a file is shown as text. */
 const MAX_SHOWN = 100_000;
 
-/** A tile for each member, green if its signature is valid. @param {{ names: readonly string[], signers: readonly number[] }} signed */
-export function signerTiles({ names, signers }) {
+/** A tile for each member, green if its signature is valid. @param {{ names: readonly string[], signers: readonly number[], isPair?: boolean }} signed */
+export function signerTiles({ names, signers, isPair }) {
   const isFew = names.length <= MAX_TILES;
   const tiles = names.map((name, member) => {
     const hasSigned = signers.includes(member);
-    const says = hasSigned ? "Valid signature" : "Not needed";
+    const says = hasSigned ? "Valid signature" : isPair ? "Standby, never signs" : "Not needed";
     return h(
       "li",
       { class: !hasSigned && "absent", title: `${name}: ${says}` },
@@ -32,10 +32,20 @@ export function signerTiles({ names, signers }) {
 }
 
 /** @param {Proof} proof */
-export const signedBy = ({ members, signers }) => ({ names: members.map(({ name }) => name), signers });
+export const signedBy = ({ members, signers, quorum }) => ({
+  names: members.map(({ name }) => name),
+  signers,
+  isPair: members.length === 2 && quorum === 1,
+});
+
+/** The subject of "signed". @param {{ names: readonly string[], signers: readonly number[], isPair: boolean }} signed */
+export const whoSigned = ({ names, signers, isPair }) =>
+  isPair ? `The primary, ${names[0]},` : `${signers.length} of ${count(names.length, "member")}`;
 
 /** @param {Proof} proof @param {number} quorum */
-function whyEnough({ members }, quorum) {
+function whyEnough(proof, quorum) {
+  const { members } = proof;
+  if (signedBy(proof).isPair) return `In a pair, only the primary signs. You must trust ${members[0].name}.`;
   const shared = 2 * quorum - members.length;
   if (members.length === 1) return "The ledger has one member, whom you must trust.";
   return `A quorum is ${quorum} of ${members.length}. Any two quorums share ${count(shared, "member")}, and an honest one never signs a rival block.`;
@@ -86,7 +96,7 @@ function told(step, proof) {
       };
     case "certificate":
       return {
-        title: "A quorum signed the header",
+        title: `${signedBy(proof).isPair ? "The primary" : "A quorum"} signed the header`,
         text: whyEnough(proof, step.quorum),
         hash: ["header hash", step.headerHash],
         figure: signerTiles(signedBy(proof)),

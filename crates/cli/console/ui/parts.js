@@ -131,11 +131,12 @@ export function sealArcs(members, signers) {
 }
 
 /**
- * A verified certificate: one arc for each member, green if its signature is valid.
- * @param {{ names: readonly string[], signers: readonly number[] }} signed
+ * A verified certificate: one arc for each member, green if its signature is valid. A standby signs nothing, so
+ * it has no arc.
+ * @param {{ names: readonly string[], signers: readonly number[], isPair?: boolean }} signed
  */
-export function seal({ names, signers }, className = "") {
+export function seal({ names, signers, isPair }, className = "") {
   const title = `Signed by ${list(names.filter((_, member) => signers.includes(member)))}`;
   const props = { class: className, viewBox: "0 0 24 24", role: "img", "aria-label": title };
-  return h("svg.seal", props, sealArcs(names.length, signers));
+  return h("svg.seal", props, sealArcs(isPair ? 1 : names.length, signers));
 }
