@@ -17,6 +17,8 @@ mod readers;
 mod reads;
 mod recipes;
 mod scripts;
+mod sdk_pair;
+mod sdk_reopened;
 mod watch;
 mod web;
 mod who;
