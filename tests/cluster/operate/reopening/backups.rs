@@ -4,6 +4,7 @@ use super::{
     ALONE, Image, Nodes, client_of, entries, free_address, json, lose_disks, printed, refused, token,
 };
 use super::{until_it_commits, words};
+use crate::support::disk_shim::DiskShim;
 use crate::support::harness::{Net, Place};
 use crate::support::scrape;
 
@@ -129,4 +130,13 @@ fn a_state_far_larger_than_the_cache_is_reopened_before_a_harmful_block() {
     assert!(
         std::fs::read_to_string(net.dir().join("new/node0/quorate.toml")).unwrap().contains("cache-mib = 1")
     );
+}
+
+#[test]
+fn a_slow_reopening_says_what_it_does() {
+    let mut place = Place::waiting(187);
+    place.succeed(&[&words("testnet new net --base-port 0 --address 127.77.187.1"), &ALONE[..]].concat());
+    DiskShim::preload_slow(&mut place, 500);
+    let (exit, text) = printed(&Net { place: &place }, "reopen all node0 --out new --yes");
+    assert!(exit == Some(0) && text.contains("\n  writing the directory of node0"), "{text}");
 }

@@ -25,9 +25,10 @@ fn a_ledger_with_two_results_goes_on_with_the_result_of_the_program() {
         why = printed(&net, "why").1;
         why.contains("ledger  results")
     });
-    assert!(why.contains("quorate reopen all node0 node1 node2 node3 --out new"), "{why}");
+    assert!(why.contains("quorate reopen all node0 node1 node2 node3 --out new --accept-loss"), "{why}");
     assert!(why.contains("quorate testnet reopen"), "{why}");
 
+    refused(&net, "testnet reopen", "Q0106", "has another block");
     let report = json(&net, "testnet reopen --accept-loss --wait 60s");
     check(&place, &report);
     assert!(

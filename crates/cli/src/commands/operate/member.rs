@@ -5,7 +5,7 @@ mod list;
 mod pair;
 pub(super) mod ready;
 pub(super) mod recovery;
-mod request;
+pub(super) mod request;
 mod rotation;
 
 use super::proposal::{self, Group};

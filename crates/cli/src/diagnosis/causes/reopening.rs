@@ -44,7 +44,7 @@ impl Snapshot<'_> {
         if sources.is_empty() {
             sources.push("BACKUP --genesis genesis.toml".to_owned());
         }
-        let is_lossy = survivors.len() < self.blocking();
+        let is_lossy = survivors.len() < self.blocking() || self.two_results.is_some();
         format!(
             "quorate reopen all {} --out new{}",
             sources.join(" "),

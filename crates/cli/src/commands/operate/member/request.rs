@@ -120,7 +120,7 @@ fn from_text(text: &str, name: &str, ledger: &LedgerId) -> Result<Request> {
 
 /// Undoes what mail and chat programs do to a pasted request, and unwraps the output of `-o json`.
 /// The signature shows whether the result is right.
-fn as_written(text: &str) -> String {
+pub(in crate::commands::operate) fn as_written(text: &str) -> String {
     let document = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
     let lines = document["request"].as_str().unwrap_or(text).split(['\r', '\n']);
     let lines = lines.map(|line| line.trim_matches(|letter: char| letter.is_whitespace() || letter == '>'));

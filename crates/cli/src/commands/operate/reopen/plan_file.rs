@@ -5,6 +5,7 @@
 
 use super::choices::Choices;
 use super::files;
+use crate::commands::operate::member::request::as_written;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::text_files;
@@ -193,7 +194,12 @@ impl Plan {
         Ok(format!("{HEAD}{text}"))
     }
 
+    /// Also reads a plan that was pasted into a mail or a chat.
     fn from_text(text: &str) -> Result<Self, String> {
+        Self::parse(text).or_else(|why| Self::parse(&as_written(text)).map_err(|_| why))
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
         let located = |error: toml::de::Error| {
             let before = error.span().and_then(|span| text.get(..span.start));
             format!("line {}: {}", before.map_or(1, |before| before.split('\n').count()), error.message())
@@ -250,6 +256,8 @@ mod tests {
         let plan = Plan::from_text(SAMPLE).unwrap();
         assert_eq!((plan.members.len(), plan.signatures.len(), plan.choices.operators.len()), (4, 1, 1));
         assert_eq!(plan.to_text().unwrap(), SAMPLE);
+        let pasted = format!("```toml\n{}```", SAMPLE.replace(" = ", "\u{a0}= ").replace('\n', "\r> "));
+        assert_eq!(Plan::from_text(&pasted).unwrap(), plan);
         // Signers that work at the same time can paste their signatures into one file.
         let signature = &SAMPLE[SAMPLE.find("[[signature]]").unwrap()..];
         assert_eq!(Plan::from_text(&format!("{SAMPLE}{signature}")).unwrap(), plan);

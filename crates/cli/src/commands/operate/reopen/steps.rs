@@ -8,8 +8,19 @@ use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-const LINE_INTERVAL: Duration = Duration::from_secs(5);
+const LINE_INTERVAL: Duration = Duration::from_secs(2);
 const SPIN_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Whether it is time for another line. The time runs across steps, since many short ones add up.
+fn is_line_due() -> bool {
+    static LAST: Mutex<Option<Instant>> = Mutex::new(None);
+    let Ok(mut last) = LAST.lock() else { return false };
+    let is_due = last.get_or_insert_with(Instant::now).elapsed() >= LINE_INTERVAL;
+    if is_due {
+        *last = Some(Instant::now());
+    }
+    is_due
+}
 
 /// Runs `work`, which is called `what`. It may report how far it has come. The display has a thread of
 /// its own, so that it goes on while `work` waits for a disk.
@@ -27,12 +38,11 @@ pub(super) fn step<T>(output: Output, what: &str, work: impl FnOnce(&dyn Fn(Stri
             let style = ProgressStyle::with_template("  {spinner} {wide_msg}");
             let bar = if spins { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
             bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
-            let interval = if spins { SPIN_INTERVAL } else { LINE_INTERVAL };
-            while ended.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+            while ended.recv_timeout(SPIN_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if spins {
                     bar.set_message(text());
                     bar.tick();
-                } else {
+                } else if is_line_due() {
                     output.note(format!("  {}", text()));
                 }
             }
