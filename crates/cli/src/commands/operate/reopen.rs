@@ -218,7 +218,7 @@ fn sign(
     let report = Report::new(context, &ending, &successor)?.accepted(context, options)?;
     let mut signers = successor.signers(&plan)?;
     if let Some(node) = &node {
-        node.sign(context, &ending, &successor, &mut plan)?;
+        node.sign(context, &ending, &successor, &mut plan, None)?;
         plan.write(&files::resolved(file))?;
         signers = successor.signers(&plan)?;
     }

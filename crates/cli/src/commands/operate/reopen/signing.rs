@@ -17,7 +17,7 @@ use crate::text_files;
 use quorate_crypto::{Ed25519Signer, Signer, header_hash, read_passphrase};
 use quorate_node::{FileConfig, NodeError, is_initialised};
 use quorate_proof::genesis_file;
-use quorate_storage::opening::{self, has_unfinished_opening};
+use quorate_storage::opening::{self, Opening, has_unfinished_opening};
 use quorate_types::{ErrorCode, GenesisMember, ReplicaId, Signature};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -148,13 +148,15 @@ impl NewNode {
         Ok(Self { dir: dir.to_owned(), config, member, vote, _lock: lock })
     }
 
-    /// Stores the opening's state, and adds this member's CHECKPOINT to `plan`.
+    /// Stores the opening's state, and adds this member's CHECKPOINT to `plan`. If `earlier` has signed
+    /// on this machine, its topic entries spare reading all blocks again.
     pub(super) fn sign(
         &self,
         context: &Context,
         ending: &Ending<'_>,
         successor: &Successor,
         plan: &mut Plan,
+        earlier: Option<&Self>,
     ) -> Result {
         let (node, member) = (&self.config.node, &self.member);
         let passphrase_file = context.global.passphrase_file.as_deref();
@@ -164,7 +166,10 @@ impl NewNode {
         if !is_initialised(&node.dir) {
             step(context.output, &format!("writing the directory of {}", word(&member.name)), |tell| {
                 ending.with_opening(successor, |opening| {
-                    opening.store(&node.dir, |progress| tell(progress_text(progress)))
+                    let earlier = earlier.map(|earlier| &earlier.config.node.dir);
+                    let sources: Vec<_> = opening.sources.iter().chain(earlier).cloned().collect();
+                    Opening { sources: &sources, ..opening }
+                        .store(&node.dir, |progress| tell(progress_text(progress)))
                 })
             })?;
         }

@@ -121,7 +121,9 @@ impl Whole<'_> {
             NewNode::with_config(context, (&dir, config), &plan, old)
         };
         let nodes = plan.members.iter().map(open).collect::<Result<Vec<_>>>()?;
-        nodes.iter().try_for_each(|node| node.sign(context, &ending, &successor, &mut plan))?;
+        for (at, node) in nodes.iter().enumerate() {
+            node.sign(context, &ending, &successor, &mut plan, nodes[..at].last())?;
+        }
         plan.write(&file)?;
         let signers = successor.signers(&plan)?;
         signing::name_successor(context, old, &plan);
