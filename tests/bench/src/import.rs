@@ -12,9 +12,9 @@ use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::path::Path;
 use std::process::Stdio;
 
-const VALUE_BYTES: usize = 100;
+pub(crate) const VALUE_BYTES: usize = 100;
 /// Ten times the keys may take twelve times as long.
-const TIME_MARGIN: f64 = 1.2;
+pub(crate) const TIME_MARGIN: f64 = 1.2;
 /// The allocator's share of the memory varies by about 20 MiB, and a longer run meets higher peaks.
 /// So growth is the median memory in the last quarter of a run, less that in the second. With a
 /// million keys, this margin shows a leak of 17 bytes for each.
@@ -51,30 +51,31 @@ fn key(row: u64) -> String {
     format!("import/{:016x}", row.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
-fn value_of(key: &str) -> String {
-    let mut value = key.repeat(VALUE_BYTES.div_ceil(key.len()));
-    value.truncate(VALUE_BYTES);
+fn value_of(key: &str, bytes: usize) -> String {
+    let mut value = key.repeat(bytes.div_ceil(key.len()));
+    value.truncate(bytes);
     value
 }
 
-fn write_file(path: &Path, keys: u64) -> std::io::Result<()> {
+pub(crate) fn write_file(path: &Path, keys: u64, value_bytes: usize) -> std::io::Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
     writeln!(file, "key,value")?;
-    (0..keys).map(key).try_for_each(|key| writeln!(file, "{key},{}", value_of(&key)))?;
+    (0..keys).map(key).try_for_each(|key| writeln!(file, "{key},{}", value_of(&key, value_bytes)))?;
     // Otherwise the replicas' first syncs would wait for this file.
     file.into_inner()?.sync_all()
 }
 
-/// Fails unless the ledger has exactly the imported keys, each with its value.
-fn check(net: &Net<'_>, keys: u64) -> Result<(), String> {
+/// Fails unless the ledger has exactly the imported keys, each with its value. `genesis` is the
+/// path of its genesis.
+pub(crate) fn check(net: &Net<'_>, genesis: &str, keys: u64, value_bytes: usize) -> Result<(), String> {
     let mut expected: Vec<String> = (0..keys).map(key).collect();
     expected.sort_unstable();
-    let mut list = net.plain_command(&["-q", "kv", "list"]);
+    let mut list = net.plain_command(&["-q", "--genesis", genesis, "kv", "list"]);
     let mut list = Running(list.stdout(Stdio::piped()).spawn().map_err(|why| why.to_string())?);
     let mut lines = BufReader::new(list.0.stdout.take().ok_or("the list has no output")?).lines().skip(1);
     for key in expected {
         let line = lines.next().transpose().map_err(|why| why.to_string())?.unwrap_or_default();
-        if !line.split('\t').step_by(2).eq([key.as_str(), &value_of(&key)]) {
+        if !line.split('\t').step_by(2).eq([key.as_str(), &value_of(&key, value_bytes)]) {
             return Err(format!("the list has {line:?} in the place of the key {key}"));
         }
     }
@@ -83,7 +84,7 @@ fn check(net: &Net<'_>, keys: u64) -> Result<(), String> {
 
 fn measure(program: &Path, keys: u64) -> Result<Sample, String> {
     let net = Net::new(program, 4)?;
-    write_file(&net.place.path().join("keys.csv"), keys).map_err(|why| why.to_string())?;
+    write_file(&net.place.path().join("keys.csv"), keys, VALUE_BYTES).map_err(|why| why.to_string())?;
     net.run(&["testnet", "up", ".", "--detach"])?;
     // The first write waits for the replicas to connect, which would flatter the ratio.
     net.run(&["--timeout", "60s", "topic", "append", "ready", "yes"])?;
@@ -95,7 +96,7 @@ fn measure(program: &Path, keys: u64) -> Result<Sample, String> {
     let medians: Vec<f64> = quarters.map(|quarter| spread(quarter.to_vec()).0).collect();
     let growth = medians.last().zip(medians.first()).map_or(0.0, |(last, second)| last - second);
     net.settle(&[0, 1, 2, 3])?;
-    check(&net, keys)?;
+    check(&net, "genesis.toml", keys, VALUE_BYTES)?;
     net.verify_ledgers(&[0, 1, 2, 3])?;
     Ok([seconds, peak, growth])
 }

@@ -14,6 +14,7 @@ mod net;
 mod peers;
 mod plot;
 mod processes;
+mod reopen;
 mod scale;
 #[path = "../../cluster/support/scrape.rs"]
 mod scrape;
@@ -127,6 +128,9 @@ enum Command {
     /// Import files with few and with many keys. Fail if the time grows over a fifth faster than the
     /// number of keys, or if the command's memory grows
     Import(import::Plan),
+    /// Reopen ledgers with few and with many keys. Fail if the time grows over a fifth faster than the
+    /// number of keys, if the command takes over 256 MiB above the cache, or if it shows no progress
+    Reopen(reopen::Plan),
     /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
     /// view change occurs
     Soak(soak::Plan),
@@ -221,6 +225,11 @@ fn measure(options: &Options) -> Result<(), String> {
             let text;
             (text, broken) = import::run(&program(options)?, plan)?;
             ("import", text)
+        }
+        Command::Reopen(plan) => {
+            let text;
+            (text, broken) = reopen::run(&program(options)?, plan)?;
+            ("reopen", text)
         }
         Command::Worst(plan) => {
             let report = worst::run(plan)?;

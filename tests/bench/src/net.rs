@@ -61,7 +61,7 @@ pub(crate) struct Load {
 }
 
 /// How long a member may take to stop, or to start with a large state.
-const START_TIME_LIMIT: Duration = Duration::from_secs(300);
+pub(crate) const START_TIME_LIMIT: Duration = Duration::from_secs(300);
 
 /// The whole response to a GET request.
 fn get(api: SocketAddr, path: &str, limit: Duration) -> std::io::Result<String> {

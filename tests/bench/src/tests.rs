@@ -46,6 +46,14 @@ fn imports_of_few_and_many_keys_are_compared() {
 }
 
 #[test]
+fn a_reopening_is_measured_and_its_ledger_checked() {
+    let line = "bench reopen --keys 100 --value-bytes 1000 --runs 2";
+    let Command::Reopen(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
+    let (table, _) = reopen::run(&quorate(), &plan).unwrap();
+    assert!(row(&table, "| 100 |").contains("| 1.0 |") && !table.contains("NaN"), "{table}");
+}
+
+#[test]
 fn ledgers_with_few_and_many_keys_are_compared() {
     let line = "bench keys --keys 10,100 --rounds 1 --seconds 1 --clients 4";
     let Command::Keys(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
