@@ -15,6 +15,7 @@ mod pair;
 mod proposals;
 mod raises;
 pub(crate) mod recording;
+pub(crate) mod reopened;
 pub(crate) mod reopening;
 mod requests;
 mod rules;

@@ -5,5 +5,6 @@ mod old_installation;
 mod pairs;
 pub(crate) mod released_clients;
 mod reopened;
+mod reopened_for_released_clients;
 pub(crate) mod stored_ledgers;
 pub(crate) mod upgrades;

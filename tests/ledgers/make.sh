@@ -18,6 +18,9 @@
 #
 # The archive in format-4 is from the commit "Salt the frames of the log", and is made in the same way.
 #
+# format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
+# the topic "t". crates/storage/src/opening/tests.rs opens them.
+#
 # The script needs bash, python3, openssl and tar.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

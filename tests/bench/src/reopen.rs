@@ -17,7 +17,7 @@ use std::time::Instant;
 const CACHE_MIB: f64 = 128.0;
 /// How much more memory the command may take.
 const ABOVE_CACHE_MIB: f64 = 256.0;
-/// The command prints a line every five seconds if stderr is no terminal.
+/// The command prints a line every few seconds if stderr is no terminal.
 const MAX_SILENCE_SECONDS: f64 = 10.0;
 
 #[derive(Debug, Args)]

@@ -30,7 +30,7 @@ fn old(net: &Net<'_>, arguments: &[&str], exit: i32) -> String {
     text
 }
 
-fn old_command(net: &Net<'_>, arguments: &[&str]) -> Command {
+pub(super) fn old_command(net: &Net<'_>, arguments: &[&str]) -> Command {
     let mut command = Command::new(program(OLD));
     let command_of_net = command.args(arguments).current_dir(net.dir()).env_clear();
     command_of_net.env("HOME", net.place.path("old-home")).stdin(Stdio::null());

@@ -176,6 +176,7 @@ fn o7_entries_come_from_all_sources_but_only_from_proven_blocks() {
     assert_eq!(old.held("a", &[backup.clone(), pruned.clone()], 3), all(&[0..10, 19..30]));
     let middle = old.source("node/data", 9..=22, 22, |_| {});
     assert_eq!(old.held("a", &[old.path("node")], 0), Vec::from_iter(0..30), "a second call adds entries");
+    assert_eq!(old.held("sibling", &[old.path("a")], 0), Vec::from_iter(0..30));
 
     let other_entry = |stored: &mut StoredBlock| {
         if stored.block.header.height == Seq::new(5) {
@@ -379,4 +380,25 @@ fn o6_a_replica_starts_from_stores_whose_beginning_was_interrupted_anywhere() {
             }
         }
     });
+}
+
+#[test]
+fn the_stored_files_of_a_reopening_can_be_read() {
+    let place = tempfile::tempdir().unwrap();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/ledgers/format-4/reopened.tar.gz");
+    let archive = flate2::read::GzDecoder::new(std::fs::File::open(archive).unwrap());
+    tar::Archive::new(archive).unpack(place.path()).unwrap();
+    let path = |name: &str| place.path().join("reopened").join(name);
+    let ledger = crate::reopen::seal_of(&path("archive")).unwrap().unwrap().successors[0];
+    let file = Reopened::open(&path("data"), ledger).unwrap().unwrap();
+    file.check().unwrap();
+    let reopened::Predecessor { ledger: old, end, opening } = file.predecessor();
+    assert_eq!((&old.to_string()[..8], end.get(), opening.get()), ("c1fa6fb4", 4, 1_001_175_296));
+    let entry = file.entry(b"t", 0).unwrap().unwrap();
+    assert_eq!(
+        (&entry.entry[..], entry.height, &entry.transaction.to_string()[..8]),
+        (&b"a"[..], end, "72318f77")
+    );
+    let hash = "746b2562139284bbbfd536c08542ef75cb329d5bc715b1e60b10edf3023f04c2";
+    Unfinished::open(&path("unfinished"), hash.parse().unwrap()).unwrap();
 }

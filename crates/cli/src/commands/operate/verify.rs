@@ -410,7 +410,11 @@ impl<'t> Verification<'t> {
         )];
         let mut pass = |check: &str, what: String| lines.push(format!("    PASS  {check:<24} {what}"));
         let first = self.chain.start().next();
-        pass("hash chain", format!("blocks {first} to {}", found["blocks"]));
+        let blocks = match self.chain.height() < first {
+            true => format!("no blocks after block {}", self.chain.start()),
+            false => format!("blocks {first} to {}", found["blocks"]),
+        };
+        pass("hash chain", blocks);
         pass(
             "commit certificates",
             format!(
