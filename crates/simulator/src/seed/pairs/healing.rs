@@ -7,6 +7,7 @@ use crate::checkers::{Violation, progress};
 use crate::cluster::{Cluster, DiskFault, Network};
 use crate::link::LinkFaults;
 use crate::seed::{Failure, STEP, Watcher};
+use quorate_crypto::Signer;
 use quorate_pbft::{PairState, Phase, ReplicaStatus};
 use quorate_types::{Members, ReplicaId};
 use std::time::Duration;
@@ -109,8 +110,13 @@ impl PairRun<'_> {
         self.write("L1 progress", watch, |_| false)?;
         self.run.clients.stopped = true;
         self.until(("L2 catching up", "the members have not come to rest"), watch, |pair| {
-            let Some(members) = pair.settled_members() else { return false };
             let cluster = &pair.run.cluster;
+            // The call of an operator who has been removed never gets an outcome.
+            let (members, is_settled) = cluster.latest_members();
+            let is_operator = cluster.may_send(&cluster.operator_key().public_key());
+            if !is_settled || (is_operator && pair.run.clients.awaits_governance()) {
+                return false;
+            }
             let height = cluster.checkers.height();
             let rests = |status: ReplicaStatus| {
                 (status.epoch, status.executed.get(), status.phase)
