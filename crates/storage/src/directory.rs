@@ -5,6 +5,7 @@ mod marks;
 mod replacing;
 mod seal;
 pub(crate) mod unfinished;
+mod vetting;
 
 use crate::disk::{Disk, RealDisk, replace_file};
 use quorate_ledger::UnknownRules;
@@ -18,8 +19,9 @@ use std::path::{Path, PathBuf};
 pub use marks::{RulesMark, newest_known};
 pub use replacing::{check_vacant, folders_set_aside, has_unfinished_restore, set_aside};
 pub(crate) use seal::owner_of;
-pub use seal::{Seal, is_sealed, name_successor, seal, seal_of};
+pub use seal::{Seal, check_sealable, is_sealed, name_successor, seal, seal_of};
 pub use unfinished::has_unfinished_opening;
+pub(crate) use vetting::vet;
 
 const META: &str = "META.toml";
 const LOCK: &str = "LOCK";

@@ -14,6 +14,7 @@ mod framing;
 mod opening;
 mod reading;
 mod segment;
+mod tail;
 
 use crate::disk::Disk;
 use crate::frame::{FrameBinding, Position};
@@ -24,6 +25,7 @@ use segment::{HEADER_BYTES, Header, name_of, number_of};
 use std::io;
 
 pub(crate) use reading::read;
+pub(crate) use tail::Fault;
 
 /// The size of a segment. If the records of one write need more space, they get a larger segment.
 pub const SEGMENT_BYTES: usize = 4 * 1024 * 1024;

@@ -17,7 +17,7 @@ mod loss;
 mod source;
 mod start;
 
-pub use crate::directory::{Seal, name_successor, seal, seal_of};
+pub use crate::directory::{Seal, check_sealable, name_successor, seal, seal_of};
 pub use crate::migration::Progress;
 pub use crate::state::Scratch;
 pub use end::{Certified, End, Search, find_end};

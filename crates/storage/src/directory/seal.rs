@@ -4,11 +4,12 @@
 //! version of the program runs the directory as a learner (L2). The file `SEALED` keeps the former
 //! identity, which shows in which epochs the member may have voted with it.
 
+use super::vetting::vet_top;
 use super::{DataDirectory, DirectoryError, LOCK, META, Meta, has_running_node};
 use crate::disk::{RealDisk, replace_file};
 use quorate_types::{LedgerId, PublicKey, StoreId};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 use std::str::FromStr;
@@ -118,6 +119,56 @@ pub fn seal_of(data: &Path) -> Result<Option<Seal>, DirectoryError> {
     SealFile::in_force(data, &read_meta(data)?)?.map(|file| file.seal(data)).transpose()
 }
 
+/// Checks that [`seal`] can succeed once nobody uses the directory. Changes nothing.
+///
+/// # Errors
+/// As [`seal_of`]. Also if the directory is not sealed yet, and cannot be written.
+pub fn check_sealable(data: &Path) -> Result<(), DirectoryError> {
+    if seal_of(data)?.is_some() {
+        return Ok(());
+    }
+    vet_top(data)?;
+    parsed::<StoreId>(data, META, &read_meta(data)?.store)?;
+    let damaged = |name| DirectoryError::Damaged(data.to_owned(), format!("{name} is not a regular file"));
+    for draft in [format!("{SEALED}.new"), format!("{META}.new")] {
+        if data.join(&draft).symlink_metadata().is_ok_and(|found| found.is_dir()) {
+            return Err(damaged(draft));
+        }
+    }
+    let lock = data.join(LOCK);
+    match lock.symlink_metadata() {
+        Ok(found) if !found.is_file() => return Err(damaged(LOCK.to_owned())),
+        Ok(_) => {
+            drop(File::options().write(true).open(&lock).map_err(|error| DirectoryError::Io(lock, error))?)
+        }
+        Err(_) => {}
+    }
+    tempfile::tempfile_in(data)
+        .map(drop)
+        .map_err(|error| DirectoryError::Io(data.to_owned(), error.kind().into()))
+}
+
+fn in_use(data: &Path) -> DirectoryError {
+    let holder = read_text(data, LOCK).ok().flatten().unwrap_or_default();
+    DirectoryError::Locked { path: data.to_owned(), holder }
+}
+
+/// Takes the directory's lock. Unlike a node, it writes nothing into the file, which may be a hard
+/// link to any other.
+fn lock(data: &Path) -> Result<File, DirectoryError> {
+    let (name, io) = (data.join(LOCK), |error| DirectoryError::Io(data.to_owned(), error));
+    let file = match File::create_new(&name) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => File::options().write(true).open(&name),
+        created => created,
+    };
+    let file = file.map_err(io)?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(in_use(data)),
+        Err(TryLockError::Error(error)) => Err(io(error)),
+    }
+}
+
 /// Seals the data directory at `data`, of any store format. This cannot be undone. An interrupted
 /// call can be repeated, and a sealed directory stays as it is.
 ///
@@ -130,12 +181,12 @@ pub fn seal(data: &Path) -> Result<Seal, DirectoryError> {
         // The call that sealed the directory may have been killed before its last sync.
         return super::sync_parent(&data.join(META)).map(|()| seal).map_err(io);
     }
+    check_sealable(data)?;
     // A node does not hold the lock while it waits to join, nor between two epochs.
     if has_running_node(data) {
-        let holder = std::fs::read_to_string(data.join(LOCK)).unwrap_or_default();
-        return Err(DirectoryError::Locked { path: data.to_owned(), holder });
+        return Err(in_use(data));
     }
-    let _lock = DataDirectory::lock(data)?;
+    let _lock = lock(data)?;
     let mut meta = read_meta(data)?;
     if let Some(file) = SealFile::in_force(data, &meta)? {
         return file.seal(data);

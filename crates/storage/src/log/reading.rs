@@ -2,7 +2,8 @@
 
 use super::framing::{Frames, Framing};
 use super::segment::{Segment, name_of, number_of};
-use super::{LogError, SEGMENT_BYTES, SegmentedLog};
+use super::tail::{Fault, examine};
+use super::{LogError, SegmentedLog};
 use crate::disk::{Disk, SharedDisk, Unchanged};
 use crate::frame::FrameBinding;
 use crate::state::folder::{is_damage, unreadable};
@@ -15,16 +16,21 @@ use std::io;
 ///
 /// # Errors
 /// If a read fails, and damage is not the reason.
-pub(crate) fn read(folder: &dyn SharedDisk, ledger: LedgerId) -> io::Result<(Vec<Record>, Option<String>)> {
-    let why = match SegmentedLog::open_with(Unchanged(folder.by_name()), ledger, SEGMENT_BYTES) {
-        Ok((_, found)) => return Ok((found.records, None)),
+/// `size` is the size with which its segments were created.
+pub(crate) fn read(
+    folder: &dyn SharedDisk,
+    ledger: LedgerId,
+    size: usize,
+) -> io::Result<(Vec<Record>, Option<Fault>)> {
+    let why = match SegmentedLog::open_with(Unchanged(folder.by_name()), ledger, size) {
+        Ok((_, found)) => return Ok((found.records, examine(&*folder.by_name(), ledger, size)?)),
         Err(LogError::Disk(error)) => match unreadable("a segment", error) {
             error if is_damage(&error) => error.to_string(),
             error => return Err(error),
         },
         Err(error) => error.to_string(),
     };
-    Ok((salvage(&*folder.by_name(), ledger)?, Some(why)))
+    Ok((salvage(&*folder.by_name(), ledger)?, Some(Fault::Damage(why))))
 }
 
 fn salvage(disk: &dyn Disk, ledger: LedgerId) -> io::Result<Vec<Record>> {

@@ -230,6 +230,9 @@ fn o7_backups_restores_and_later_reopenings_carry_the_entries() {
     replace_in(&data.join(NAME), b"entry 002", b"entry 777");
     assert!(is_damage(&entry(&data, 2).unwrap_err()) && entry(&data, 3).unwrap().is_some());
     assert_eq!(new.held("lacking", std::slice::from_ref(&data), 0), [0, 1, 3, 4, 5, 6, 7]);
+    let sources = [data.clone()];
+    let incomplete = new.opening(&sources, 0, |opening| opening.incomplete_topics(new.place.path(), |_| {}));
+    assert!(incomplete.unwrap().damage[0].ends_with("data: reopened.redb is damaged at entry 2 of a topic"));
     assert_eq!(new.held("mended", &[data.clone(), backup.clone()], 0), Vec::from_iter(0..8));
     assert!(carry(&data, &backup, ledger).unwrap() && entry(&backup, 2).is_ok(), "damage does not spread");
     assert!(is_damage(&carry(&data, new.place.path(), ledger).unwrap_err()) && !new.path(NAME).exists());

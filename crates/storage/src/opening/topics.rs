@@ -22,6 +22,8 @@ pub struct IncompleteTopics {
     pub count: u64,
     /// The first [`IncompleteTopics::MAX_LISTED`] of them, by name.
     pub listed: Vec<IncompleteTopic>,
+    /// The damage in the sources' files of inherited entries, if a topic is incomplete.
+    pub damage: Vec<String>,
 }
 
 impl IncompleteTopics {
@@ -63,9 +65,15 @@ fn named(path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Treats damage like absence. Another source may have the entries, and otherwise [`survey`] tells.
-fn unless_damaged<T>(read: io::Result<T>) -> io::Result<Option<T>> {
-    read.map(Some).or_else(|error| if is_damage(&error) { Ok(None) } else { Err(error) })
+/// Treats damage like absence, since another source may have the entries. Keeps the first in `damage`.
+fn unless_damaged<T>(read: io::Result<T>, damage: &mut Option<io::Error>) -> io::Result<Option<T>> {
+    match read {
+        Err(error) if is_damage(&error) => {
+            damage.get_or_insert(error);
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
 }
 
 impl Opening<'_> {
@@ -80,12 +88,13 @@ impl Opening<'_> {
         let new = genesis_ledger_id(self.genesis);
         let mut draft = Draft::begin(folder, new)?;
         let sources: Vec<PathBuf> = self.sources.iter().map(|source| data_in(source)).collect();
-        let mut inherited = Vec::new();
-        let folders = sources.iter().map(PathBuf::as_path).chain([folder]);
-        for (data, ledger) in folders.flat_map(|data| [(data, self.end.ledger), (data, new)]) {
-            if draft.flush()? < all && self.inherit(data, ledger, &mut draft)? {
+        let (mut inherited, mut damage) = (Vec::new(), Vec::new());
+        for data in sources.iter().map(PathBuf::as_path).chain([folder]) {
+            let mut found = None;
+            if draft.flush()? < all && self.inherit(data, new, &mut draft, &mut found)? {
                 inherited.push(data.join(NAME).display().to_string());
             }
+            damage.extend(found.map(|error| named(data)(error).to_string()));
         }
         draft.flush()?;
         self.later.iter().try_for_each(|stored| self.add_entries(stored, &mut draft))?;
@@ -96,17 +105,28 @@ impl Opening<'_> {
         }
         let predecessor = Predecessor { ledger: self.end.ledger, end: self.end.height, opening: self.height };
         // The entries from blocks are proven, so only an inherited one can be wrong.
-        draft.finish(predecessor, |file| survey(self.state, file, &inherited.join(" or "), progress))
+        let incomplete =
+            draft.finish(predecessor, |file| survey(self.state, file, &inherited.join(" or "), progress))?;
+        Ok(if incomplete.count > 0 { IncompleteTopics { damage, ..incomplete } } else { incomplete })
     }
 
-    /// Adds the entries from the file that `ledger` has in `data`. Returns whether there is one.
-    fn inherit(&self, data: &Path, ledger: LedgerId, draft: &mut Draft) -> io::Result<bool> {
-        let opened = unless_damaged(Reopened::open(data, ledger)).map_err(named(data))?;
+    /// Adds the entries from the file that the old or the `new` ledger has in `data`. Returns whether
+    /// there is one.
+    fn inherit(
+        &self,
+        data: &Path,
+        new: LedgerId,
+        draft: &mut Draft,
+        damage: &mut Option<io::Error>,
+    ) -> io::Result<bool> {
+        let opened = Reopened::open(data, self.end.ledger)
+            .or_else(|error| Reopened::open(data, new).map_err(|_| error));
+        let opened = unless_damaged(opened, damage).map_err(named(data))?;
         let Some(file) = opened.flatten() else { return Ok(false) };
         for topic in topics(self.state) {
             let (topic, leaf) = topic?;
             for entry in file.entries(&topic, 0..leaf.length) {
-                if let Some((index, entry)) = unless_damaged(entry).map_err(named(data))? {
+                if let Some((index, entry)) = unless_damaged(entry, damage).map_err(named(data))? {
                     draft.add(&topic, index, &entry)?;
                 }
             }

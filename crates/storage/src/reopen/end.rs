@@ -5,7 +5,7 @@ use super::epochs::Epochs;
 use super::error::{Flaw, ReopenError};
 use super::logs::{Choice, Logs};
 use super::loss::{self, Loss, Witness};
-use super::source::{Flaws, Source};
+use super::source::{Flaws, Source, StateAt};
 use super::start::{self, Offer, Start};
 use crate::blocks::{StoredBlock, Survey};
 use crate::disk::Unchanged;
@@ -81,6 +81,9 @@ pub struct End {
     pub counted: Vec<String>,
     /// The damage that the search came across.
     pub flaws: Vec<Flaw>,
+    /// A sentence for each log that ends as after an interrupted write. That is neither damage nor a
+    /// loss, but a log that has lost its last records can look the same.
+    pub cautions: Vec<String>,
 }
 
 impl std::fmt::Debug for End {
@@ -118,7 +121,8 @@ pub fn find_end(
     let certified = finder.certified(run.stored)?;
     let (counted, losses) = finder.losses(&run)?;
     let Run { header, machine, later, .. } = run;
-    Ok(End { header, state: machine.shared_state(), certified, later, losses, counted, flaws: flaws.all() })
+    let (state, cautions) = (machine.shared_state(), finder.logs.cautions);
+    Ok(End { header, state, certified, later, losses, counted, flaws: flaws.all(), cautions })
 }
 
 struct Finder<'a> {
@@ -366,13 +370,18 @@ impl<'a> Finder<'a> {
             let others = store.successors.iter().filter(|named| Some(**named) != self.search.successor);
             losses.extend(others.map(|&successor| Loss::Succeeded { source: source(), successor }));
             let is_sealed = store.sealed || self.search.as_if_sealed;
-            witnesses.push(Witness { store, log, is_sealed, is_damaged: self.flaws.has(at) });
+            // A node creates its state at its first start, and its log only with the first record.
+            let is_unused = log.is_empty && matches!(of.state, StateAt::Nowhere);
+            witnesses.push(Witness { store, log, is_sealed, is_unused, is_damaged: self.flaws.has(at) });
         }
         let first = if mutant(Mutant::CheckLastEpochOnly) { last } else { run.first_open };
         let mut names = Vec::new();
         for epoch in (first.get()..=last.get()).map(Epoch::new) {
             let members = run.machine.members(epoch).expect("the state must list the members of its epochs");
-            let (counted, loss) = loss::count(&members, &witnesses);
+            // A pair's primary has logged every slot of its epoch (P5).
+            let decided = (members.is_pair() && run.header.epoch == epoch).then_some(end);
+            let logged = |member| self.logs.commits.get(&(epoch, member)).copied().max(decided);
+            let (counted, loss) = loss::count(&members, &witnesses, logged);
             // With `end_at`, the caller gives up the later blocks, whichever stores count.
             losses.extend(loss.filter(|_| self.search.end_at.is_none()));
             names.extend(counted);

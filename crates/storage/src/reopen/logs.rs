@@ -3,10 +3,11 @@
 use super::epochs::Epochs;
 use super::error::ReopenError;
 use super::source::{Flaws, Source};
+use crate::log::Fault;
 use quorate_crypto::{CheckedRecord, HashedBatch, null_batch_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BlockCertificate, CertifiedBlock, CheckpointProof, Digest, Epoch, Record, Seq, Statement, View,
+    BlockCertificate, CertifiedBlock, CheckpointProof, Digest, Epoch, Record, ReplicaId, Seq, Statement, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub(super) struct Outline {
     pub(super) epoch: Epoch,
     pub(super) local_checkpoint: Seq,
     pub(super) stable_checkpoint: Seq,
+    /// The highest slot or checkpoint that the log knows.
+    pub(super) top: Seq,
     /// Whether the log holds a vote of its own member.
     pub(super) has_voted: bool,
 }
@@ -50,6 +53,10 @@ pub(super) struct Logs {
     pub(super) certificates: Vec<(usize, BlockCertificate)>,
     /// Fetched blocks with the index of their source. They are not verified yet.
     pub(super) blocks: Vec<(usize, Arc<CertifiedBlock>)>,
+    /// See [`End::cautions`](super::End::cautions).
+    pub(super) cautions: Vec<String>,
+    /// For each member of each epoch, the highest slot for which a log proves its COMMIT.
+    pub(super) commits: BTreeMap<(Epoch, ReplicaId), Seq>,
     /// The records of epochs whose members are not known yet.
     waiting: Vec<(usize, Epoch, Vec<Record>)>,
     slots: BTreeMap<(Epoch, Seq), Slot>,
@@ -64,14 +71,22 @@ impl Logs {
     ) -> Result<Self, ReopenError> {
         let mut logs = Self::default();
         for (at, source) in sources.iter().enumerate() {
-            let read = source.log.as_ref().map(|folder| crate::log::read(&**folder, source.ledger));
+            let read = source
+                .log
+                .as_ref()
+                .map(|folder| crate::log::read(&**folder, source.ledger, source.segment_bytes));
             let read = flaws.unless_damaged(at, "the log", read.transpose())?.flatten();
             if read.is_none() && source.store().is_some() {
                 flaws.note(at, "the folder wal is missing");
             }
-            let (records, damage) = read.unwrap_or_default();
-            if let Some(why) = damage {
-                flaws.note(at, format!("the log: {why}"));
+            let (records, fault) = read.unwrap_or_default();
+            match fault {
+                Some(Fault::Damage(why)) => flaws.note(at, format!("the log: {why}")),
+                Some(Fault::Interruption(what)) => logs.cautions.push(format!(
+                    "in the log of {}, {what}: unless a crash interrupted a write, its last votes are missing",
+                    source.path().display()
+                )),
+                None => {}
             }
             logs.add(at, records);
             logs.verify(epochs, flaws);
@@ -122,6 +137,15 @@ impl Logs {
                 Record::Prepared(certificate) => Some(certificate.epoch),
                 Record::Committed(certificate) => Some(certificate.epoch),
             };
+            let slot = match &record {
+                Record::Proposal(proposal) => proposal.pre_prepare.statement.seq(),
+                Record::Vote(vote) => vote.statement.seq(),
+                Record::Prepared(certificate) => Some(certificate.seq),
+                Record::Committed(certificate) => Some(certificate.seq),
+                Record::Block(block) => Some(block.block.header.height),
+                _ => None,
+            };
+            outline.top = outline.top.max(local).max(stable).max(slot.unwrap_or(Seq::ZERO));
             outline.local_checkpoint = outline.local_checkpoint.max(local);
             outline.stable_checkpoint = outline.stable_checkpoint.max(stable);
             if let Some(epoch) = epoch.filter(|_| !mutant(Mutant::ReopenWithoutLogs)) {
@@ -169,6 +193,10 @@ impl Logs {
                     Some(CheckedRecord::Committed(certificate)) => {
                         let slot = self.slots.entry((epoch, certificate.seq)).or_default();
                         slot.committed.insert(certificate.digest, at);
+                        for (signer, _) in &certificate.commits {
+                            let highest = self.commits.entry((epoch, *signer)).or_default();
+                            *highest = certificate.seq.max(*highest);
+                        }
                     }
                     _ => flaws.note(at, "a record of the log does not verify"),
                 }

@@ -3,7 +3,7 @@
 use super::logs::Outline;
 use super::source::Store;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{Epoch, LedgerId, Member, Members, Seq};
+use quorate_types::{Epoch, LedgerId, Member, Members, ReplicaId, Seq};
 use std::fmt;
 use std::path::PathBuf;
 
@@ -39,6 +39,10 @@ pub enum Doubt {
     Absent,
     /// The member does not vote with this store in the epoch (L2).
     Learner,
+    /// No node has run on the store, so it may have been created in place of the real one.
+    Unused,
+    /// Another source proves that the member got further than this store's log (D6, P5).
+    Outdated,
     /// See [`End::flaws`](super::End::flaws).
     Damaged,
     /// The store has begun a later epoch, and has dropped this epoch's log.
@@ -54,6 +58,8 @@ impl fmt::Display for Doubt {
         f.write_str(match self {
             Self::Absent => "is not among the sources",
             Self::Learner => "is only a learner's",
+            Self::Unused => "has never been used",
+            Self::Outdated => "is outdated",
             Self::Damaged => "is damaged",
             Self::LaterEpoch => "has the log of a later epoch",
             Self::LostVotes => "has lost votes",
@@ -99,11 +105,13 @@ pub(super) struct Witness<'a> {
     pub(super) log: Outline,
     pub(super) is_sealed: bool,
     pub(super) is_damaged: bool,
+    pub(super) is_unused: bool,
 }
 
 impl Witness<'_> {
-    /// Why this store does not show all that `member` has voted for in `epoch`, or ever will.
-    fn doubt(&self, member: &Member, epoch: Epoch) -> Option<Doubt> {
+    /// Why this store does not show all that `member` has voted for in `epoch`, or ever will. The
+    /// member is known to have logged the slot `logged`.
+    fn doubt(&self, member: &Member, epoch: Epoch, logged: Option<Seq>) -> Option<Doubt> {
         let Store { node, vote, id, recovered, lost_votes, .. } = self.store;
         let is_admitted = member.store.map_or(!recovered && *vote == member.vote, |named| named == *id);
         if !is_admitted && *vote != member.vote && *node != member.name {
@@ -117,11 +125,15 @@ impl Witness<'_> {
         let has_moved_on = |lost: Epoch| self.log.epoch > lost && self.log.has_voted;
         let has_lost =
             lost_votes.iter().any(|lost| *lost == epoch || (*lost < epoch && !has_moved_on(*lost)));
+        let is_behind =
+            is_admitted && logged.is_some_and(|slot| (self.log.epoch, self.log.top) < (epoch, slot));
         [
             (!self.is_sealed, Doubt::NotSealed),
             (has_lost && !mutant(Mutant::IgnoreLostVotes), Doubt::LostVotes),
             (self.log.epoch > epoch, Doubt::LaterEpoch),
             (self.is_damaged, Doubt::Damaged),
+            (self.is_unused, Doubt::Unused),
+            (is_behind && !mutant(Mutant::IgnoreLostVotes), Doubt::Outdated),
         ]
         .into_iter()
         .find_map(|(holds, doubt)| holds.then_some(doubt))
@@ -129,12 +141,18 @@ impl Witness<'_> {
 }
 
 /// The names of the `members` whose stores count, and the loss if they are no blocking set.
-pub(super) fn count(members: &Members, witnesses: &[Witness<'_>]) -> (Vec<String>, Option<Loss>) {
+/// `logged` gives the highest slot of their epoch that a member is known to have logged.
+pub(super) fn count(
+    members: &Members,
+    witnesses: &[Witness<'_>],
+    logged: impl Fn(ReplicaId) -> Option<Seq>,
+) -> (Vec<String>, Option<Loss>) {
     let (epoch, mut counted, mut missing) = (members.epoch(), Vec::new(), Vec::new());
-    for (_, member) in members.iter().filter(|(id, _)| members.counts(*id)) {
-        let doubts: Vec<_> = witnesses.iter().map(|witness| witness.doubt(member, epoch)).collect();
+    for (id, member) in members.iter().filter(|(id, _)| members.counts(*id)) {
+        let doubts: Vec<_> =
+            witnesses.iter().map(|witness| witness.doubt(member, epoch, logged(id))).collect();
         let worst = doubts.iter().flatten().copied().max().unwrap_or(Doubt::Absent);
-        // A good copy of a store makes up for a damaged one. It does not if another copy can still
+        // A good copy of a store makes up for a damaged or older one. It does not if another copy can still
         // vote, or shows that the good one is outdated.
         if doubts.contains(&None) && worst <= Doubt::Damaged {
             counted.push(member.name.clone());

@@ -2,7 +2,9 @@
 
 use super::error::{Flaw, ReopenError};
 use crate::backup::lock_for_reading;
-use crate::directory::{DirectoryError, STATE_FOLDER, has_running_node, has_state_store, owner_of, seal_of};
+use crate::directory::{
+    DirectoryError, STATE_FOLDER, has_running_node, has_state_store, owner_of, seal_of, vet,
+};
 use crate::disk::{RealDisk, SharedDisk};
 use crate::simulated_disks::SimulatedDisks;
 use crate::state::is_damage;
@@ -15,6 +17,10 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// The size of a log segment on a simulated disk, and on a real one.
+const SIMULATED_SEGMENT_BYTES: usize = 16 << 10;
+const SEGMENT_BYTES: usize = if cfg!(test) { SIMULATED_SEGMENT_BYTES } else { crate::log::SEGMENT_BYTES };
 
 /// Whose store a source is. A sealed store appears as it was before it was sealed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +70,7 @@ pub struct Source {
     pub(super) ledger: LedgerId,
     store: Option<Store>,
     pub(super) log: Option<Arc<dyn SharedDisk>>,
+    pub(super) segment_bytes: usize,
     pub(super) blocks: Option<Arc<dyn SharedDisk>>,
     pub(super) handovers: Option<Arc<dyn SharedDisk>>,
     pub(super) state: StateAt,
@@ -84,6 +91,7 @@ impl Source {
     ///
     /// # Errors
     /// If `path` is no source, is in use, is too new, or belongs to another ledger than `genesis`.
+    /// Also if it holds a named pipe, a device, or a file of an absurd size.
     pub fn open(path: &Path, genesis: &Genesis) -> Result<Self, ReopenError> {
         let ledger = genesis_ledger_id(genesis);
         match std::fs::read_dir(path) {
@@ -92,6 +100,7 @@ impl Source {
             }
             listed => drop(listed.map_err(|error| DirectoryError::Io(path.to_owned(), error))?),
         }
+        vet(path)?;
         let in_use = || ReopenError::InUse(path.to_owned());
         let lock = lock_for_reading(path).map_err(|_| in_use())?;
         if has_running_node(path) {
@@ -128,7 +137,8 @@ impl Source {
             }
             _ => {}
         }
-        Ok(Self { path: path.to_owned(), ledger, store, log, blocks, handovers, state, damage, _lock: lock })
+        let (path, segment_bytes) = (path.to_owned(), SEGMENT_BYTES);
+        Ok(Self { path, ledger, store, log, segment_bytes, blocks, handovers, state, damage, _lock: lock })
     }
 
     /// A source on simulated disks. Without a `store`, it has no log, like a backup.
@@ -137,6 +147,7 @@ impl Source {
             path: name.into(),
             ledger: genesis_ledger_id(genesis),
             log: store.as_ref().map(|_| Arc::new(disks.log.clone()) as _),
+            segment_bytes: SIMULATED_SEGMENT_BYTES,
             store,
             blocks: Some(Arc::new(disks.blocks.clone())),
             handovers: Some(Arc::new(disks.handovers.clone())),

@@ -1,5 +1,6 @@
 //! Tests which block is the end (O2) and what counts as a loss (O3).
 
+mod distrust;
 mod ledger;
 mod seals;
 mod sources;
@@ -70,6 +71,10 @@ fn a_committed_batch_comes_first_and_then_the_highest_view() {
 fn a_ledger_without_blocks_ends_at_its_genesis() {
     let old = Ledger::of(4);
     let paths = [0, 1].map(|member| old.init(member, false).0);
+    let end = old.end_with(&[&paths[0], &paths[1]], |search| search.as_if_sealed = true).unwrap();
+    assert_eq!(doubts(&end), [(0, vec![Doubt::Unused; 2])]);
+    // A node that starts and sees no block leaves this folder, and no log.
+    paths.iter().for_each(|path| std::fs::create_dir(path.join("state")).unwrap());
     let end = old.end_with(&[&paths[0], &paths[1]], |search| search.as_if_sealed = true).unwrap();
     assert_eq!((end.header.height, end.certified, end.losses), (Seq::ZERO, None, Vec::new()));
     assert!(matches!(old.end(&[]), Err(ReopenError::NoState { .. })));
@@ -149,7 +154,7 @@ fn in_a_pair_the_proposal_is_enough_and_only_the_primary_counts() {
 #[test]
 fn a_block_or_checkpoint_above_the_end_is_a_loss() {
     let old = Ledger::of(4);
-    let good = old.sealed(0, &Holds::certified(6));
+    let good = old.sealed(1, &Holds::certified(6));
     let stable = Record::StableCheckpoint(old.certificate(&old.header(12)));
     let [_, without_batch] = old.committed(7, 0);
     for (holds, height) in [
@@ -157,7 +162,7 @@ fn a_block_or_checkpoint_above_the_end_is_a_loss() {
         (Holds::certified(6).with([stable]), 12),
         (Holds::certified(6).with([without_batch]), 7),
     ] {
-        let source = old.sealed(1, &holds);
+        let source = old.sealed(0, &holds);
         let end = old.end(&[&good, &source]).unwrap();
         assert_eq!(
             (end.header.height.get(), end.losses),

@@ -174,11 +174,13 @@ impl Ledger {
         ]
     }
 
-    /// The records of a slot that is committed in view 0 of epoch 0.
+    /// The records of a slot that is committed in view 0 of epoch 0, without member 1.
     pub(super) fn committed(&self, seq: u64, variant: u8) -> [Record; 2] {
         let (batch, digest) = (self.batch(seq, variant), self.digest(seq, variant));
         let (epoch, view, seq) = (Epoch::ZERO, View::ZERO, Seq::new(seq));
-        let commits = self.by_quorum(epoch, &Statement::Commit { view, seq, digest });
+        let signers = ReplicaId::all(self.members().count()).filter(|id| id.get() != 1);
+        let commit = Statement::Commit { view, seq, digest };
+        let commits = signers.map(|signer| self.signed(epoch, &commit, signer)).collect();
         [Record::Batch(batch), Record::Committed(CommitCertificate { epoch, view, seq, digest, commits })]
     }
 
