@@ -16,13 +16,15 @@ import { age, number } from "../ui/words.js";
 /** @typedef {{ block: Certified, summary: import("../ui/dom.js").Child }} Row */
 
 const [LOOK_MS, ADVANCE_MS] = [100, 1000];
+/** How often the votes of a block are asked for. A replica may have been too busy to answer. */
+const TRIES = 4;
 
 export class Latest {
   /** @type {Row[]} */
   #rows = [];
   /** @type {Certified | undefined} The block that the user points at. */
   #pointed;
-  /** @type {{ block: Certified, diagram: Diagram | null, records: number } | null} */
+  /** @type {{ block: Certified, diagram: Diagram | null, records: number, tries: number, at: number } | null} */
   #agreement = null;
   /** @type {{ mark: string, diagram: Diagram | null } | null} */
   #viewChange = null;
@@ -60,8 +62,9 @@ export class Latest {
       };
     const block = isDue ? chain.recent[0] : (this.#pointed ?? this.#rows[0]?.block);
     const records = cluster.answering().length;
-    const isStale =
-      block !== this.#agreement?.block || (!this.#agreement?.diagram && records !== this.#agreement?.records);
+    const known = this.#agreement?.block === block ? this.#agreement : null;
+    const isWorthTrying = known && known.tries < TRIES && Date.now() - known.at >= ADVANCE_MS;
+    const isStale = !known || (!known.diagram && (records !== known.records || isWorthTrying));
     const [diagram, rows] = await Promise.all([
       block && isStale && !this.#showsViewChange ? agreementOf(this.#live, block, this.#signal) : undefined,
       isDue && Promise.all(chain.recent.map(row)),
@@ -69,7 +72,8 @@ export class Latest {
     // The user may have begun to point at a row meanwhile.
     if (rows && this.#isHeld) return;
     if (rows) [this.#rows, this.#pointed] = [rows, undefined];
-    if (block && diagram !== undefined) this.#agreement = { block, diagram, records };
+    const tries = (known?.tries ?? 0) + 1;
+    if (block && diagram !== undefined) this.#agreement = { block, diagram, records, tries, at: Date.now() };
     if (rows || diagram !== undefined) redraw();
   }
 
