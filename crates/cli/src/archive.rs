@@ -3,8 +3,11 @@
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::names::words;
+use crate::output::time;
 use quorate_client::{Client, ErrorCode, v1};
-use quorate_types::LedgerId;
+use quorate_ledger::reopen::GAP;
+use quorate_types::{LedgerId, TransactionId};
 use serde_json::{Value, json};
 
 /// Where a node listens on a sealed data directory, unless it is told otherwise.
@@ -39,10 +42,12 @@ impl Predecessor {
 
     /// Asks the gateways of `client`. Returns `None` for a ledger that began with its genesis.
     pub(crate) async fn of(client: &Client) -> Option<Self> {
-        let (answers, trust) = (client.status().await, client.trust());
-        let statuses = answers.iter().filter_map(|(_, status)| status.as_ref().ok());
-        let own = statuses.filter(|status| status.ledger_id == trust.ledger().0);
-        Self::agreed(own, trust.members().quorums().weak())
+        Self::agreed(statuses(client).await.iter(), client.trust().members().quorums().weak())
+    }
+
+    /// The present ledger's first block.
+    pub(crate) fn opening(self) -> u64 {
+        self.opening
     }
 
     pub(crate) fn document(self) -> Value {
@@ -56,14 +61,81 @@ impl Predecessor {
         )
     }
 
-    /// How to run the present command against an archive.
+    /// How to run the present command against an archive, or against the original of a clone.
     pub(crate) fn way(self) -> String {
+        // O5: only a clone opens without the gap.
+        if self.opening.saturating_sub(self.end) < GAP {
+            return format!(
+                "this ledger is a clone that begins at block {}, and blocks up to {} are in the original: \
+                 repeat this command with --genesis {} -e ADDRESS, for one of the original's nodes",
+                self.opening, self.end, self.ledger
+            );
+        }
         format!(
             "this ledger was reopened at block {}, and blocks up to {} are in the archive: start an old node \
              with quorate node run --dir OLD, then repeat this command with --genesis {} -e {ARCHIVE_ADDRESS}",
             self.opening, self.end, self.ledger
         )
     }
+}
+
+/// What those gateways of `client` report that serve its ledger.
+async fn statuses(client: &Client) -> Vec<v1::Status> {
+    let answers = client.status().await.into_iter().filter_map(|(_, status)| status.ok());
+    answers.filter(|status| status.ledger_id == client.trust().ledger().0).collect()
+}
+
+/// Rewords the `failure` to find the transaction `id`, if only archives answer. Waiting cannot help then.
+pub(crate) async fn if_sealed(client: &Client, id: TransactionId, failure: Failure) -> Failure {
+    let statuses = statuses(client).await;
+    let last = statuses.iter().map(|status| status.certified).max();
+    let Some(last) = last.filter(|_| statuses.iter().all(|status| status.sealed)) else { return failure };
+    let blocks = match first_block(client).await {
+        Some((first, since)) => format!("the certified blocks {first} to {last}, all since {}", time(since)),
+        None => format!("no certified block after block {last}, and does not show its first one"),
+    };
+    failure
+        .what("the ledger was sealed, and the transaction is not in the archive")
+        .txid(id)
+        .why(format!("the archive has {blocks}"))
+        .only_fix(
+            "sign the transaction anew, for the new ledger, only if no `later` line of the reopening's report \
+             has it, and it was first signed after the archive's time",
+        )
+        .fix("if the report names another archive, ask that one first")
+}
+
+/// The height and the time of the oldest block that the gateways have.
+async fn first_block(client: &Client) -> Option<(u64, u64)> {
+    let block = match client.block(1).await {
+        Ok(block) => block,
+        Err(error) => {
+            let text = error.to_string();
+            let first = text.split_once("it has the blocks from ")?.1.split(' ').next()?.parse().ok()?;
+            client.block(first).await.ok()?
+        }
+    };
+    Some((block.header.height.get(), block.header.time.0))
+}
+
+/// Rewords a `failure` to read old topic entries, if gateways of a reopened ledger lack the file with
+/// the entries from before the opening (O7). Only that file tells a node its predecessor.
+pub(crate) async fn with_old_entries(client: &Client, failure: Failure) -> Failure {
+    if failure.code != ErrorCode::Pruned {
+        return failure;
+    }
+    let statuses = statuses(client).await;
+    let is_reopened = statuses.iter().any(|status| status.predecessor.is_some() || status.executed >= GAP);
+    let lacking = || statuses.iter().filter(|status| status.predecessor.is_none());
+    if !is_reopened || lacking().next().is_none() {
+        return failure;
+    }
+    failure
+        .why(format!(
+            "the entries from before the reopening are in the file reopened.redb, which is missing at {}",
+            words(lacking().map(|status| status.node.as_str()))
+        ))
+        .fix("or copy reopened.redb there, from another member's data directory; the node may run")
 }
 
 /// Prints the way to the archive, if the ledger has one.

@@ -299,6 +299,10 @@ impl From<NodeError> for Failure {
                     .why("a node needs this configuration file")
                     .fix("create it as in docs/operate/one-organisation.md, or name another file: --config FILE")
             }
+            NodeError::Tls(_) => failure
+                .why("the node's TLS settings are incomplete, or a file that they name is missing or unusable")
+                .fix("if the node has no certificate yet: quorate tls add --host HOST --out DIR")
+                .fix("otherwise correct the file, or the setting that names it"),
             NodeError::NotAMember { .. } => failure
                 .fix("if the operators have removed this member, its node has no further use")
                 .fix("for a node that is to join, create its data directory with: quorate node init --dir DIR --join")

@@ -77,6 +77,12 @@ fn a_clone_and_its_original_refuse_each_other() {
     let (_nodes, clone) = (Nodes::start(&net, "trial/solo"), client_of("trial"));
     until_it_commits(&net, &clone);
     assert_eq!(json(&net, &format!("{clone} kv get shared"))["value"], "1");
+    let (_, text) = printed(&net, &format!("{clone} history shared"));
+    let complete = format!("complete from the opening on, which is block {}", cloned["opening_height"]);
+    assert!(
+        text.contains(&complete) && text.contains("in the original") && !text.contains("archive"),
+        "{text}"
+    );
     std::fs::write(net.dir().join("put.json"), r#"{"operations": [{"put": {"key": "a", "value": "1"}}]}"#)
         .unwrap();
     for ((own, own_api), (other, other_api)) in

@@ -173,7 +173,14 @@ fn what_why_prints_brings_back_every_acknowledged_write() {
     let there = way.replace("127.0.0.1:7239", &address);
     until("the archive answers", || printed(&net, &format!("{there} tx status {txid}")).0 == Some(0));
     assert!(printed(&net, &format!("{there} status")).1.contains("node0\tarchive\tsealed"));
+    for command in ["status", "show"] {
+        let (_, text) = printed(&net, &format!("{there} tx {command} {}", "ab".repeat(32)));
+        let says = ["the ledger was sealed", "the certified blocks 1 to ", "sign the transaction anew"];
+        assert!(says.iter().all(|part| text.contains(part)) && !text.contains("--wait"), "{text}");
+    }
     drop(archive);
+    let (_, text) = printed(&net, &command);
+    assert!(text.contains("the new ledger in new exists already") && !text.contains("created the"), "{text}");
     assert_eq!(json(&net, &command)["ledger"], report["ledger"]);
     drop(nodes);
 

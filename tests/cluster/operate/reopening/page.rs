@@ -14,7 +14,7 @@ pub(crate) fn follow(blocks: &Blocks, machines: [&Machine; 4]) {
     copy(&bob.home.join("bob"), &alice.home.join("bob"));
 
     // Several organisations, here in one folder with copies of the survivors.
-    alice.run("mkdir others; cp -r alice bob others");
+    alice.run("mkdir others; cp -r alice bob genesis.toml others");
     let elsewhere = |block: &str| alice.run(&format!("cd others\n{block}"));
     let seal = take("quorate reopen seal");
     compared_on(DISASTER, seal, elsewhere(seal));

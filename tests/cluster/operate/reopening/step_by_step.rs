@@ -1,6 +1,6 @@
 //! Several organisations seal, plan and sign. Each step refuses what it must, and changes no source.
 
-use super::{Image, Nodes, damage, entries, json, lose_disks, refused, until_it_commits, words};
+use super::{Image, Nodes, damage, entries, json, lose_disks, printed, refused, until_it_commits, words};
 use crate::support::harness::{Net, Place, all_equal, copy, same_in_all, until};
 use crate::tools::commands::check;
 use serde_json::Value;
@@ -67,6 +67,24 @@ fn refuses_bad_sources(net: &Net<'_>, plan: &str) {
     assert!(!path("plan.toml").exists() && !path("new").exists());
 }
 
+/// Begins and ends with stopped nodes.
+fn refuses_sealed_copies_of_running_nodes(net: &Net<'_>, plan: &str) {
+    std::fs::create_dir(net.dir().join("copies")).unwrap();
+    for node in ["node0", "node1"] {
+        copy(&net.dir().join(node).join("data"), &net.dir().join("copies").join(node));
+        let (exit, text) = printed(net, &format!("reopen seal --dir copies/{node}"));
+        assert!(exit == Some(0) && text.contains("until the original has its seal too"), "{text}");
+    }
+    let copies = "copies/node0 copies/node1 --genesis genesis.toml";
+    json(net, &format!("{plan} {copies} --out early.toml"));
+    net.up();
+    refused(net, &format!("{plan} {copies}"), "Q0804", "still votes");
+    refused(net, &format!("reopen sign early.toml {copies} --dir ann"), "Q0804", "still votes");
+    json(net, &format!("{plan} {copies} --clone trial --out clone.toml"));
+    until("all replicas have the same blocks", || all_equal(net));
+    net.succeed(&words("testnet down"));
+}
+
 fn refuses_bad_plans(net: &Net<'_>, plan: &str, planned: &Value) {
     let sign = |file: &str| format!("reopen sign {file} {SOURCES} --dir ann");
     let old_key = json(net, "key show node3/vote.pem")["public"].as_str().unwrap().to_owned();
@@ -112,7 +130,6 @@ fn organisations_sign_only_what_their_sources_prove() {
     refused(&net, "reopen seal --dir node0", "Q0804", "in use");
     until("all replicas have the same blocks", || all_equal(&net));
     net.succeed(&words("testnet down"));
-    lose_disks(&net, "node2 node3");
 
     let mut plan = "reopen plan".to_owned();
     for (index, name) in NAMES.iter().enumerate() {
@@ -121,6 +138,8 @@ fn organisations_sign_only_what_their_sources_prove() {
     }
     std::fs::write(path("boss.pub"), json(&net, "key new --out boss.pem")["public"].as_str().unwrap())
         .unwrap();
+    refuses_sealed_copies_of_running_nodes(&net, &plan);
+    lose_disks(&net, "node2 node3");
     let image = || Image::of(&net, SOURCES);
     let unsealed = image();
     refused(&net, &format!("{plan} {SOURCES}"), "Q0106", "node0's store is not sealed");
@@ -128,7 +147,10 @@ fn organisations_sign_only_what_their_sources_prove() {
     unsealed.assert_changed(&image(), "node0/data/LOCK node0/data/META.toml node0/data/SEALED");
     json(&net, "reopen seal --dir node1/data");
     let sealed = image();
-    json(&net, "reopen seal --dir node1");
+    for original in ["node1", "node1/data"] {
+        let (exit, text) = printed(&net, &format!("reopen seal --dir {original}"));
+        assert!(exit == Some(0) && !text.contains("warning"), "{text}");
+    }
 
     refuses_bad_sources(&net, &plan);
     let planned = json(&net, &format!("{plan} {SOURCES} {BOSS}"));
@@ -170,7 +192,10 @@ fn organisations_sign_only_what_their_sources_prove() {
         assert_eq!((&signed["finished"], &signed["signed_by"]), (&true.into(), &NAMES[..3].into()));
     }
     sealed.assert_changed(&image(), "node0/data/SEALED node1/data/SEALED");
-    refused(&net, &format!("{plan} {SOURCES} --out third.toml"), "Q0106", "was reopened before");
+    let third = format!("{plan} {SOURCES} --out third.toml");
+    refused(&net, &format!("{third} --accept-loss"), "Q0106", "was reopened before");
+    let (exit, text) = printed(&net, &format!("{third} --again"));
+    assert!(exit == Some(0) && text.contains("--dir DIR --again\n"), "{text}");
 
     // The fourth member has no sources, and fetches the state.
     std::fs::copy(path("ann/genesis.toml"), path("di/genesis.toml")).unwrap();
@@ -180,9 +205,22 @@ fn organisations_sign_only_what_their_sources_prove() {
     let (nodes, client) = (Nodes::start(&net, "ben cy di"), super::client_of("ann"));
     until_it_commits(&net, &client);
     assert_eq!(entries(&net, &client, "log"), words("0 1 2 3 4 5 6 7"));
+    assert_eq!(json(&net, &sign("--dir ben"))["finished"], true, "new nodes have the old addresses");
+    let read = format!("{client} -e {} topic read log", net.api(3));
+    until("the fourth member says what it lacks", || {
+        let (_, text) = printed(&net, &read);
+        text.contains("copy reopened.redb") && !text.contains("the block was removed")
+    });
+    std::fs::copy(path("ben/data/reopened.redb"), path("di/data/reopened.redb")).unwrap();
+    assert_eq!(json(&net, &read)["entries"].as_array().unwrap().len(), 8);
     let operators = json(&net, &format!("{client} operator list")).to_string();
     assert!(operators.contains("\"boss\"") && !operators.contains("\"name\":\"operator\""), "{operators}");
     drop(nodes);
+
+    let config = std::fs::read_to_string(path("di/quorate.toml")).unwrap();
+    let with_tls = config.replace("[api]\n", "[api]\ntls-cert = \"tls.pem\"\ntls-key = \"tls-key.pem\"\n");
+    std::fs::write(path("di/quorate.toml"), with_tls).unwrap();
+    refused(&net, "node run --dir di", "Q0102", "quorate tls add");
 
     lose_disks(&net, "ben");
     refused(&net, &sign("--dir ben"), "Q0802", "quorate node recover");

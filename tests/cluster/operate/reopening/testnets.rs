@@ -108,4 +108,27 @@ fn a_pair_that_loses_its_primary_in_step_keeps_every_acknowledged_write() {
     assert_eq!(json(&net, "kv list --prefix client")["entries"], written);
     assert!(std::fs::read_to_string(net.dir().join("genesis.toml")).unwrap().contains("standby = true"));
     until("the new pair is in step", is_in_step);
+    refused(&net, "member promote --dir node1 --key keys/client.pem", "Q0701", "--key operator.pem");
+    net.succeed(&words("testnet down"));
+
+    // The primary's seal alone ends a pair.
+    json(&net, "reopen seal --dir node0");
+    let (mut nodes, address) = (Nodes::start(&net, "node1"), net.api(0));
+    nodes.add(
+        &net,
+        net.command(&["node", "run", "--dir", "node0", "--listen", &address, "--peer-listen", &address]),
+    );
+    until("`why` names the seal", || printed(&net, "why").1.contains("ledger  sealed"));
+    drop(nodes);
+
+    // The survivor becomes the primary, so the new ledger needs no second machine.
+    let command = "reopen all node1 --accept-loss --yes --out";
+    let (exit, text) = printed(&net, &format!("{command} new"));
+    assert!(
+        exit == Some(0) && text.contains("pair     node1 is the primary, and node0 the standby"),
+        "{text}"
+    );
+    refused(&net, &format!("{command} second"), "Q0106", "--again");
+    let _nodes = Nodes::start(&net, "new/node1");
+    until_it_commits(&net, &client_of("new"));
 }

@@ -1,6 +1,6 @@
 //! `quorate history`: who wrote a key or a topic, and when.
 
-use crate::archive::{note_way, or_way};
+use crate::archive::{Predecessor, or_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::tx::is_pruned;
 use crate::context::Context;
@@ -158,18 +158,28 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
         documents.push(document);
         last = Some(write);
     }
+    let gap = source.gap(asked.down_to).filter(|_| is_over);
+    let predecessor = if gap.is_some() { Predecessor::of(&client).await } else { None };
+    // The search of a key begins at its last write, which may lie far below the opening.
+    let opening = predecessor.map(Predecessor::opening).filter(|opening| {
+        matches!(source, Source::Key(_)) && source.complete_from().saturating_sub(1) <= *opening
+    });
     if documents.is_empty() {
+        let range = if opening.is_some() { "after its opening, " } else { "" };
+        let subject = quoted(&subject);
         context
             .output
-            .note(format!("the ledger has no write of {} in the range that was searched", quoted(&subject)));
+            .note(format!("the ledger has no write of {subject} {range}in the range that was searched"));
     }
     let next = last.as_ref().filter(|_| !is_over).map(place);
     if let Some(next) = &next {
         context.output.note(format!("to see earlier writes, if there are any, add: --before {next}"));
     }
-    if let Some(gap) = source.gap(asked.down_to).filter(|_| is_over) {
-        context.output.note(gap);
-        note_way(context, &client).await;
+    if let Some(gap) = gap {
+        context.output.note(opening.map_or(gap, |opening| {
+            format!("the list is complete from the opening on, which is block {opening}: older writes are in another ledger")
+        }));
+        predecessor.into_iter().for_each(|predecessor| context.output.note(predecessor.way()));
     }
     if let Some(height) = source.stale_at() {
         context.output.note(format!(

@@ -2,6 +2,7 @@
 
 mod read;
 
+use crate::archive::with_old_entries;
 use crate::checks::{has_keys, named};
 use crate::commands::ledger::bulk::{self, Lines};
 use crate::commands::ledger::history::{self, History, Range};
@@ -134,11 +135,13 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             let client = context.client(None).await?;
             has_keys(&client)?;
             let read = Read { context, client, topic: topic.into_vec(), from, limit, raw };
-            match consistency.as_str() {
+            let done = match consistency.as_str() {
                 "proven" => read.proven(Guarantee::Proven).await,
                 "current" => read.proven(Guarantee::Current).await,
                 _ => read.local().await,
-            }
+            };
+            let Err(failure) = done else { return Ok(()) };
+            Err(with_old_entries(&read.client, failure).await)
         }
         Topic::History { topic, range } => {
             history::run(context, History { name: None, topic: Some(topic), down_to: None, range }).await

@@ -1,6 +1,6 @@
 //! `quorate tx`: submits, looks up and cancels transactions.
 
-use crate::archive::{or_way, with_way};
+use crate::archive::{if_sealed, or_way, with_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::bench::{self, Bench};
 use crate::context::Context;
@@ -239,7 +239,14 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
     match outcome {
         // The transaction failed, but looking it up worked, so the command succeeds.
         Outcome::Failed(_) => Ok(()),
-        outcome => or_way(&client, committed(outcome)).await.map(|_| ()),
+        outcome => {
+            let is_unknown = matches!(outcome, Outcome::Unknown { .. });
+            let found = match committed(outcome) {
+                Err(failure) if is_unknown => Err(if_sealed(&client, id, failure).await),
+                found => found,
+            };
+            or_way(&client, found).await.map(|_| ())
+        }
     }
 }
 
@@ -254,12 +261,16 @@ async fn show(context: &Context, id: &str) -> Result {
                 .why("they lack old blocks, so either its block was removed, or it has not been executed")
                 .fix("ask a replica that keeps all blocks: --endpoint URL")
                 .fix(format!("if it was sent just now, wait for it: quorate tx status {id} --wait"));
+            // The transaction's own block was pruned if the outcome says so for certain.
+            let is_unknown = matches!(outcome, Outcome::Unknown { .. });
+            let failure = if is_unknown { if_sealed(&client, id, failure).await } else { failure };
             return Err(with_way(&client, failure).await);
         }
-        return Err(Failure::new(ErrorCode::NotFound)
+        let failure = Failure::new(ErrorCode::NotFound)
             .what(format!("transaction {id} has no known outcome"))
             .why("the gateway has no certified block with this transaction")
-            .fix(format!("wait for it: quorate tx status {id} --wait")));
+            .fix(format!("wait for it: quorate tx status {id} --wait"));
+        return Err(if_sealed(&client, id, failure).await);
     };
     let mut shown_document = document("quorate.tx.show.v1", done);
     let transaction = &done.receipt.transaction.transaction;

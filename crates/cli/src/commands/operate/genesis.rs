@@ -328,19 +328,7 @@ fn text(trust: &TrustRoot) -> String {
         format!("created  {}", crate::output::time(genesis.created.0)),
         format!("quorum   {}", trust.members().quorums().explain()),
     ];
-    lines.extend(genesis.standby().then(|| {
-        match &genesis.members[..] {
-            [primary, standby] => {
-                format!(
-                    "pair     {} is the primary, and {} the standby",
-                    word(&primary.name),
-                    word(&standby.name)
-                )
-            }
-            _ => "pair     while there are two members, the first is the primary, and the second the standby"
-                .to_owned(),
-        }
-    }));
+    lines.extend(pair_line(genesis));
     for member in &genesis.members {
         lines.push(format!(
             "member   {}  {}  {}",
@@ -369,6 +357,21 @@ fn text(trust: &TrustRoot) -> String {
     };
     lines.push(format!("clients  {registry}"));
     lines.join("\n")
+}
+
+/// The line that names the roles, if `genesis` has a standby.
+pub(super) fn pair_line(genesis: &Genesis) -> Option<String> {
+    genesis.standby().then(|| match &genesis.members[..] {
+        [primary, standby] => {
+            format!(
+                "pair     {} is the primary, and {} the standby",
+                word(&primary.name),
+                word(&standby.name)
+            )
+        }
+        _ => "pair     while there are two members, the first is the primary, and the second the standby"
+            .to_owned(),
+    })
 }
 
 /// The section `[params]` of the genesis, with the defaults of the keys that a file leaves out.

@@ -186,6 +186,8 @@ async fn submit(context: &Context, client: &Client, call: &Governance) -> Result
              --ready, get a new one: quorate member ready --dir DIR",
         ),
         Governance::Propose { .. } if failure.is_why(Refusal::ChangePending) => failure.fix(AFTER_THE_EPOCH),
+        Governance::Propose { .. } if failure.is_why(Refusal::NotAnOperator) => failure
+            .fix("sign with the key of an operator: --key operator.pem; to see the operators: quorate operator list"),
         _ => failure,
     })
 }

@@ -14,6 +14,7 @@ mod report;
 mod settings;
 mod signing;
 mod steps;
+mod stopped;
 mod whole;
 
 use crate::clock::wall_ms;
@@ -28,7 +29,7 @@ use derive::{Ending, Stage};
 use files::typed;
 use places::{CONFIG, Old, Place};
 use plan_file::Plan;
-use quorate_node::NodeError;
+use quorate_node::{FileConfig, NodeError};
 use quorate_types::{ErrorCode, LedgerTime};
 use report::Report;
 use serde_json::json;
@@ -54,7 +55,8 @@ pub(crate) enum Command {
         /// Directory for the new genesis and the members' directories; must be empty or not exist
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// A member of the new ledger. By default the members have the old names and addresses
+        /// A member of the new ledger. By default the members have the old names and addresses, and a
+        /// pair's standby becomes the primary if only its directory is among the sources
         #[arg(long = "member", value_name = "NAME@HOST:PORT")]
         members: Vec<String>,
         /// Do not ask before sealing
@@ -71,6 +73,8 @@ pub(crate) enum Command {
         file: NodeFile,
     },
     /// Find the old ledger's last block, say whether anything is lost, and write a plan to sign
+    ///
+    /// The command refuses while a quorum of the old members votes, and so does sign.
     #[command(after_help = SOURCES)]
     Plan {
         /// The surviving directories and backups
@@ -113,7 +117,10 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
             document["schema"] = json!("quorate.reopen.all.v1");
             let next = document["next"].as_array().into_iter().flatten().filter_map(|step| step.as_str());
             let next: String = next.map(|step| format!("\nnext: {step}")).collect();
-            context.output.data(&document, || format!("created the new ledger in {}{next}", out.display()));
+            context.output.data(&document, || match document["existed"] == true {
+                true => format!("the new ledger in {} exists already{next}", out.display()),
+                false => format!("created the new ledger in {}{next}", out.display()),
+            });
             Ok(())
         }
         Command::Seal { file } => seal(context, file),
@@ -125,15 +132,17 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
 }
 
 fn seal(context: &Context, file: &NodeFile) -> Result {
-    let data = match &file.config {
-        Some(_) => load_config(file)?.node.dir,
+    let configured = |config: FileConfig| (config.node.dir, Some(config.node.keys));
+    let (data, keys) = match &file.config {
+        Some(_) => configured(load_config(file)?),
         None => {
             // The environment may move the data directory, as it does for `node run`.
             let moved = std::env::var_os("QUORATE_NODE__DIR").is_some_and(|dir| !dir.is_empty());
             if moved && file.dir.join(CONFIG).exists() {
-                load_config(file)?.node.dir
+                configured(load_config(file)?)
             } else {
-                Place::find(&file.dir)?.data
+                let place = Place::find(&file.dir)?;
+                (place.data, place.config.map(|config| config.node.keys))
             }
         }
     };
@@ -152,6 +161,13 @@ fn seal(context: &Context, file: &NodeFile) -> Result {
     context
         .output
         .data(&document, || format!("sealed {}: {} never votes with it again", data.display(), word(&node)));
+    if !keys.unwrap_or_else(|| data.join("..")).join(signing::KEYS[0]).exists() {
+        context.output.note(format!(
+            "warning: no keys lie beside this directory, so it may be a copy. {} can vote until the original \
+             has its seal too: stop that node, and run this command there",
+            word(&node)
+        ));
+    }
     context
         .output
         .note("next: give a copy of this data directory, but no key, to whoever runs quorate reopen plan");
@@ -171,6 +187,7 @@ fn plan(context: &Context, sources: &[PathBuf], members: &[String], out: &Path, 
         members.iter().map(|text| members::from_file(text, &old, &choices)).collect::<Result<Vec<_>>>()?;
     let scratch = std::env::temp_dir();
     let ending = Ending::find(context, &old, &choices, (Stage::Sealed(None), &scratch))?;
+    stopped::check_stopped(context, &ending)?;
     let successor = ending.successor(members, LedgerTime(wall_ms()))?;
     let report = Report::new(context, &ending, &successor)?.accepted(context, options)?;
     successor.plan().write(out)?;
@@ -178,7 +195,7 @@ fn plan(context: &Context, sources: &[PathBuf], members: &[String], out: &Path, 
     document["schema"] = json!("quorate.reopen.plan.v1");
     document["file"] = json!(out.display().to_string());
     context.output.checks(&document, || report.text());
-    let loss = if report.may_lose() { " --accept-loss" } else { "" };
+    let loss = report.waivers();
     context.output.note(format!(
         "next: each new member signs, one after the other: quorate reopen sign {} SOURCE... --dir DIR{}{loss}\n\
          next: the owner of each surviving node runs that command too, with the original among the sources; \
@@ -214,6 +231,7 @@ fn sign(
     let stage = Stage::Sealed(Some(plan.opening.ledger));
     let scratch = std::env::temp_dir();
     let ending = Ending::find(context, &old, &choices, (stage, &scratch))?;
+    stopped::check_stopped(context, &ending)?;
     let successor = ending.confirm(&plan)?;
     let report = Report::new(context, &ending, &successor)?.accepted(context, options)?;
     let mut signers = successor.signers(&plan)?;
@@ -292,7 +310,13 @@ pub(super) const DOCUMENTS: &[Document] = &[
     (
         "reopen.all",
         REOPENED,
-        &[("out", "string"), ("genesis", "string"), ("sealed", "strings"), ("next", "strings")],
+        &[
+            ("out", "string"),
+            ("genesis", "string"),
+            ("sealed", "strings"),
+            ("existed", "boolean"),
+            ("next", "strings"),
+        ],
     ),
     ("reopen.plan", REOPENED, &[("file", "string")]),
     (

@@ -8,9 +8,13 @@ use crate::escape::shell_word;
 const PAGE: &str = "docs/operate/disaster.md";
 
 impl Snapshot<'_> {
-    /// How many members every quorum shares one with.
-    fn blocking(&self) -> usize {
-        (self.names.len() + 1).saturating_sub(self.quorum)
+    /// Whether every quorum has one of `members`. A pair's only quorum is its primary.
+    fn are_blocking(&self, members: &[usize]) -> bool {
+        if self.pair.is_some() {
+            members.contains(&0)
+        } else {
+            members.len() + self.quorum > self.names.len()
+        }
     }
 
     /// The members that are learners because their data directories lack votes.
@@ -44,7 +48,7 @@ impl Snapshot<'_> {
         if sources.is_empty() {
             sources.push("BACKUP --genesis genesis.toml".to_owned());
         }
-        let is_lossy = survivors.len() < self.blocking() || self.two_results.is_some();
+        let is_lossy = !self.are_blocking(&survivors) || self.two_results.is_some();
         format!(
             "quorate reopen all {} --out new{}",
             sources.join(" "),
@@ -64,9 +68,7 @@ impl Snapshot<'_> {
     /// Returns a finding if so many members are sealed that the others are no quorum.
     pub(super) fn of_sealed(&self) -> Option<Finding> {
         let sealed = self.sealed();
-        let has_ended =
-            if self.pair.is_some() { sealed.contains(&0) } else { sealed.len() >= self.blocking() };
-        has_ended.then(|| Finding {
+        self.are_blocking(&sealed).then(|| Finding {
             replica: None,
             phase: "sealed".to_owned(),
             cause: format!(

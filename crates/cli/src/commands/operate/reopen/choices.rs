@@ -14,6 +14,9 @@ pub(crate) struct Options {
     /// Go on although acknowledged transactions may be lost
     #[arg(long)]
     pub(super) accept_loss: bool,
+    /// Go on although another ledger was opened from a source before. Its writes are left behind
+    #[arg(long)]
+    pub(super) again: bool,
     /// Use the parts of damaged sources that verify. Such a source cannot show that nothing is lost
     #[arg(long)]
     pub(super) accept_damage: bool,

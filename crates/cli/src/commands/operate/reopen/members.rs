@@ -58,3 +58,17 @@ pub(super) fn last(ending: &Ending<'_>) -> Vec<GenesisMember> {
     };
     seats.into_iter().map(member).collect()
 }
+
+/// The members of the new ledger if the user names none. A pair commits only through its first member,
+/// so that is the second one if only its store has survived.
+pub(super) fn by_default(ending: &Ending<'_>) -> Vec<GenesisMember> {
+    let mut members = last(ending);
+    let has_survived = |member: &GenesisMember| {
+        ending.sources.iter().filter_map(|source| source.store()).any(|store| store.node == member.name)
+    };
+    let is_pair = ending.choices.standby || ending.old.trust.genesis().standby();
+    if is_pair && matches!(&members[..], [first, second] if !has_survived(first) && has_survived(second)) {
+        members.reverse();
+    }
+    members
+}

@@ -4,7 +4,7 @@ use super::choices::Options;
 use super::derive::{Ending, Successor, progress_text};
 use super::plan_file::Point;
 use super::steps::step;
-use crate::commands::operate::genesis::all_warnings;
+use crate::commands::operate::genesis::{all_warnings, pair_line};
 use crate::context::Context;
 use crate::escape::{cell, shown};
 use crate::failure::{Failure, Result};
@@ -63,6 +63,19 @@ impl<'a> Report<'a> {
         !self.is_clone() && !self.ending.end.losses.is_empty()
     }
 
+    /// The reasons why writes may be lost, in two lists: the earlier successors, and all others.
+    fn reasons(&self) -> (Vec<&Loss>, Vec<&Loss>) {
+        let losses = self.ending.end.losses.iter().filter(|_| self.may_lose());
+        losses.partition(|loss| matches!(loss, Loss::Succeeded { .. }))
+    }
+
+    /// The options without which this reopening is refused for its losses, each with a space before it.
+    pub(super) fn waivers(&self) -> String {
+        let (successors, others) = self.reasons();
+        let needed = [(others, " --accept-loss"), (successors, " --again")];
+        needed.into_iter().filter(|(reasons, _)| !reasons.is_empty()).map(|(_, option)| option).collect()
+    }
+
     fn losses(&self) -> Vec<String> {
         self.ending
             .end
@@ -85,13 +98,19 @@ impl<'a> Report<'a> {
 
     /// Shows the report and fails, if there is damage or a loss that the user has not accepted.
     pub(super) fn accepted(self, context: &Context, options: &Options) -> Result<Self> {
+        let (successors, others) = self.reasons();
         let failure = if !self.flaws().is_empty() && !options.accept_damage {
             Failure::new(ErrorCode::LedgerInvalid)
                 .what("a source is damaged")
                 .why(self.flaws().join("; "))
                 .fix("use another copy of it, or leave it out")
                 .fix("or use those parts of it that verify: --accept-damage")
-        } else if self.may_lose() && !options.accept_loss {
+        } else if !successors.is_empty() && !options.again {
+            let why: Vec<String> = successors.iter().map(|loss| cell(&loss.to_string())).collect();
+            Failure::input("another ledger continues this one already", why.join("; "))
+                .fix("use that ledger; if it has stopped, reopen it from its own directories")
+                .fix("to abandon it and its writes, switch its nodes off, and add: --again")
+        } else if !others.is_empty() && !options.accept_loss {
             let has = |wanted: Doubt| {
                 self.ending.end.losses.iter().any(|loss| {
                     matches!(loss, Loss::TooFewStores { missing, .. } if missing.iter().any(|(_, doubt)| *doubt == wanted))
@@ -143,9 +162,7 @@ impl<'a> Report<'a> {
         if self.may_lose() {
             found.extend(AFTER_LOSS.map(str::to_owned));
         }
-        if self.ending.end.losses.iter().any(|loss| matches!(loss, Loss::Succeeded { .. }))
-            && !self.is_clone()
-        {
+        if !self.reasons().0.is_empty() {
             found.push("if that earlier ledger was itself reopened, pass the last height of its successor: --above HEIGHT".to_owned());
         }
         if self.is_clone() {
@@ -219,6 +236,7 @@ impl<'a> Report<'a> {
             format!("opening  block {}  {}", opening.height, time(opening.time.0)),
             format!("quorum   {}", self.successor.trust.members().quorums().explain()),
         ]);
+        lines.extend(pair_line(genesis));
         // The ledger id covers no address, so each signer must see them all.
         lines.extend(genesis.members.iter().map(|member| {
             let is_usual = member.api.split_once("://").is_some_and(|(_, address)| address == member.peer);

@@ -12,16 +12,13 @@ use super::plan_file::Plan;
 use super::report::Report;
 use super::settings::{Settings, missing_certificate};
 use super::signing::{self, GENESIS, KEYS, NewNode, RECORD};
+use super::stopped::check_stopped;
 use crate::clock::wall_ms;
 use crate::commands::operate::key::MemberFile;
 use crate::context::Context;
-use crate::diagnosis::quorum::Voters;
-use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
-use crate::names::{word, words};
-use crate::options::KeyUse;
+use crate::names::word;
 use crate::output::to_stderr;
-use crate::runtime::online;
 use quorate_crypto::{Ed25519Signer, KeyError, Signer};
 use quorate_node::{FileConfig, NodeError};
 use quorate_proof::genesis_file;
@@ -129,7 +126,8 @@ impl Whole<'_> {
         signing::name_successor(context, old, &plan);
         nodes.iter().try_for_each(|node| node.finish(&successor, &signers))?;
         let genesis = self.out.join(GENESIS);
-        if !genesis.exists() {
+        let existed = genesis.exists();
+        if !existed {
             files::write(&genesis, &genesis_file::print(successor.trust.genesis()))?;
         }
         let sealed: Vec<String> = stores(&ending).iter().map(|data| data.display().to_string()).collect();
@@ -137,6 +135,7 @@ impl Whole<'_> {
         if !self.is_testnet {
             document["out"] = json!(self.out.display().to_string());
             document["genesis"] = json!(genesis.display().to_string());
+            document["existed"] = json!(existed);
             document["next"] = json!(self.next_steps(&nodes, !sealed.is_empty()));
         }
         document["sealed"] = json!(sealed);
@@ -171,10 +170,10 @@ impl Whole<'_> {
         }
         let ending = Ending::find(context, old, choices, (Stage::Preview, &scratch))?;
         let last = members::last(&ending);
-        if choices.clone.is_none() && !self.is_testnet {
-            check_stopped(context, old, &last)?;
+        if !self.is_testnet {
+            check_stopped(context, &ending)?;
         }
-        let mut members = if asked.is_empty() { last.clone() } else { asked };
+        let mut members = if asked.is_empty() { members::by_default(&ending) } else { asked };
         let mut keys = Vec::new();
         for member in &mut members {
             let dir = self.directory_of(member)?;
@@ -295,64 +294,4 @@ fn ask(context: &Context, report: &Report<'_>, stores: &[PathBuf]) -> Result {
     }
     Err(Failure::input("nothing was sealed or created", "the answer was not yes")
         .fix("repeat the command and type yes; in a script, add --yes"))
-}
-
-/// Fails if a quorum of the old members still votes. Two ledgers would then grant the same locks.
-fn check_stopped(context: &Context, old: &Old, last: &[GenesisMember]) -> Result {
-    let mut context = context.clone();
-    let global = &mut context.global;
-    (global.genesis, global.key_use) = (Some(old.genesis_file.display().to_string()), KeyUse::Nothing);
-    let mut configs = old.places.iter().filter_map(|place| place.config.as_ref());
-    if let Some(config) =
-        configs.find(|config| config.peer.gateways_trust.as_ref().is_some_and(|file| file.exists()))
-    {
-        global.use_node_tls(config);
-    }
-    if !global.has_endpoint_option {
-        global.endpoint =
-            last.iter().map(|member| member.api.clone()).filter(|api| !api.is_empty()).collect();
-    }
-    let unseen = |why: &str| {
-        context.output.note(format!(
-            "warning: cannot tell whether old members still vote ({why}); make sure that they are stopped"
-        ));
-    };
-    online(async {
-        let survey = match Survey::take(&context).await {
-            Ok(survey) => survey,
-            Err(failure) => {
-                if !failure.is_silence() && failure.code != ErrorCode::WrongLedger {
-                    unseen(&failure.sentence());
-                }
-                return Ok(());
-            }
-        };
-        let trust = survey.client.trust();
-        let is_alive = match trust.members().is_pair() {
-            true => survey.statuses().any(|status| {
-                status.state == "normal"
-                    || status.pair.as_ref().is_some_and(|pair| pair.state == "following" && !status.sealed)
-            }),
-            false => {
-                Voters::connected(survey.statuses(), &survey.down()).present()
-                    >= trust.members().quorums().strong()
-            }
-        };
-        if !is_alive {
-            survey.reports.iter().filter(|report| report.is_refused()).for_each(|report| {
-                unseen(&format!("{} turns this command away", report.subject()));
-            });
-            return Ok(());
-        }
-        Err(Failure::new(ErrorCode::StoreLocked)
-            .what("a quorum of the old members still votes")
-            .why(format!(
-                "a second ledger would grant the same locks; these nodes answer: {}",
-                words(survey.statuses().map(|status| status.node.as_str()))
-            ))
-            .fix(
-                "to replace a lost disk, use quorate node recover; for a copy to test with, add --clone NAME",
-            )
-            .fix("to reopen all the same, stop the nodes first"))
-    })
 }
