@@ -143,6 +143,6 @@ fn a_slow_reopening_says_what_it_does() {
     let mut place = Place::waiting(187);
     place.succeed(&[&words("testnet new net --base-port 0 --address 127.77.187.1"), &ALONE[..]].concat());
     DiskShim::preload_slow(&mut place, 500);
-    let (exit, text) = printed(&Net { place: &place }, "reopen all node0 --out new --yes");
+    let (exit, text) = printed(&Net { place: &place }, "reopen all node0 --out new --yes --accept-loss");
     assert!(exit == Some(0) && text.contains("\n  writing the directory of node0"), "{text}");
 }

@@ -144,7 +144,7 @@ fn organisations_sign_only_what_their_sources_prove() {
     let unsealed = image();
     refused(&net, &format!("{plan} {SOURCES}"), "Q0106", "node0's store is not sealed");
     check(&place, &json(&net, "reopen seal --dir node0"));
-    unsealed.assert_changed(&image(), "node0/data/LOCK node0/data/META.toml node0/data/SEALED");
+    unsealed.assert_changed(&image(), "node0/data/META.toml node0/data/SEALED");
     json(&net, "reopen seal --dir node1/data");
     let sealed = image();
     for original in ["node1", "node1/data"] {

@@ -29,6 +29,14 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result {
     at(from, std::fs::rename(from, to).and_then(|()| sync_parent(to)).and_then(|()| sync_parent(from)))
 }
 
+/// Removes those of the files `names` that exist in `folder`.
+pub(super) fn remove<'a>(folder: &Path, names: impl IntoIterator<Item = &'a str>) -> Result {
+    let paths = names.into_iter().map(|name| folder.join(name));
+    paths
+        .filter(|path| path.symlink_metadata().is_ok())
+        .try_for_each(|path| at(&path, std::fs::remove_file(&path)))
+}
+
 /// Lets `fill` create a draft beside `path`, which then takes the place of `path`.
 pub(super) fn through_draft(path: &Path, fill: impl FnOnce(&Path) -> Result) -> Result {
     let mut draft = path.as_os_str().to_owned();
@@ -57,4 +65,16 @@ pub(super) fn resolved(path: &Path) -> PathBuf {
         Some(real.components().chain(rest.components()).collect())
     };
     path.ancestors().find_map(below).unwrap_or_else(|| path.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_the_named_files_are_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let [ours, theirs] = ["vote.pem", "tls-key.pem"].map(|name| folder.path().join(name));
+        [&ours, &theirs].into_iter().for_each(|path| std::fs::write(path, "key").unwrap());
+        super::remove(folder.path(), ["vote.pem", "transport.pem"]).unwrap();
+        assert!(!ours.exists() && theirs.exists());
+    }
 }

@@ -159,6 +159,8 @@ impl<'a> Report<'a> {
 
     fn warnings(&self) -> Vec<String> {
         let mut found = self.flaws();
+        let cautions = self.ending.end.cautions.iter().filter(|_| !self.is_clone());
+        found.extend(cautions.chain(&self.topics.damage).map(|text| cell(text)));
         if self.may_lose() {
             found.extend(AFTER_LOSS.map(str::to_owned));
         }

@@ -189,6 +189,7 @@ impl Whole<'_> {
         report.show(context);
         self.warn(context, old, choices);
         let stores = stores(&ending);
+        stores.iter().try_for_each(|data| check_sealable(data))?;
         if choices.clone.is_none() && !self.yes {
             ask(context, &report, &stores)?;
         }
@@ -201,9 +202,7 @@ impl Whole<'_> {
         for (member, keys) in successor.trust.genesis().members.iter().zip(&keys) {
             let dir = self.directory_of(member)?;
             // An interrupted run may have left files, but has signed nothing with them.
-            if dir.exists() {
-                at(&dir, std::fs::remove_dir_all(&dir))?;
-            }
+            files::remove(&dir, KEYS.into_iter().chain([CONFIG]))?;
             files::make_folder(&dir)?;
             for (name, key) in KEYS.iter().zip(keys) {
                 key.write_file(&dir.join(name), words)?;
@@ -271,6 +270,16 @@ fn stores(ending: &Ending<'_>) -> Vec<PathBuf> {
     let stores =
         ending.sources.iter().filter(|source| ending.choices.clone.is_none() && source.store().is_some());
     stores.map(|source| source.path().to_owned()).collect()
+}
+
+/// Sealing is final, so it must not begin unless it can seal every store.
+fn check_sealable(data: &Path) -> Result {
+    quorate_storage::reopen::check_sealable(data).map_err(|error| {
+        Failure::new(error.code())
+            .what(format!("{} cannot be sealed, so nothing was sealed", typed(data)))
+            .why(error.to_string())
+            .fix("use a writable, undamaged copy of it, or leave it out")
+    })
 }
 
 /// Fails unless the user answers yes.
