@@ -38,10 +38,12 @@ fn some_seeds_pass_and_reach_every_kind_of_event() {
     assert_eq!(must_pass(0).trace, reports[0].trace, "a seed runs the same way each time");
 }
 
-/// The run waited for a change of members whose operator had been removed.
 #[test]
 fn seeds_with_past_defects_pass() {
+    // The run waited for a change of members whose operator had been removed.
     must_pass(101_544);
+    // A check expected a removed member to start again.
+    must_pass(102_673);
 }
 
 #[test]

@@ -185,6 +185,8 @@ impl Cluster {
                 message,
                 process.as_ref().map(|process| &process.host),
             ),
+            // A removed member still sends the last messages of its epoch, but never starts again (G4).
+            Err(_) if node.is_outside && self.genesis.standby() => Ok(()),
             Err(refused) => durability::not_restarted(from, refused),
         };
         self.checkers.note(result);
