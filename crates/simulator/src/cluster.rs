@@ -407,7 +407,10 @@ impl Cluster {
         }
         let mut log = WatchedLog { log: &mut process.log, expected_log: &mut node.expected_log };
         let released = release(&mut log, outboxes);
-        for new_view in node.expected_log.take_new_views() {
+        // A NEW-VIEW binds nobody until it is durable. Of three members, two can still commit in the
+        // old view after its new primary has crashed before the sync.
+        let is_durable = released.is_ok() && !matches!(planned, Some((CrashPoint::BeforeSync, _)));
+        for new_view in node.expected_log.take_new_views().into_iter().filter(|_| is_durable) {
             self.checkers.accepted(member, &new_view);
         }
         let Ok(Released { effects, reserved }) = released else {

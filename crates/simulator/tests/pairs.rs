@@ -44,6 +44,8 @@ fn seeds_with_past_defects_pass() {
     must_pass(101_544);
     // A check expected a removed member to start again.
     must_pass(102_673);
+    // A check counted a NEW-VIEW that was neither synced nor sent.
+    must_pass(103_699);
 }
 
 #[test]
