@@ -18,9 +18,9 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
     if let Some(dir) = context.whole_network()
         && diagnosis.document.to_string().contains("quorate reopen all")
     {
-        context
-            .output
-            .note(format!("to reopen this testnet in place: quorate testnet reopen {}", dir.display()));
+        let is_here = std::env::current_dir().is_ok_and(|here| here == dir);
+        let dir = if is_here { ".".to_owned() } else { super::reopen::files::typed(&dir) };
+        context.output.note(format!("to reopen this testnet in place: quorate testnet reopen {dir}"));
     }
     Ok(diagnosis.exit)
 }
