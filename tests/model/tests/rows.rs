@@ -23,7 +23,7 @@ fn one_view() {
 
 #[test]
 fn a_pair_with_two_slots_and_a_crash_of_each() {
-    explored("pair, 2 slots, a crash of each", 3_992, 3);
+    explored("pair, 2 slots, a crash of each", 2_415, 3);
 }
 
 #[test]

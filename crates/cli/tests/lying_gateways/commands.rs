@@ -395,6 +395,11 @@ fn members(net: &Net) {
     let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
     assert!(refused.contains("cannot tolerate"), "{refused}");
     net.tested.borrow_mut().push(line);
+    // The proven members decide whether there is a standby to promote.
+    let line = format!("member promote --dir net/node1 {FIRST}");
+    let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
+    assert!(refused.contains("are no pair"), "{refused}");
+    net.tested.borrow_mut().push(line);
     net.agree(&format!("member address node1 --api http://{}", net.honest[1]));
 
     net.local("key new --role replica --name eve --out eve");
