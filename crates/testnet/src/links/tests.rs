@@ -73,7 +73,8 @@ async fn each_direction_of_a_link_has_its_own_rule() {
     assert_eq!(name, "QUORATE_PEER__ADDRESSES");
     let through = links.addresses[&(0, 1)];
     assert_eq!(value, format!("{{ node1 = \"{through}\" }}"));
-    assert_eq!(links.environment(1).1, "{  }");
+    // Either of two members may become the one that dials.
+    assert_eq!(links.environment(1).1, format!("{{ node0 = \"{}\" }}", links.addresses[&(1, 0)]));
 
     let mut buffer = [0; 16];
     dialler.send_to(b"there", through).await.unwrap();
