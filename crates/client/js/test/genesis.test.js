@@ -118,7 +118,9 @@ test("what the program refuses is refused, with the cause", async () => {
 
 test("the genesis and the keys of every stored ledger of a release are read", async () => {
   const ledgers = fileURLToPath(new URL("tests/ledgers/", REPOSITORY));
-  const archives = readdirSync(ledgers, { recursive: true }).filter((name) => name.endsWith(".tar.gz"));
+  // The sample of a reopening has only data directories.
+  const isTestnet = (name) => name.endsWith(".tar.gz") && basename(name) !== "reopened.tar.gz";
+  const archives = readdirSync(ledgers, { recursive: true }).filter(isTestnet);
   assert.ok(archives.length >= 5);
   for (const archive of archives) {
     const names = ["genesis.toml", "keys/client.pem"].map((name) => `${basename(archive, ".tar.gz")}/${name}`);

@@ -55,7 +55,7 @@ export async function read(ledger: Ledger, signal: AbortSignal): Promise<Change[
     past.height satisfies number;
     ledger.history("key", { before: past });
   }
-  history.ended satisfies "complete" | "downTo" | "maxBlocks" | "pruned" | null;
+  history.ended satisfies "complete" | "downTo" | "maxBlocks" | "pruned" | "reopened" | null;
   for await (const entry of ledger.topicHistory("topic")) entry.place satisfies bigint;
   for await (const change of ledger.watch("seat/", { from: 1, signal })) {
     // @ts-expect-error An expiry has no transaction.
