@@ -46,6 +46,7 @@ fn seeds_with_past_defects_pass() {
     must_pass(102_673);
     // A check counted a NEW-VIEW that was neither synced nor sent.
     must_pass(103_699);
+    must_pass(103_835);
 }
 
 #[test]

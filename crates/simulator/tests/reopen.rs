@@ -22,3 +22,9 @@ fn some_seeds_pass_and_reach_the_common_events() {
     }
     assert_eq!(must_pass(0), reports[0], "a seed must run the same way twice");
 }
+
+#[test]
+fn seeds_with_past_defects_pass() {
+    // A check expected a replica to remember its CHECKPOINT for its local checkpoint.
+    must_pass(107_563);
+}

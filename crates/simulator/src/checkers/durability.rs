@@ -176,6 +176,12 @@ pub(crate) fn refuses_to_contradict(
     restarted: Option<&Host<TestSigner>>,
 ) -> Result<(), Violation> {
     let (Some(signed), Some(host)) = (own_statement(from, message), restarted) else { return Ok(()) };
+    // A replica forgets its CHECKPOINTs up to its local checkpoint (K3), and signs none at or below
+    // its stable one.
+    if matches!(signed.statement, Statement::Checkpoint { seq, .. } if seq <= host.status().local_checkpoint)
+    {
+        return Ok(());
+    }
     match contradiction(&signed.statement) {
         Some(other) if host.status().epoch <= signed.epoch && host.violation(&other).is_none() => {
             let what =
