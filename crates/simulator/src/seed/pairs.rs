@@ -1,7 +1,7 @@
 //! Runs a seed of `quorate-sim --pairs`: a pair, or an ordinary cluster of one to three members.
 //!
 //! An ordinary small cluster runs like any other seed. A ledger with `standby` has three machines,
-//! whose seats the [`operator`] keeps changing while the faults last. The [`healing`] phase then
+//! whose seats the operator keeps changing while the faults last. The healing phase then
 //! first leaves the primary alone, and brings the others back afterwards.
 
 mod healing;
