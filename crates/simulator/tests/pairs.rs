@@ -47,6 +47,8 @@ fn seeds_with_past_defects_pass() {
     // A check counted a NEW-VIEW that was neither synced nor sent.
     must_pass(103_699);
     must_pass(103_835);
+    // Only a learner still had the block with an outcome.
+    must_pass(105_548);
 }
 
 #[test]

@@ -25,6 +25,6 @@ fn some_seeds_pass_and_reach_the_common_events() {
 
 #[test]
 fn seeds_with_past_defects_pass() {
-    // A check expected a replica to remember its CHECKPOINT for its local checkpoint.
+    // A check expected a replica to remember its CHECKPOINT for its stable checkpoint.
     must_pass(107_563);
 }

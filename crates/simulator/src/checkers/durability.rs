@@ -176,9 +176,8 @@ pub(crate) fn refuses_to_contradict(
     restarted: Option<&Host<TestSigner>>,
 ) -> Result<(), Violation> {
     let (Some(signed), Some(host)) = (own_statement(from, message), restarted) else { return Ok(()) };
-    // A replica forgets its CHECKPOINTs up to its local checkpoint (K3), and signs none at or below
-    // its stable one.
-    if matches!(signed.statement, Statement::Checkpoint { seq, .. } if seq <= host.status().local_checkpoint)
+    // A replica may forget old CHECKPOINTs (K3), because it signs none up to its stable checkpoint.
+    if matches!(signed.statement, Statement::Checkpoint { seq, .. } if seq <= host.status().stable_checkpoint)
     {
         return Ok(());
     }
