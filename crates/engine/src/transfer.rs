@@ -89,6 +89,12 @@ impl Transfer {
     ) -> Vec<(ReplicaId, Message)> {
         (self.peers, self.weak) = (peers.len(), weak);
         self.expire(now);
+        let are_most_silent = 2 * self.silent.len() > peers.len();
+        // A pair has no other peer to turn to, so ask the silent one again at once. It answers the
+        // request for a later state only if it has one; waiting for that would triple the delay.
+        if peers.len() == 1 {
+            self.silent.clear();
+        }
         let above = self.target.as_ref().map_or(committed, |target| target.assembly.height());
         let mut asking = Vec::new();
         if self.target.is_some() {
@@ -97,7 +103,7 @@ impl Transfer {
         // Ask for a new list of parts if no request for leaves is outstanding, or if most peers
         // have stopped answering. A single silent peer must not trigger this request. Otherwise a
         // faulty peer could restart the transfer again and again by staying silent.
-        if (self.leaves_asked.is_empty() || 2 * self.silent.len() > peers.len())
+        if (self.leaves_asked.is_empty() || are_most_silent)
             && self.parts_asked.is_none()
             && let Some(peer) = self.next_peer(peers, &BTreeSet::new())
         {

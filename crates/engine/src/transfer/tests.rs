@@ -370,3 +370,15 @@ fn a_repeated_slice_is_no_lie_and_a_reconnected_peer_must_offer_slices_again() {
     assert!(!asks_for_slice(&ask(&mut transfer)));
     assert_eq!(take(&mut transfer, id(1), slice), Taken::Unasked);
 }
+
+#[test]
+fn t2_an_only_peer_is_asked_again_after_one_timeout() {
+    let (source, peers) = (Source::of(9, 0), [id(1)]);
+    let mut transfer = Transfer::default();
+    let (_, request) = transfer.ask(at(0), EXECUTED, (&peers, 1)).remove(0);
+    take(&mut transfer, id(1), source.answer(&request).unwrap());
+    let lost = transfer.ask(at(0), EXECUTED, (&peers, 1));
+    assert!(!lost.is_empty());
+    let later_state = (id(1), fetch(Fetch::StateParts { above: Seq::new(9) }));
+    assert_eq!(transfer.ask(at(1_000), EXECUTED, (&peers, 1)), [lost, vec![later_state]].concat());
+}
