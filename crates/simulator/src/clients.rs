@@ -241,9 +241,8 @@ impl Clients {
                     StoredOutcome::Proven => true,
                     StoredOutcome::Pending => false,
                     // This gateway has pruned the block with the outcome, but another gateway may
-                    // still have it. The client gives up only once all honest members have pruned
-                    // the block.
-                    StoredOutcome::Pruned => cluster.is_outcome_pruned(&waiting.transaction),
+                    // still have it.
+                    StoredOutcome::Pruned => cluster.is_search_over(&waiting.transaction),
                 };
                 if done {
                     self.waiting.remove(&key);

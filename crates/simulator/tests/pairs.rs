@@ -49,6 +49,11 @@ fn seeds_with_past_defects_pass() {
     must_pass(103_835);
     // Only a learner still had the block with an outcome.
     must_pass(105_548);
+    must_pass(107_605);
+    // After each lost request, a standby's state transfer waited for three timeouts.
+    must_pass(108_303);
+    // A client waited for an outcome whose block the standby was going to skip.
+    must_pass(109_635);
 }
 
 #[test]

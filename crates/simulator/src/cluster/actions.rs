@@ -4,7 +4,7 @@ use super::{Cluster, CrashKind, ScheduledEvent, StoryEvent};
 use quorate_crypto::HashedBatch;
 use quorate_engine::{Action, Event};
 use quorate_ledger::StateProof;
-use quorate_pbft::{Effect, Report};
+use quorate_pbft::{Effect, Phase, Report};
 use quorate_storage::SupplyError;
 use quorate_storage::state::{is_damage, mark_damaged};
 use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
@@ -294,13 +294,23 @@ impl Cluster {
         if process.blocks.first() > Seq::new(1) { StoredOutcome::Pruned } else { StoredOutcome::Pending }
     }
 
-    /// Whether every running honest member has pruned the block that holds the outcome of the
-    /// transaction `asked`.
-    pub fn is_outcome_pruned(&self, asked: &SignedTransaction) -> bool {
+    /// Whether a client whose gateway has pruned the outcome of `asked` can stop sending it. That
+    /// is so if a learner, which takes no transactions, shows the outcome, or if no running honest
+    /// member holds its block or will ever execute it.
+    pub fn is_search_over(&self, asked: &SignedTransaction) -> bool {
         let honest = |member: &ReplicaId| self.is_up(*member) && !self.checkers.faulty.contains(member);
-        ReplicaId::all(self.machines())
-            .filter(honest)
-            .all(|member| self.stored_outcome(member, asked) == StoredOutcome::Pruned)
+        let mut is_gone = true;
+        for member in ReplicaId::all(self.machines()).filter(honest) {
+            let Some(status) = self.status(member) else { continue };
+            match self.stored_outcome(member, asked) {
+                StoredOutcome::Proven if status.phase == Phase::Learner => return true,
+                StoredOutcome::Proven => is_gone = false,
+                // A state transfer skips the block.
+                StoredOutcome::Pending => is_gone &= status.needs_state,
+                StoredOutcome::Pruned => {}
+            }
+        }
+        is_gone
     }
 }
 

@@ -327,7 +327,7 @@ impl World {
                 Answer::Refused(_) => match self.cluster.stored_outcome(gateway, &transaction) {
                     StoredOutcome::Proven => true,
                     StoredOutcome::Pending => false,
-                    StoredOutcome::Pruned => self.cluster.is_outcome_pruned(&transaction),
+                    StoredOutcome::Pruned => self.cluster.is_search_over(&transaction),
                 },
             };
             if done {

@@ -107,16 +107,7 @@ impl PairRun<'_> {
 
     /// Once all members run, the ledger commits, and they come to rest in its latest epoch.
     fn together(&mut self, watch: Watcher<'_>) -> Outcome {
-        if let Err(failure) = self.write("L1 progress", watch, |_| false) {
-            // An outcome may survive only on a learner, which takes no transactions. The simulated
-            // clients then get it once that store is admitted, below.
-            let cluster = &self.run.cluster;
-            let has_learner =
-                seated(&cluster.latest_members().0).iter().any(|member| !cluster.is_admitted(member));
-            if failure.violation.property != "L1 progress" || !has_learner {
-                return Err(failure);
-            }
-        }
+        self.write("L1 progress", watch, |_| false)?;
         self.run.clients.stopped = true;
         self.until(("L2 catching up", "the members have not come to rest"), watch, |pair| {
             let cluster = &pair.run.cluster;
