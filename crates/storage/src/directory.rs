@@ -101,7 +101,10 @@ fn sync_folder(path: &Path) -> io::Result<()> {
 
 /// Syncs the folder that contains `path`, if it can be synced. That folder may belong to another
 /// user, or to a read-only file system. This program has then not created `path` in it.
-fn sync_parent(path: &Path) -> io::Result<()> {
+///
+/// # Errors
+/// If the disk fails.
+pub fn sync_parent(path: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
     match sync_folder(parent_of(path)) {
         Err(error) if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => Ok(()),

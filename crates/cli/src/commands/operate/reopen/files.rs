@@ -2,6 +2,7 @@
 
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
+use quorate_storage::directory::sync_parent;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
@@ -14,11 +15,6 @@ pub(crate) fn typed(path: &Path) -> String {
 
 pub(crate) fn at<T>(path: &Path, result: io::Result<T>) -> Result<T> {
     result.map_err(|error| Failure::io(path, &error))
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }
 
 pub(crate) fn make_folder(path: &Path) -> Result {
