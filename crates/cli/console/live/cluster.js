@@ -127,8 +127,7 @@ export class Cluster {
       this.#cursor = cursor;
       for (const answer of gateways) (this.reports[answer.index] ??= new Report(answer)).update(answer, this.now);
       // Replicas that answer while no supervisor runs were started by hand, and have no controls.
-      const hasSupervisor = testnet?.replicas.some(({ ended }) => ended !== "the testnet is not up");
-      if (!hasSupervisor && this.reports.some((report) => report.answers)) this.testnet = null;
+      if (!testnet?.supervised && this.reports.some((report) => report.answers)) this.testnet = null;
       this.replicas = this.#seat(names);
       for (const replica of this.replicas) replica.timeline.record(replica, this.now);
     } catch (error) {

@@ -6,7 +6,7 @@
 /** @typedef {{ commits: "flow" | "idle" | "blocked" | "unknown", present: number, findings: Finding[], not_seen: string[] }} Why */
 /** @typedef {{ silent_ms: number | null, error: string | null, age_ms: number, waits: string | null, activity: string | null }} Answer */
 /** @typedef {{ index: number, name: string, state: string, since_ms: number, ended: string, cut_off: boolean }} Process */
-/** @typedef {{ links: boolean, replicas: Process[] }} Testnet */
+/** @typedef {{ supervised: boolean, links: boolean, replicas: Process[] }} Testnet */
 /** @typedef {{ cursor: number | string, why: Why | null, gateways: (Gateway & Answer)[], testnet: Testnet | null }} ClusterAnswer */
 
 const SECRET = "x-quorate-secret";

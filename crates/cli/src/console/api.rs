@@ -110,5 +110,5 @@ fn replicas(cluster: &Cluster, controls: &Controls) -> Value {
             "cut_off": seen.cut_off.contains(&index),
         })
     });
-    json!({ "links": seen.has_links, "replicas": replicas.collect::<Vec<_>>() })
+    json!({ "supervised": seen.is_supervised, "links": seen.has_links, "replicas": replicas.collect::<Vec<_>>() })
 }

@@ -45,6 +45,7 @@ pub(super) struct Control {
 pub(super) struct Seen {
     pub(super) at: Instant,
     pub(super) nodes: Vec<NodeState>,
+    pub(super) is_supervised: bool,
     pub(super) has_links: bool,
     pub(super) cut_off: BTreeSet<usize>,
     pub(super) stopped: Stopped,
@@ -67,7 +68,8 @@ impl Controls {
         let is_meant = context.global.genesis.is_some()
             || named.iter().all(|named| own.iter().any(|own| is_same_address(own, named)));
         let (nodes, cut_off, stopped) = Default::default();
-        let seen = watch::Sender::new(Seen { at: Instant::now(), nodes, has_links: false, cut_off, stopped });
+        let (at, is_supervised, has_links) = (Instant::now(), false, false);
+        let seen = watch::Sender::new(Seen { at, nodes, is_supervised, has_links, cut_off, stopped });
         is_meant.then(|| Arc::new(Self { dir, testnet, seen, turn: Arc::default() }))
     }
 
@@ -189,6 +191,7 @@ impl Controls {
         self.seen.send_replace(Seen {
             at: Instant::now(),
             nodes: nodes.clone(),
+            is_supervised: true,
             has_links: !links.is_empty(),
             cut_off: cut_off(links, &before.cut_off),
             stopped: if is_same { before.stopped } else { stopped_among(&self.dir, nodes) },
@@ -207,7 +210,8 @@ impl Controls {
         };
         let nodes = self.testnet.node.iter().map(|place| down(&place.name)).collect();
         let (cut_off, stopped) = Default::default();
-        self.seen.send_replace(Seen { at: Instant::now(), nodes, has_links: false, cut_off, stopped });
+        let (at, is_supervised, has_links) = (Instant::now(), false, false);
+        self.seen.send_replace(Seen { at, nodes, is_supervised, has_links, cut_off, stopped });
     }
 }
 
