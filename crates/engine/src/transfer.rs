@@ -70,6 +70,8 @@ pub(crate) struct Transfer {
     /// out, and down by one when an answer arrives. The timeout doubles `overdue / peers` times, up
     /// to its maximum.
     overdue: usize,
+    /// The most peers that were connected at once. With the present number instead, the timeout would
+    /// leap whenever a peer left.
     peers: usize,
     /// f + 1, the smallest number of members that is sure to include a correct one.
     weak: usize,
@@ -87,11 +89,11 @@ impl Transfer {
         committed: Seq,
         (peers, weak): (&[ReplicaId], usize),
     ) -> Vec<(ReplicaId, Message)> {
-        (self.peers, self.weak) = (peers.len(), weak);
+        (self.peers, self.weak) = (self.peers.max(peers.len()), weak);
         self.expire(now);
         let are_most_silent = 2 * self.silent.len() > peers.len();
-        // A pair has no other peer to turn to, so ask the silent one again at once. It answers the
-        // request for a later state only if it has one; waiting for that would triple the delay.
+        // With no other peer to turn to, ask the silent one again at once. It answers the request
+        // for a later state only if it has one; waiting for that would triple the delay.
         if peers.len() == 1 {
             self.silent.clear();
         }

@@ -54,6 +54,8 @@ fn seeds_with_past_defects_pass() {
     must_pass(108_303);
     // A client waited for an outcome whose block the standby was going to skip.
     must_pass(109_635);
+    // The timeout of a state transfer leapt from 4 s to 32 s when a peer left.
+    must_pass(102_017);
 }
 
 #[test]

@@ -382,3 +382,14 @@ fn t2_an_only_peer_is_asked_again_after_one_timeout() {
     let later_state = (id(1), fetch(Fetch::StateParts { above: Seq::new(9) }));
     assert_eq!(transfer.ask(at(1_000), EXECUTED, (&peers, 1)), [lost, vec![later_state]].concat());
 }
+
+#[test]
+fn t2_the_timeout_stays_when_a_peer_leaves() {
+    let mut transfer = Transfer::default();
+    for millis in (0..8_000).step_by(10) {
+        transfer.ask(at(millis), EXECUTED, (&[id(1), id(2)], 1));
+    }
+    assert_eq!(transfer.next_deadline(), Some(at(10_000)));
+    transfer.ask(at(8_000), EXECUTED, (&[id(1)], 1));
+    assert_eq!(transfer.next_deadline(), Some(at(10_000)));
+}
