@@ -56,6 +56,8 @@ fn seeds_with_past_defects_pass() {
     must_pass(109_635);
     // The timeout of a state transfer leapt from 4 s to 32 s when a peer left.
     must_pass(102_017);
+    // A standby that got a handover from its peer had no proof of the epoch's last blocks.
+    must_pass(109_823);
 }
 
 #[test]

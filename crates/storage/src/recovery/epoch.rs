@@ -58,10 +58,15 @@ pub fn open_epoch<D: Disk>(
     while handovers.get(latest)?.is_some() {
         latest = latest.next();
     }
+    let members = if latest == epoch { members } else { members_of(latest, handovers, machine)? };
+    if latest > Epoch::ZERO
+        && let Some(handover) = handovers.get(latest.previous())?
+    {
+        prove_last_block(handover.certificate, blocks)?;
+    }
     if latest == epoch {
         return Ok(OpenedEpoch { members, records });
     }
-    let members = members_of(latest, handovers, machine)?;
     if records.is_empty() && machine.height() > members.after() {
         let why =
             format!("the log was lost: it is empty, although there are blocks up to {}", machine.height());
@@ -70,6 +75,24 @@ pub fn open_epoch<D: Disk>(
     let records = vec![begin(&members, machine)?];
     log.compact(&records)?;
     Ok(OpenedEpoch { members, records })
+}
+
+/// Stores the certificate that ended an epoch with its block, if nothing else proves that block. The
+/// handover may have come from a peer, and the next epoch certifies no old blocks. On an idle ledger,
+/// their transactions would have no receipts.
+fn prove_last_block<D: Disk>(
+    certificate: BlockCertificate,
+    blocks: &mut BlockStore<D>,
+) -> Result<(), RecoveryError> {
+    let last = certificate.height;
+    if blocks.proven() < last
+        && last <= blocks.tip()
+        && blocks.header(last)?.is_some_and(|header| header_hash(&header) == certificate.header)
+    {
+        blocks.append_certificate(certificate)?;
+        blocks.sync()?;
+    }
+    Ok(())
 }
 
 /// The members of an epoch, from the handover of the previous epoch or from the genesis.
