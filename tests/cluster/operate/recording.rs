@@ -47,6 +47,16 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     net.succeed(&["kv", "put", "after", "the kill"]);
     net.succeed(&["testnet", "start", &primary]);
     load.wait().unwrap();
+    // The load may have ended before the restart, and the new recording needs votes too.
+    crate::support::harness::until("the restarted replica has caught up", || {
+        crate::support::harness::all_equal(&net)
+    });
+    for _ in 0..20 {
+        net.succeed(&["kv", "put", "after", "the restart"]);
+    }
+    crate::support::harness::until("all have executed the writes", || {
+        crate::support::harness::all_equal(&net)
+    });
     net.succeed(&["testnet", "down"]);
 
     let recorded = recordings(&place);
