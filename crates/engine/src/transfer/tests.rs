@@ -229,10 +229,10 @@ fn an_older_state_than_requested_is_ignored() {
     let mut transfer = Transfer::default();
     transfer.ask(at(0), EXECUTED, (&[id(1)], 2));
     transfer.take_parts(id(1), source.parts.clone());
-    transfer.ask(at(0), EXECUTED, (&[id(1)], 2));
+    let lost = transfer.ask(at(0), EXECUTED, (&[id(1)], 2));
     let asked = transfer.ask(at(1_000), EXECUTED, (&[id(1)], 2));
     let later_state = (id(1), fetch(Fetch::StateParts { above: Seq::new(9) }));
-    assert_eq!(asked.last(), Some(&later_state), "the peer was silent");
+    assert_eq!(asked, [lost, vec![later_state]].concat(), "the peer was silent");
     assert_eq!(transfer.take_parts(id(1), older.parts), Taken::Unasked);
     assert_eq!(transfer.ask(at(1_001), EXECUTED, (&[id(1)], 2)), []);
     assert_eq!(transfer.progress().map(|(height, ..)| height), Some(Seq::new(9)));
