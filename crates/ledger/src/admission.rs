@@ -5,6 +5,7 @@ mod own_leaves;
 
 use crate::apps::kv::needs_later_rules;
 use crate::block::ExecutedBlock;
+use crate::budgets;
 use crate::config::LedgerConfig;
 use crate::governance::registry::{concerned_sender, is_registered, view_timeouts};
 use crate::leaves::Lookup;
@@ -13,6 +14,7 @@ use crate::state::State;
 use crate::versions::version_in;
 use own_leaves::OwnLeaves;
 use quorate_state::tree::Changes;
+use quorate_types::roles::{Allowance, LedgerChange};
 use quorate_types::{
     AccessRequest, Epoch, ErrorCode, LedgerTime, MemberSet, PublicKey, RuleSet, StateKey, Transaction,
     ViewTimeouts, VoidReason, Wall, governance, operation, raise, rules,
@@ -164,6 +166,22 @@ impl AdmissionControl {
         }
     }
 
+    /// The budget of `sender` and its use, drained until `now` (A15). `None` if there is no limit.
+    pub fn allowance(&self, sender: &PublicKey, now: Wall) -> Option<Allowance> {
+        budgets::allowance(
+            &self.leaves,
+            &self.config,
+            self.active(),
+            sender,
+            self.time.max(LedgerTime(now.0)),
+        )
+    }
+
+    /// The time of the last executed block.
+    pub fn time(&self) -> LedgerTime {
+        self.time
+    }
+
     /// The rules that the next block follows. If this program is too old to know those rules,
     /// returns the newest rules that it knows.
     fn active(&self) -> &'static RuleSet {
@@ -180,7 +198,15 @@ impl AdmissionControl {
     pub fn needs_later_rules(&self, transaction: &Transaction) -> bool {
         let (active, newest) = (self.active(), rules::newest());
         if transaction.app == governance::APP {
-            return active.access.is_none() && AccessRequest::from_payload(&transaction.payload).is_ok();
+            return match LedgerChange::from_payload(&transaction.payload) {
+                Ok(changes) if active.access.is_some() => {
+                    !changes.iter().all(|change| change.is_known_to(active.last_change_kind))
+                }
+                Ok(_) => true,
+                Err(_) => {
+                    active.access.is_none() && AccessRequest::from_payload(&transaction.payload).is_ok()
+                }
+            };
         }
         transaction.app == operation::APP
             && !active.accepts_same_operations(newest)

@@ -1,5 +1,5 @@
 //! The applications that come with the ledger, and the list of all applications of this program.
-//! A genesis selects one of them by name.
+//! A genesis selects one of them by name, and operators can add built-in ones later.
 //!
 //! Each built-in application has a module here. It implements [`Application`], and sees its own keys
 //! through a [`Namespace`](crate::Namespace).
@@ -12,6 +12,11 @@ use std::sync::{Arc, PoisonError, RwLock};
 /// The applications that come with the ledger.
 pub fn built_in_applications() -> Vec<Arc<dyn Application>> {
     vec![kv::BUILT_IN.clone()]
+}
+
+/// The built-in application with this name.
+pub(crate) fn built_in(name: &[u8]) -> Option<Arc<dyn Application>> {
+    built_in_applications().into_iter().find(|application| application.name().as_bytes() == name)
 }
 
 /// The applications registered with `add_applications`.

@@ -1,9 +1,10 @@
 //! Execution of one block. Each transaction first uses up its number in the sender's session (C1),
 //! and then the application executes the payload.
 
-use crate::application::{Execution, TransactionContext};
+use crate::application::{Application, Execution, TransactionContext};
 use crate::apps::kv::{self, BlindPuts, Sweeps};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
+use crate::budgets::Budgets;
 use crate::config::LedgerConfig;
 use crate::governance::GovernanceCall;
 use crate::governance::members::Epochs;
@@ -16,9 +17,11 @@ use crate::state::State;
 use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
+use quorate_types::mutants::{Mutant, mutant};
+use quorate_types::roles::{self, KeyRange, Rights};
 use quorate_types::{
-    FailReason, LedgerTime, Seq, SignedTransaction, Transaction, TransactionId, TransactionNonce,
-    TransactionResult, VoidReason, governance,
+    FailReason, LedgerTime, OperationOutput, Seq, SignedTransaction, Transaction, TransactionId,
+    TransactionNonce, TransactionResult, VoidReason, governance, operation,
 };
 use std::sync::Arc;
 
@@ -46,6 +49,9 @@ pub(crate) struct BlockExecution<'a> {
     /// The versions of the rules that this block follows.
     active: ActiveRules,
     program: &'a Chosen,
+    /// The applications that run in this block, each with its rules.
+    running: Vec<(Arc<dyn Application>, ActiveRules)>,
+    before: &'a State,
     /// The epoch data as of the previous block.
     epochs: &'a Epochs,
     height: Seq,
@@ -56,6 +62,9 @@ pub(crate) struct BlockExecution<'a> {
     consumed: Vec<TransactionNonce>,
     /// How many more bytes of output the transactions of this block may produce.
     output_left: usize,
+    /// How many more bytes of values they may rewrite (A17).
+    rewrites_left: usize,
+    budgets: Budgets<'a>,
     allows_blind_puts: bool,
     blind_puts: BlindPuts,
     panics: Vec<ApplicationPanic>,
@@ -80,6 +89,8 @@ impl<'a> BlockExecution<'a> {
             config,
             active,
             program,
+            running: program.running(before.leaves(), active),
+            before,
             epochs,
             height,
             time,
@@ -88,12 +99,13 @@ impl<'a> BlockExecution<'a> {
             results: Vec::new(),
             consumed: Vec::new(),
             output_left: active.ledger.max_block_output_bytes,
+            rewrites_left: active.ledger.rewrites.map_or(usize::MAX, |limit| limit.block_bytes),
+            budgets: Budgets::new(before.leaves(), config, active.ledger, time),
             // A blind put is a put that skips reading the old value (see `apps/kv/blind_puts.rs`).
             // The pages that hold its key are then first read when the block's changes are applied
             // to the state tree. That step locks out all readers of the state, and a disk read
             // would keep them waiting. So allow blind puts only if the pages are probably cached.
-            allows_blind_puts: Arc::ptr_eq(&program.application, &kv::BUILT_IN)
-                && before.tree.is_probably_cached(),
+            allows_blind_puts: before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),
             panics: Vec::new(),
         }
@@ -107,9 +119,14 @@ impl<'a> BlockExecution<'a> {
                 if matches!(reason, VoidReason::NumberUsed | VoidReason::NumberBelowWindow) {
                     quorate_types::probes::hit("a transaction is included twice");
                 }
+                if mutant(Mutant::ChargeVoid)
+                    && let Some(allowance) = self.budgets.allowance(&signed.transaction.sender)
+                {
+                    self.budgets.charge(allowance, signed.size());
+                }
                 TransactionResult::Void { reason }
             }
-            Ok(()) => self.run(id, signed),
+            Ok(()) => self.run_and_charge(id, signed),
         };
         self.results.push(result);
     }
@@ -132,19 +149,41 @@ impl<'a> BlockExecution<'a> {
         Ok(())
     }
 
-    fn run(&mut self, id: TransactionId, signed: &SignedTransaction) -> TransactionResult {
+    /// A15: runs a transaction that has used up its number, unless its sender has exhausted its
+    /// budget. Charges the sender in either case.
+    fn run_and_charge(&mut self, id: TransactionId, signed: &SignedTransaction) -> TransactionResult {
         let transaction = &signed.transaction;
-        if transaction.app == governance::APP {
-            return self.governance_call(id, transaction);
+        let allowance = self.budgets.allowance(&transaction.sender);
+        let (execution, put_cost) = if allowance.is_some_and(|allowance| allowance.is_exhausted()) {
+            (refusal(&transaction.app, FailReason::LimitExceeded, roles::OVER_BUDGET_OUTPUT), 0)
+        } else if transaction.app == governance::APP {
+            (self.governance_call(id, transaction), 0)
+        } else {
+            self.run(id, signed)
+        };
+        let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
+        let is_free = mutant(Mutant::FreeFailures) && matches!(execution, Execution::Failed { .. });
+        if let Some(allowance) = allowance.filter(|_| !is_free) {
+            self.budgets.charge(allowance, put_cost.saturating_add(signed.size() + output.len()));
         }
-        let application = &*self.program.application;
-        if transaction.app != application.name() {
-            return TransactionResult::Failed {
-                reason: FailReason::Malformed,
-                operation: 0,
-                output: Vec::new(),
-            };
+        match execution {
+            Execution::Committed { output } => TransactionResult::Committed { output },
+            Execution::Failed { reason, operation, output } => {
+                TransactionResult::Failed { reason, operation, output }
+            }
         }
+    }
+
+    /// Passes the payload to its application. Also returns what the stored keys cost.
+    fn run(&mut self, id: TransactionId, signed: &SignedTransaction) -> (Execution, usize) {
+        let transaction = &signed.transaction;
+        let named = self.running.iter().find(|(application, _)| application.name() == transaction.app);
+        let Some((application, active)) = named else {
+            return (
+                Execution::Failed { reason: FailReason::Malformed, operation: 0, output: Vec::new() },
+                0,
+            );
+        };
         let rules = self.active.ledger;
         let output_limit = self.output_left.clamp(rules.min_output_bytes, rules.max_output_bytes);
         let context = TransactionContext {
@@ -155,33 +194,42 @@ impl<'a> BlockExecution<'a> {
             id,
             output_limit,
         };
-        let mut namespace = Namespace::new(&self.state, application.name(), self.active);
-        namespace.blind_puts = self.allows_blind_puts.then(Vec::new);
-        namespace.defers_sweeps = Arc::ptr_eq(&self.program.application, &kv::BUILT_IN);
+        let mut namespace = Namespace::new(&self.state, application.name(), *active);
+        namespace.sender = Some(transaction.sender);
+        // A13: `kv` checks each operation. Other applications need the right to call.
+        namespace.rights = self.before.limited_rights(&transaction.sender, application.name());
+        if transaction.app != operation::APP
+            && namespace.rights.take().is_some_and(|rights| !rights.may(Rights::Write, &KeyRange::ALL))
+        {
+            return (refusal(&transaction.app, FailReason::Application, roles::NO_CALL_OUTPUT), 0);
+        }
+        namespace.defers_sweeps = is_built_in_kv(application);
+        namespace.blind_puts = (namespace.defers_sweeps && self.allows_blind_puts).then(Vec::new);
+        let guaranteed = rules.rewrites.map_or(usize::MAX, |limit| signed.size() + limit.guaranteed_bytes);
+        let rewrite_limit = self.rewrites_left.max(guaranteed);
+        namespace.rewrites_left = rewrite_limit;
         let execution = panics::catch(|| application.execute(&context, &transaction.payload, &mut namespace));
         let execution = execution.unwrap_or_else(|message| {
             self.panics.push(ApplicationPanic { transaction: id, message });
             let (reason, output) = (FailReason::Application, PANIC_OUTPUT.to_vec());
             Execution::Failed { reason, operation: 0, output }
         });
-        match execution.within(output_limit) {
-            Execution::Committed { output } => {
-                self.blind_puts.add(self.results.len(), namespace.blind_puts.take().unwrap_or_default());
-                let changes = namespace.into_changes();
-                self.state.merge(changes);
-                self.output_left = self.output_left.saturating_sub(output.len());
-                TransactionResult::Committed { output }
-            }
-            Execution::Failed { reason, operation, output } => {
-                self.output_left = self.output_left.saturating_sub(output.len());
-                TransactionResult::Failed { reason, operation, output }
-            }
+        self.rewrites_left = self.rewrites_left.saturating_sub(rewrite_limit - namespace.rewrites_left);
+        let execution = execution.within(output_limit);
+        let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
+        self.output_left = self.output_left.saturating_sub(output.len());
+        if matches!(execution, Execution::Failed { .. }) {
+            return (execution, 0);
         }
+        self.blind_puts.add(self.results.len(), namespace.blind_puts.take().unwrap_or_default());
+        let (put_cost, changes) = (namespace.put_cost, namespace.into_changes());
+        self.state.merge(changes);
+        (execution, put_cost)
     }
 
     /// Executes a governance transaction, such as a membership change or a rules upgrade (section G
     /// of `docs/internals/protocol.md`).
-    fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> TransactionResult {
+    fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> Execution {
         let call = GovernanceCall {
             config: self.config,
             active: self.active.ledger,
@@ -194,22 +242,29 @@ impl<'a> BlockExecution<'a> {
             sender: transaction.sender,
             id,
         };
-        match call.execute(&transaction.payload, &mut self.state) {
-            Execution::Committed { output } => TransactionResult::Committed { output },
-            Execution::Failed { reason, operation, output } => {
-                TransactionResult::Failed { reason, operation, output }
-            }
-        }
+        call.execute(&transaction.payload, &mut self.state)
     }
 
     /// Ends the block, and returns the results and changes. Fails if any read of the state failed
     /// during the block.
     pub(crate) fn finish(mut self) -> std::io::Result<BlockEffects> {
-        let defers_sweeps = Arc::ptr_eq(&self.program.application, &kv::BUILT_IN);
+        let defers_sweeps = self.running.iter().any(|(application, _)| is_built_in_kv(application));
         let sweeps = if defers_sweeps { Sweeps::of(&mut self.state) } else { Sweeps::default() };
         self.sessions.write_to(&mut self.state);
+        self.budgets.write_to(&mut self.state);
         let (changes, tails) = self.state.into_changes()?;
         let Self { results, consumed, blind_puts, panics, .. } = self;
         Ok(BlockEffects { results, consumed, changes, tails, sweeps, blind_puts, panics })
     }
+}
+
+fn is_built_in_kv(application: &Arc<dyn Application>) -> bool {
+    Arc::ptr_eq(application, &kv::BUILT_IN)
+}
+
+/// Fails a transaction for `app` without running it. Released clients decode every output of `kv`
+/// as a list, so `kv` gets the empty list in place of the text `why`.
+fn refusal(app: &str, reason: FailReason, why: &[u8]) -> Execution {
+    let output = if app == operation::APP { OperationOutput::list_to_bytes(&[]) } else { why.to_vec() };
+    Execution::Failed { reason, operation: 0, output }
 }

@@ -3,7 +3,7 @@
 //! [`GovernanceCall::execute`] decodes a payload and passes it on, trying these kinds in order:
 //!
 //! 1. [`raise`] moves the ledger or its application to the next version of its rules.
-//! 2. [`access`] changes clients, operators and settings.
+//! 2. [`access`] changes clients, operators, settings, applications and roles.
 //! 3. [`members`] changes the members, which ends the epoch.
 //!
 //! A proposal of the last two kinds waits in the state until enough operators have approved it.
@@ -20,10 +20,43 @@ use crate::namespace::BlockState;
 use members::Epochs;
 use quorate_crypto::Verifier;
 use quorate_state::tree::Changes;
+use quorate_types::roles::{LedgerChange, RoleRefusal};
 use quorate_types::{
     AccessRequest, Epoch, FailReason, Governance, LedgerTime, PublicKey, Raise, Refusal, RuleSet, Seq,
     StateKey, TransactionId,
 };
+
+/// The code of a [`Refusal`] or a [`RoleRefusal`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Refused(u8);
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        Self(refusal.code())
+    }
+}
+
+impl From<RoleRefusal> for Refused {
+    fn from(refusal: RoleRefusal) -> Self {
+        Self(refusal.code())
+    }
+}
+
+/// Makes the `decided` changes, or fails the transaction with the refusal's code.
+fn conclude(decided: Result<Changes, Refused>, state: &mut BlockState<'_>) -> Execution {
+    match decided {
+        Ok(changes) => {
+            state.merge_own(changes);
+            Execution::Committed { output: Vec::new() }
+        }
+        Err(Refused(code)) => Execution::failed([code]),
+    }
+}
+
+/// A failure without output.
+fn failed(reason: FailReason) -> Execution {
+    Execution::Failed { reason, operation: 0, output: Vec::new() }
+}
 
 /// The context in which a governance transaction executes.
 pub(crate) struct GovernanceCall<'a> {
@@ -45,38 +78,33 @@ pub(crate) struct GovernanceCall<'a> {
 
 impl GovernanceCall<'_> {
     pub(crate) fn execute(&self, payload: &[u8], state: &mut BlockState<'_>) -> Execution {
-        let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
         if let Ok(asked) = Raise::from_payload(payload)
             && let Some(changes) = self.raise(&asked, state)
         {
-            state.merge_own(changes);
-            return Execution::Committed { output: Vec::new() };
+            return conclude(Ok(changes), state);
         }
-        if let Ok(asked) = AccessRequest::from_payload(payload) {
-            return self.change_access(asked, state);
+        if let Ok(changes) = LedgerChange::from_payload(payload) {
+            return self.change_access(changes, state);
+        }
+        if let Ok(AccessRequest::Rotate { new, proof, at_once }) = AccessRequest::from_payload(payload) {
+            return self.change_key(new, (&proof, at_once), state);
         }
         // If the payload is a raise (a rules upgrade) whose preconditions failed, it also arrives
         // here. It does not decode as `Governance`, so its result is `Malformed`. That is
         // deliberate: older versions of the program do not know raises and record `Malformed` too,
         // so old and new replicas agree on the result.
         let Ok(asked) = Governance::from_payload(payload) else {
-            return failed(FailReason::Malformed, Vec::new());
+            return failed(FailReason::Malformed);
         };
-        match self.decide(asked, state) {
-            Ok(changes) => {
-                state.merge_own(changes);
-                Execution::Committed { output: Vec::new() }
-            }
-            Err(refusal) => failed(FailReason::Application, vec![refusal.code()]),
-        }
+        conclude(self.decide(asked, state), state)
     }
 
-    fn decide(&self, asked: Governance, state: &BlockState<'_>) -> Result<Changes, Refusal> {
+    fn decide(&self, asked: Governance, state: &BlockState<'_>) -> Result<Changes, Refused> {
         match asked {
-            Governance::Recover { ready } => self.recover(&ready, state),
+            Governance::Recover { ready } => Ok(self.recover(&ready, state)?),
             Governance::Propose { change, ready } => {
                 self.need_operator(state)?;
-                self.propose(change, ready, state)
+                Ok(self.propose(change, ready, state)?)
             }
             Governance::Approve { proposal, ready } => {
                 self.need_operator(state)?;
@@ -87,7 +115,7 @@ impl GovernanceCall<'_> {
                 self.need_new_approval(&pending.approvals, state)?;
                 pending.approvals.push(self.sender);
                 pending.approvals.sort_unstable();
-                self.advance(proposal, &pending, ready.as_ref(), state)
+                Ok(self.advance(proposal, &pending, ready.as_ref(), state)?)
             }
             Governance::Withdraw { proposal } => {
                 let (proposer, key) = match self.pending_access(&proposal, state) {
@@ -95,7 +123,7 @@ impl GovernanceCall<'_> {
                     None => (self.pending(&proposal, state)?.proposer, StateKey::Proposal(proposal)),
                 };
                 if proposer != self.sender {
-                    return Err(Refusal::NotTheProposer);
+                    return Err(Refusal::NotTheProposer.into());
                 }
                 Ok([(key.to_bytes(), None)].into())
             }

@@ -11,13 +11,18 @@ pub(crate) type Leaves = BTreeMap<Vec<u8>, Arc<[u8]>>;
 
 /// A collection of leaves that supports lookup by key.
 pub(crate) trait Lookup {
+    /// The value stored under the encoded key `key`, if any.
+    fn at(&self, key: &[u8]) -> Option<&[u8]>;
+
     /// The value stored under `key`, if any.
-    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]>;
+    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]> {
+        self.at(&key.to_bytes())
+    }
 }
 
 impl Lookup for Leaves {
-    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]> {
-        self.get(&key.to_bytes()).map(AsRef::as_ref)
+    fn at(&self, key: &[u8]) -> Option<&[u8]> {
+        self.get(key).map(AsRef::as_ref)
     }
 }
 

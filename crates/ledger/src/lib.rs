@@ -18,8 +18,9 @@
 //! 1. Before a transaction is ordered, [`admission`] predicts whether it could take effect.
 //! 2. [`machine`] gets the ordered batch, and `execution` runs its transactions one by one.
 //! 3. `sessions` uses up the transaction's number, so that the transaction runs at most once.
-//! 4. The payload goes to `governance` if it changes the ledger itself. Otherwise it goes to the
-//!    [`application`], which is built in (`apps`) or added by the program.
+//! 4. Unless the sender has exhausted its budget (`budgets`), the payload goes to `governance` if it
+//!    changes the ledger itself. Otherwise it goes to the [`application`], which is built in (`apps`)
+//!    or added by the program. The sender's `roles` must allow that.
 //! 5. The application reads and writes its keys through a [`namespace`], which collects the changes.
 //! 6. [`machine`] applies the changes to the [`state`], and seals the [`block`].
 //!
@@ -29,6 +30,7 @@ pub mod admission;
 pub mod application;
 mod apps;
 pub mod block;
+mod budgets;
 mod config;
 mod error;
 mod execution;
@@ -40,6 +42,7 @@ pub mod namespace;
 pub mod panics;
 mod program;
 pub mod reopen;
+mod roles;
 mod sessions;
 mod snapshot;
 pub mod state;
@@ -59,6 +62,7 @@ pub use namespace::Namespace;
 pub use program::Program;
 pub use quorate_state::tree::Changes;
 pub use quorate_state::{store, transfer, tree};
+pub use roles::ClientRights;
 pub use snapshot::{KvPage, KvScan, Snapshot};
 pub use state::{SharedState, State};
 pub use store::{StateProof, StoredState};

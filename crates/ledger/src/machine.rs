@@ -358,17 +358,17 @@ fn stored_state(
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {
     let unchanged = BlockState::new(state.leaves(), &state.tree);
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
-    // Ask the application whether it needs a block. Skip the question if this program does not
+    // Ask each application whether it needs a block. Skip the question if this program does not
     // support the ledger's current rules, because the process then exits before the next block.
-    let obligation = program.rules_in(state.leaves()).ok().and_then(|rules| {
-        let application = &*program.application;
+    let running = program.rules_in(state.leaves()).map(|rules| program.running(state.leaves(), rules));
+    let obligations = running.into_iter().flatten().filter_map(|(application, rules)| {
         let namespace = Namespace::new(&unchanged, application.name(), rules);
         // Treat a panic in `obligation` as "the application needs no block". All replicas still
         // agree, because the same panic occurs on each of them.
         panics::catch(|| application.obligation(state.time(), &namespace)).unwrap_or(None)
     });
     let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));
-    let obligation = obligation.into_iter().chain(closing).chain(key_end).min();
+    let obligation = obligations.chain(closing).chain(key_end).min();
     unchanged.into_changes().map(|_| PendingWork { obligation, closes: epochs.closes })
 }
 

@@ -5,13 +5,16 @@ mod key;
 mod layer;
 mod searches;
 
+use crate::governance::Refused;
 use crate::leaves::Leaves;
+use crate::roles::{ClientRights, first_key, role_names};
 use crate::versions::ActiveRules;
 use key::Key;
 use layer::{Found, Layer};
 use quorate_state::tree::{Changes, Tree};
 use quorate_state::{Glimpse, Outline, Tail, Tails};
-use quorate_types::{PublicKey, Refusal, RuleSet, StateKey, TransactionId};
+use quorate_types::roles::{self, Rights};
+use quorate_types::{PublicKey, RuleSet, StateKey, TransactionId};
 use searches::Searches;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +46,7 @@ pub(crate) struct BlockState<'a> {
     rotations: BTreeSet<PublicKey>,
     /// The cached refusals of proposals that have enough approvals but cannot be applied to this
     /// state.
-    refused: RefCell<BTreeMap<TransactionId, Refusal>>,
+    refused: RefCell<BTreeMap<TransactionId, Refused>>,
 }
 
 impl<'a> BlockState<'a> {
@@ -179,8 +182,8 @@ impl<'a> BlockState<'a> {
     pub(crate) fn make_approved(
         &self,
         proposal: TransactionId,
-        make: impl FnOnce() -> Result<Changes, Refusal>,
-    ) -> Result<Changes, Refusal> {
+        make: impl FnOnce() -> Result<Changes, Refused>,
+    ) -> Result<Changes, Refused> {
         if let Some(refusal) = self.refused.borrow().get(&proposal) {
             return Err(*refusal);
         }
@@ -226,6 +229,14 @@ pub struct Namespace<'a> {
     pub(crate) blind_puts: Option<Vec<BlindPut>>,
     /// Whether sweeps wait for the end of the block (see `apps/kv/sweeps.rs`).
     pub(crate) defers_sweeps: bool,
+    /// The key that signed the transaction. `None` in [`crate::Application::obligation`].
+    pub(crate) sender: Option<PublicKey>,
+    /// The rights that a built-in application must check. `None` if everything is allowed.
+    pub(crate) rights: Option<ClientRights<'a>>,
+    /// What the calls of [`Namespace::put`] cost the sender if the transaction commits (A15).
+    pub(crate) put_cost: usize,
+    /// How many more bytes of values the transaction may rewrite (A17).
+    pub(crate) rewrites_left: usize,
 }
 
 impl<'a> Namespace<'a> {
@@ -237,7 +248,36 @@ impl<'a> Namespace<'a> {
             rules,
             blind_puts: None,
             defers_sweeps: false,
+            sender: None,
+            rights: None,
+            put_cost: 0,
+            rewrites_left: usize::MAX,
         }
+    }
+
+    /// The first key of the client that sent the transaction. Unlike
+    /// [`crate::TransactionContext::sender`], it stays the same when the client replaces its key. In
+    /// [`crate::Application::obligation`], which has no sender, all its bytes are zero.
+    pub fn client(&self) -> PublicKey {
+        self.sender.map_or(PublicKey([0; 32]), |sender| first_key(self.block.leaves, sender))
+    }
+
+    /// Whether the sender had the role `name` before this block. Every sender has the role `default`.
+    pub fn has_role(&self, name: &str) -> bool {
+        self.sender.is_some()
+            && (name == roles::DEFAULT
+                || role_names(self.block.leaves, self.client()).any(|held| held == name))
+    }
+
+    /// A13: whether the sender has `rights` on `key`. Always true inside a custom application, for
+    /// which the ledger has checked the right to call.
+    pub(crate) fn may(&self, rights: Rights, key: &[u8]) -> bool {
+        self.rights.as_ref().is_none_or(|held| held.may_key(rights, key))
+    }
+
+    /// A17: counts a value that the transaction rewrites. Returns `false` if it may not.
+    pub(crate) fn may_rewrite(&mut self, bytes: usize) -> bool {
+        self.rewrites_left.checked_sub(bytes).map(|left| self.rewrites_left = left).is_some()
     }
 
     /// The version of the application's rules that this block follows.
@@ -317,8 +357,16 @@ impl<'a> Namespace<'a> {
     }
 
     /// Sets a key. Keep key and value below [`crate::SAFE_LEAF_BYTES`] together, or other replicas
-    /// may be unable to fetch the state.
+    /// may be unable to fetch the state. Both count against the sender's budget.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) {
+        let leaf_cost = self.rules.ledger.roles.map_or(0, |rules| rules.leaf_cost);
+        self.put_cost = self.put_cost.saturating_add(key.len() + value.len() + leaf_cost);
+        self.put_cursor(key, value);
+    }
+
+    /// Like [`Namespace::put`], but free. A cursor of the clean-up does not make the state grow, and
+    /// its size depends on the keys of other clients.
+    pub(crate) fn put_cursor(&mut self, key: &[u8], value: Vec<u8>) {
         self.changes.set(self.full_key(key), Some(Arc::from(value)));
     }
 

@@ -2,10 +2,12 @@
 //! of the rules by which it executes transactions.
 
 use crate::application::Application;
+use crate::apps::built_in;
 use crate::error::{LedgerError, UnknownRules};
-use crate::leaves::Leaves;
+use crate::leaves::{Leaves, prefixed};
 use crate::versions::{ActiveRules, Versions};
 use quorate_crypto::{Ed25519Verifier, Verifier};
+use quorate_types::roles::RoleKey;
 use quorate_types::{Genesis, raise, rules};
 use std::sync::Arc;
 
@@ -27,7 +29,7 @@ impl From<Vec<Arc<dyn Application>>> for Program {
     }
 }
 
-/// A [`Program`] narrowed down to the one application that the ledger uses.
+/// A [`Program`] narrowed down to the application of the genesis.
 #[derive(Clone)]
 pub(crate) struct Chosen {
     pub(crate) application: Arc<dyn Application>,
@@ -51,6 +53,21 @@ impl Program {
 }
 
 impl Chosen {
+    /// A10: the applications that run in the block after `leaves`, each with the rules that it
+    /// follows. That of the genesis comes first.
+    pub(crate) fn running(
+        &self,
+        leaves: &Leaves,
+        active: ActiveRules,
+    ) -> Vec<(Arc<dyn Application>, ActiveRules)> {
+        let added = prefixed(leaves, &RoleKey::APPLICATIONS, &[]).map(|(key, _)| {
+            let application = built_in(&key[RoleKey::APPLICATIONS.len()..]);
+            let application = application.expect("a program has every application that its rules list");
+            (application, ActiveRules { application: rules::FIRST, ..active })
+        });
+        std::iter::once((self.application.clone(), active)).chain(added).collect()
+    }
+
     /// The newest versions that the program knows.
     pub(crate) fn newest(&self) -> Versions {
         Versions {

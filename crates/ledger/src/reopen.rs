@@ -169,7 +169,7 @@ pub fn is_opening(header: &Header, genesis: &Genesis) -> bool {
 }
 
 /// O4: how the opening's state differs from `old`. Sessions, registered keys and their records,
-/// settings, the versions of the rules and all keys of the application stay.
+/// settings, roles, the versions of the rules and all applications with their keys stay.
 fn changes(old: &State, genesis: &Genesis, height: Seq) -> Changes {
     let dropped = [
         StateKey::MEMBER_SETS,

@@ -4,11 +4,13 @@ use crate::config::LedgerConfig;
 use crate::governance::members;
 use crate::governance::registry::{self, is_registered, registry_mode};
 use crate::leaves::{Leaves, change, prefixed};
+use crate::roles::RoleIndex;
 use crate::sessions;
 use crate::snapshot::Snapshot;
 use crate::versions::Versions;
 use quorate_crypto::header_hash;
 use quorate_state::tree::{Changes, Tree};
+use quorate_types::roles::{PendingChanges, RoleKey};
 use quorate_types::{
     Digest, Epoch, Header, LedgerTime, MemberSet, Pending, PendingAccess, PublicKey, RegistryMode, Seq,
     SessionId, SessionLeaf, StateKey, TransactionId, ViewTimeouts, limits,
@@ -26,6 +28,8 @@ pub struct State {
     /// A copy of the tree's leaves that hold the ledger's own bookkeeping, such as clients and
     /// sessions. Thanks to this copy, queries on `State` never read from disk.
     own: Leaves,
+    /// The grants among those leaves, arranged for searching.
+    pub(crate) roles: RoleIndex,
 }
 
 /// A shared handle on the state. Many threads can read the state while [`crate::Machine`] executes
@@ -62,6 +66,7 @@ impl State {
         let own = tree.leaves(&StateKey::OWN, &[]).map(|leaf| leaf.map(|(key, value)| (key, value.into())));
         let own = own.collect::<Result<_, _>>()?;
         Ok(Self {
+            roles: RoleIndex::of(&own),
             config,
             height: header.height,
             time: header.time,
@@ -82,6 +87,7 @@ impl State {
         header: impl FnOnce(Digest, &Leaves) -> Header,
     ) -> (Header, Digest) {
         own_changes.iter().for_each(|(key, value)| change(&mut self.own, key, value.as_ref()));
+        self.roles.follow(&self.own, own_changes);
         let header = header(self.tree.root(), &self.own);
         (self.height, self.time, self.header_hash) = (header.height, header.time, header_hash(&header));
         (header, self.header_hash)
@@ -180,12 +186,27 @@ impl State {
     }
 
     /// An access proposal asks to change clients, operators or settings (protocol section A). Lists
-    /// the access proposals that still need approvals, including those that have expired.
+    /// the access proposals that still need approvals, including those that have expired. Omits those
+    /// that only [`State::change_proposals`] can decode.
     pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingAccess)> {
         prefixed(self.leaves(), &StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(key, leaf)| {
             let id = key.strip_prefix(&StateKey::ACCESS_PROPOSALS)?.try_into().ok()?;
             Some((TransactionId(id), PendingAccess::from_bytes(leaf).ok()?))
         })
+    }
+
+    /// Like [`State::access_proposals`], but includes changes of applications, roles and budgets.
+    pub fn change_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingChanges)> {
+        self.of_kind(&StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(id, leaf)| {
+            Some((TransactionId(id.try_into().ok()?), PendingChanges::from_bytes(leaf).ok()?))
+        })
+    }
+
+    /// The application of the genesis, followed by those that operators have added (A10).
+    pub fn applications(&self) -> Vec<String> {
+        let added =
+            self.of_kind(&RoleKey::APPLICATIONS, &[]).map(|(name, _)| String::from_utf8_lossy(name).into());
+        std::iter::once(self.config.application.clone()).chain(added).collect()
     }
 
     /// Lists one kind of the entries that the ledger keeps for itself, such as the registered

@@ -6,10 +6,11 @@ use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::versions::ActiveRules;
 use quorate_state::tree::Tree;
-use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, rules};
+use quorate_types::roles::{RoleKey, RoleNames};
+use quorate_types::{KeyRecord, LedgerTime, PublicKey, Seq, StateKey, TransactionId, rules};
 use std::sync::Arc;
 
-/// The leaves that would describe clients, sessions and members. A test ledger has none.
+/// The leaves that would describe clients, sessions and members. An obligation needs none.
 static NO_LEAVES: Leaves = Leaves::new();
 const IN_MEMORY: &str = "a tree in memory reads no pages";
 /// A little less than the largest message between replicas under the default parameters.
@@ -61,6 +62,12 @@ pub struct TestLedger<A> {
     /// size that replicas can just fetch from each other under the default parameters. A limit below
     /// [`crate::SAFE_LEAF_BYTES`] has the same effect as that size.
     pub max_leaf_bytes: usize,
+    /// The sender's roles beside `default`, as [`Namespace::has_role`] reports them. The test ledger
+    /// checks no rights itself.
+    pub roles: Vec<String>,
+    /// What [`Namespace::client`] returns, to test a sender that has replaced its key. `None` stands
+    /// for the sender itself.
+    pub client: Option<PublicKey>,
     application: A,
     tree: Tree,
 }
@@ -81,6 +88,8 @@ impl<A: Application> TestLedger<A> {
             context,
             rules_version: application.newest_rules(),
             max_leaf_bytes: DEFAULT_LEAF_BYTES,
+            roles: Vec::new(),
+            client: None,
             application,
             tree: Tree::default(),
         }
@@ -93,8 +102,10 @@ impl<A: Application> TestLedger<A> {
     /// payload stores more than [`TestLedger::max_leaf_bytes`] under one key. A real ledger would
     /// commit that, but no replica could fetch its state afterwards.
     pub fn execute(&mut self, payload: &[u8]) -> Execution {
-        let block = BlockState::new(&NO_LEAVES, &self.tree);
+        let leaves = self.sender_leaves();
+        let block = BlockState::new(&leaves, &self.tree);
         let mut state = Namespace::new(&block, self.application.name(), self.rules());
+        state.sender = Some(self.context.sender);
         let execution = self.application.execute(&self.context, payload, &mut state);
         let execution = execution.within(self.context.output_limit);
         let (changes, tails) = state.into_changes().finish();
@@ -133,6 +144,15 @@ impl<A: Application> TestLedger<A> {
     pub fn put(&mut self, key: &[u8], value: impl Into<Vec<u8>>) {
         let changes = [(self.full_key(key), Some(Arc::from(value.into())))].into();
         self.tree.apply(&changes).expect(IN_MEMORY);
+    }
+
+    /// The leaves that say who the sender is, and which roles it has.
+    fn sender_leaves(&self) -> Leaves {
+        let (sender, client) = (self.context.sender, self.client.unwrap_or(self.context.sender));
+        Leaves::from([
+            (StateKey::KeyRecord(sender).to_bytes(), KeyRecord::of_first(client).to_bytes().into()),
+            (RoleKey::Roles(client).to_bytes(), RoleNames(self.roles.clone()).to_bytes().into()),
+        ])
     }
 
     fn full_key(&self, key: &[u8]) -> Vec<u8> {

@@ -13,7 +13,7 @@ use crate::time::LedgerTime;
 
 /// The tag byte that starts the payload of an operator's proposal. It differs from the tags of
 /// [`crate::Governance`] and [`crate::Raise`], so a decoder can tell these payloads apart.
-const PROPOSE: u8 = 6;
+pub(crate) const PROPOSE: u8 = 6;
 /// The tag byte that starts the payload of a key rotation request.
 const ROTATE: u8 = 7;
 
@@ -24,7 +24,7 @@ const ROTATE: u8 = 7;
 /// transaction as malformed. All replicas must record the same result. So a future release that
 /// decodes longer lists or new kinds must still record them as malformed, until the ledger moves to
 /// newer rules.
-const MAX_CHANGES: usize = 10_000;
+pub(crate) const MAX_CHANGES: usize = 10_000;
 
 /// A request from an operator or a client to change access rights.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -167,7 +167,7 @@ pub fn rotation_bytes(ledger: &LedgerId, old: &PublicKey, new: &PublicKey) -> Ve
     Writer::tagged(ROTATION_TAG).fixed(&ledger.0).fixed(&old.0).fixed(&new.0).finish()
 }
 
-fn read_text(reader: &mut Reader<'_>) -> Result<String, LayoutError> {
+pub(crate) fn read_text(reader: &mut Reader<'_>) -> Result<String, LayoutError> {
     let text = std::str::from_utf8(reader.short()?).map_err(|_| LayoutError::Invalid("text"))?;
     Ok(text.to_owned())
 }
@@ -187,7 +187,7 @@ fn write_key(writer: &mut Writer, key: Option<&PublicKey>) {
     };
 }
 
-fn flag(reader: &mut Reader<'_>) -> Result<bool, LayoutError> {
+pub(crate) fn flag(reader: &mut Reader<'_>) -> Result<bool, LayoutError> {
     match reader.u8()? {
         0 => Ok(false),
         1 => Ok(true),
@@ -236,7 +236,7 @@ impl ViewTimeouts {
 }
 
 impl AccessChange {
-    fn write(&self, writer: &mut Writer) {
+    pub(crate) fn write(&self, writer: &mut Writer) {
         match self {
             Self::AddClient(client) => write_named(writer.u8(1), client),
             Self::RemoveClient(key) => drop(writer.u8(2).fixed(&key.0)),
@@ -261,7 +261,7 @@ impl AccessChange {
         }
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, LayoutError> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, LayoutError> {
         Ok(match reader.u8()? {
             1 => Self::AddClient(read_named(reader)?),
             2 => Self::RemoveClient(PublicKey(reader.array()?)),
@@ -419,12 +419,19 @@ impl PendingAccess {
     /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
-        writer.fixed(&self.proposer.0).u64(self.until.0).count(self.approvals.len());
-        for operator in &self.approvals {
-            writer.fixed(&operator.0);
-        }
+        Self::write_head(&mut writer, (&self.proposer, self.until, &self.approvals));
         write_changes(&mut writer, &self.changes);
         writer.finish()
+    }
+
+    pub(crate) fn write_head(
+        writer: &mut Writer,
+        (proposer, until, approvals): (&PublicKey, LedgerTime, &[PublicKey]),
+    ) {
+        writer.fixed(&proposer.0).u64(until.0).count(approvals.len());
+        for operator in approvals {
+            writer.fixed(&operator.0);
+        }
     }
 
     /// Decodes a proposal from its state leaf, but skips the list `changes`, which stays empty. The
@@ -436,7 +443,7 @@ impl PendingAccess {
         Self::read_head(&mut Reader::new(bytes))
     }
 
-    fn read_head(reader: &mut Reader<'_>) -> Result<Self, LayoutError> {
+    pub(crate) fn read_head(reader: &mut Reader<'_>) -> Result<Self, LayoutError> {
         let (proposer, until) = (PublicKey(reader.array()?), LedgerTime(reader.u64()?));
         let count = reader.count(limits::MAX_GENESIS_KEYS, "approvals")?;
         let approvals = (0..count).map(|_| Ok(PublicKey(reader.array()?))).collect::<Result<_, _>>()?;

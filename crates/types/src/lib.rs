@@ -96,6 +96,7 @@ pub mod quorum;
 pub mod raise;
 pub mod record;
 pub mod result;
+pub mod roles;
 pub mod rules;
 pub mod state;
 pub mod statement;

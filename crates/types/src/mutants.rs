@@ -141,6 +141,12 @@ mutants! {
     CheckLastEpochOnly "m100" "a reopening counts stores in the last epoch only"
     TooFewSealedStores "m101" "a reopening is content with u − 1 stores"
     OpenWithoutGap "m102" "a reopened ledger begins right above the old one"
+    RolesOfLatestKey "m103" "roles belong to the key that signs, not to the client's first key"
+    RangeIncludesEnd "m104" "a grant includes the key at which its range ends"
+    CheckFirstOperation "m105" "`kv` checks the rights of the first operation only"
+    FreeFailures "m106" "failed transactions are not charged"
+    EmptyDefaultAllowsAll "m107" "the role `default` allows everything again once its last grant is gone"
+    ChargeVoid "m108" "void transactions are charged"
 }
 
 #[cfg(feature = "mutants")]

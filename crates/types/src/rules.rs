@@ -85,6 +85,44 @@ pub struct RuleSet {
     pub extra_sessions: Option<ExtraSessions>,
     /// The rules for changing clients and operators. `None` if this version allows no such changes.
     pub access: Option<AccessRules>,
+    /// The kinds of change in a proposal are numbered from 1. This version allows the kinds up to
+    /// this number.
+    pub last_change_kind: u8,
+    /// The built-in applications that operators may add to a ledger (A10).
+    pub built_ins: &'static [&'static str],
+    /// The rules for roles and budgets. `None` if this version has neither.
+    pub roles: Option<RoleRules>,
+    /// Limits the values that `expire` rewrites. `None` if this version has no such limit.
+    pub rewrites: Option<RewriteLimit>,
+}
+
+/// The rules for roles and budgets (A11 to A15).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RoleRules {
+    /// The maximum number of grants in a role.
+    pub max_grants: u16,
+    /// The maximum number of roles that a client has beside `default`.
+    pub max_roles_each: usize,
+    /// The maximum length of a role's name, in bytes.
+    pub max_name_bytes: usize,
+    /// The maximum length of either bound of a range, in bytes.
+    pub max_bound_bytes: usize,
+    /// The least budget of an operator, in bytes per day, so that operators can always raise budgets.
+    pub operator_budget: u64,
+    /// What a stored key costs beyond its own bytes and those of its value.
+    pub leaf_cost: usize,
+}
+
+/// `expire` rewrites the key's whole value, however short the operation is. This limits the sum of
+/// those values (A17).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RewriteLimit {
+    /// The bytes that all transactions of a block share.
+    pub block_bytes: usize,
+    /// Every transaction is guaranteed its own size plus this many bytes.
+    pub guaranteed_bytes: usize,
 }
 
 /// The rules for changing clients, operators and settings on a running ledger (protocol section A).
@@ -147,6 +185,10 @@ const VERSION_1: RuleSet = RuleSet {
     lease_reviews_per_write: 0,
     extra_sessions: None,
     access: None,
+    last_change_kind: 0,
+    built_ins: &[],
+    roles: None,
+    rewrites: None,
 };
 
 const VERSION_2: RuleSet = RuleSet {
@@ -176,17 +218,37 @@ const VERSION_3: RuleSet = RuleSet {
         max_key_ends: 4_000,
         shortest_cap_ms: 1_000,
     }),
+    last_change_kind: 11,
     ..VERSION_2
+};
+
+const VERSION_4: RuleSet = RuleSet {
+    version: 4,
+    summary: "operators can add applications, and limit clients by roles and budgets; `expire` has a limit per block",
+    last_change_kind: 17,
+    built_ins: &[crate::operation::APP],
+    roles: Some(RoleRules {
+        max_grants: 256,
+        max_roles_each: 64,
+        max_name_bytes: 64,
+        // The range of one name ends with the kind byte, the name and a zero byte. So this is enough
+        // for the longest topic and lease.
+        max_bound_bytes: 257,
+        operator_budget: 64 << 20,
+        leaf_cost: 128,
+    }),
+    rewrites: Some(RewriteLimit { block_bytes: 64 << 20, guaranteed_bytes: 10 << 10 }),
+    ..VERSION_3
 };
 
 /// The trial version, which exists only for upgrade tests. No release includes it.
 #[cfg(feature = "trial-rules")]
-const VERSION_4: RuleSet = RuleSet {
-    version: 4,
+const VERSION_5: RuleSet = RuleSet {
+    version: 5,
     summary: "for tests: one more operation, and longer keys",
     last_operation_kind: crate::operation::TRIAL_KIND,
     max_key_bytes: 2_048,
-    ..VERSION_3
+    ..VERSION_4
 };
 
 /// All versions, oldest first.
@@ -194,8 +256,9 @@ const TABLE: &[RuleSet] = &[
     VERSION_1,
     VERSION_2,
     VERSION_3,
-    #[cfg(feature = "trial-rules")]
     VERSION_4,
+    #[cfg(feature = "trial-rules")]
+    VERSION_5,
 ];
 
 impl RuleSet {

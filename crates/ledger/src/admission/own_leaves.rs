@@ -46,7 +46,7 @@ impl OwnLeaves {
 }
 
 impl Lookup for OwnLeaves {
-    fn leaf(&self, key: &StateKey<'_>) -> Option<&[u8]> {
-        self.by_key.get(key.to_bytes().as_slice()).map(AsRef::as_ref)
+    fn at(&self, key: &[u8]) -> Option<&[u8]> {
+        self.by_key.get(key).map(AsRef::as_ref)
     }
 }

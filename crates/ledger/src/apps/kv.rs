@@ -14,7 +14,9 @@ use crate::namespace::Namespace;
 use entry::Entry;
 use quorate_crypto::sha256;
 use quorate_types::lease::Holder;
+use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::operation::{self, StoredValue};
+use quorate_types::roles::Rights;
 use quorate_types::state::{KV_ENTRY, KV_EXPIRY, KV_LEASE, KV_LEASE_REVIEW, KV_TOPIC};
 use quorate_types::{
     FailReason, Lease, LedgerTime, Operation, OperationOutput, Operations, PublicKey, RuleSet, TopicLeaf,
@@ -102,6 +104,10 @@ impl Application for Kv {
                 state,
             );
         };
+        if let Some(index) = first_forbidden(&operations, state) {
+            let failure = Failure { reason: FailReason::Application, found: None };
+            return failure.execution(index, context.output_limit, state);
+        }
         let mut outputs = Vec::with_capacity(operations.len());
         // Even a small `get` operation can return a large value. So check the total size of the
         // outputs after each operation.
@@ -135,6 +141,20 @@ fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
     let (operations, kind) = Operations::from_payload_with_kind(payload).ok()?;
     let known = kind <= rules.last_operation_kind && operations.0.len() <= rules.max_operations;
     known.then_some(operations)
+}
+
+/// A13: the index of the first operation that the sender's roles do not allow. Checks operations and
+/// not the leaves that they change, since a write also removes the expired keys of others.
+fn first_forbidden(operations: &[Operation], state: &Namespace<'_>) -> Option<usize> {
+    state.rights.as_ref()?;
+    let checked = if mutant(Mutant::CheckFirstOperation) { 1 } else { operations.len() };
+    let mut key = Vec::new();
+    operations.iter().take(checked).map(Operation::need).position(|need| {
+        key.clear();
+        key.push(need.kind);
+        key.extend_from_slice(need.name);
+        !state.may(need.rights, &key)
+    })
 }
 
 /// Whether `payload` is valid under the `newest` rules but not under the `active` rules. Versions
@@ -198,7 +218,9 @@ fn run(
         Operation::Acquire { name, holder, lasts_ms, about } => {
             let held = lease(context, state, &name);
             if held.as_ref().is_some_and(|lease| !is_of(lease, context.sender, holder)) {
-                return Err(Failure::lease(FailReason::LeaseHeld, held));
+                let failure = Failure::lease(FailReason::LeaseHeld, held);
+                let shows_holder = state.may(Rights::Read, &lease_key(&name));
+                return Err(Failure { found: failure.found.filter(|_| shows_holder), ..failure });
             }
             remove_ended_leases(context, state);
             // A renewal keeps the fencing token and never shortens the lease. Once a lease has
@@ -226,7 +248,7 @@ fn run(
             held => return Err(Failure::lease(FailReason::LeaseLost, held)),
         },
         Operation::Holds { name } => OperationOutput::Lease(lease(context, state, &name)),
-        Operation::Expire { key, lasts_ms } => expire(context, state, &key, lasts_ms),
+        Operation::Expire { key, lasts_ms } => expire(context, state, &key, lasts_ms)?,
     };
     Ok(Output::Ready(output))
 }
@@ -313,9 +335,12 @@ fn expire(
     state: &mut Namespace<'_>,
     key: &[u8],
     lasts_ms: u64,
-) -> OperationOutput {
+) -> Result<OperationOutput, Failure> {
     remove_expired(context, state);
-    let Some(entry) = find(context, state, key) else { return OperationOutput::Done { existed: false } };
+    let Some(entry) = find(context, state, key) else { return Ok(OperationOutput::Done { existed: false }) };
+    if !state.may_rewrite(entry.length) {
+        return Err(Failure::limit());
+    }
     let expires = LedgerTime(context.time.0.saturating_add(lasts_ms));
     entry.expire_at(state, expires);
     // The expiry entry tells [`remove_expired`] when to delete the key. Round its time up, so that
@@ -324,7 +349,7 @@ fn expire(
     let step = (lasts_ms / 8).next_power_of_two();
     let due = LedgerTime(expires.0.div_ceil(step).saturating_mul(step));
     state.put(&expiry_key(due, key), Vec::new());
-    OperationOutput::Done { existed: true }
+    Ok(OperationOutput::Done { existed: true })
 }
 
 /// Removes at most one expired key. The state has an expiry entry for each scheduled expiry, sorted
@@ -346,7 +371,7 @@ fn remove_expired(context: &TransactionContext, state: &mut Namespace<'_>) {
         sweep_entry(state, &entry_key(key), context.time);
         state.delete(&due);
     }
-    state.put(&LAST, due);
+    state.put_cursor(&LAST, due);
 }
 
 /// Checks the next few leases in name order, and removes the expired ones. A cursor under
@@ -381,7 +406,7 @@ fn remove_ended_leases(context: &TransactionContext, state: &mut Namespace<'_>) 
         review = Review::After(key[1..].to_vec());
     }
     if review != begin {
-        state.put(&POSITION, review.to_bytes());
+        state.put_cursor(&POSITION, review.to_bytes());
     }
 }
 

@@ -1,4 +1,5 @@
-//! Executes requests that change clients, operators and settings (section A of `docs/internals/protocol.md`).
+//! Executes requests that change clients, operators, settings, applications and roles (section A of
+//! `docs/internals/protocol.md`).
 //!
 //! The state before a block determines who may send transactions in that block. So granting or
 //! revoking the right to send takes effect in the next block. An operator's request, by contrast,
@@ -7,16 +8,16 @@
 mod draft;
 
 use crate::application::Execution;
-use crate::governance::GovernanceCall;
 use crate::governance::registry::{approvals, person};
+use crate::governance::{GovernanceCall, Refused, conclude, failed};
 use crate::namespace::BlockState;
 use draft::Draft;
 use quorate_crypto::{Claim, Rule};
 use quorate_state::tree::Changes;
+use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::rules::AccessRules;
 use quorate_types::{
-    AccessChange, AccessRequest, FailReason, KeyRecord, PendingAccess, PublicKey, Refusal, Signature,
-    StateKey, TransactionId, access,
+    FailReason, KeyRecord, PendingAccess, PublicKey, Refusal, Signature, StateKey, TransactionId, access,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -80,46 +81,47 @@ impl GovernanceCall<'_> {
         if own + members >= rules.max_proposals_each { Err(Refusal::TooManyOwnProposals) } else { Ok(()) }
     }
 
-    /// Executes `asked`, a request to change clients, operators or settings.
-    pub(crate) fn change_access(&self, asked: AccessRequest, state: &mut BlockState<'_>) -> Execution {
-        let failed = |reason, output| Execution::Failed { reason, operation: 0, output };
-        // If the active rules do not define access requests, fail the request as malformed. A
-        // replica that runs an older program cannot decode the request, so it also records the
-        // request as malformed. Old and new replicas therefore compute the same result.
-        let Some(rules) = self.active.access else { return failed(FailReason::Malformed, Vec::new()) };
-        let changes = match asked {
-            AccessRequest::Propose { changes } if changes.len() > rules.max_changes => {
-                return failed(FailReason::LimitExceeded, Vec::new());
-            }
-            AccessRequest::Propose { changes } => {
-                self.need_operator(state).and_then(|()| self.propose_access(changes, rules, state))
-            }
-            AccessRequest::Rotate { new, proof, at_once } => {
-                // Verifying the new key's signature is the most expensive part of this request, so
-                // each client is limited to one key rotation per block.
-                match state.begins_rotation(self.sender) {
-                    true => self.rotate(new, (&proof, at_once), rules, state),
-                    false => Err(Refusal::RotatedTooOften),
-                }
-            }
+    /// Executes a proposal of `changes`.
+    pub(crate) fn change_access(&self, changes: Vec<LedgerChange>, state: &mut BlockState<'_>) -> Execution {
+        // If the active rules do not define a change, fail the request as malformed, before any
+        // other check. A replica that runs an older program cannot decode the request, so it also
+        // records the request as malformed. Old and new replicas therefore compute the same result.
+        let are_known = changes.iter().all(|change| change.is_known_to(self.active.last_change_kind));
+        let Some(rules) = self.active.access.filter(|_| are_known) else {
+            return failed(FailReason::Malformed);
         };
-        match changes {
-            Ok(changes) => {
-                state.merge_own(changes);
-                Execution::Committed { output: Vec::new() }
-            }
-            Err(refusal) => failed(FailReason::Application, vec![refusal.code()]),
+        if changes.len() > rules.max_changes {
+            return failed(FailReason::LimitExceeded);
         }
+        conclude(self.propose_access(changes, rules, state), state)
+    }
+
+    /// Executes the sender's request to replace its key with `new`.
+    pub(crate) fn change_key(
+        &self,
+        new: PublicKey,
+        how: (&Signature, bool),
+        state: &mut BlockState<'_>,
+    ) -> Execution {
+        let Some(rules) = self.active.access else { return failed(FailReason::Malformed) };
+        // Verifying the new key's signature is the most expensive part of this request, so each
+        // client is limited to one key rotation per block.
+        let changes = match state.begins_rotation(self.sender) {
+            true => self.rotate(new, how, rules, state),
+            false => Err(Refusal::RotatedTooOften),
+        };
+        conclude(changes.map_err(Refused::from), state)
     }
 
     fn propose_access(
         &self,
-        changes: Vec<AccessChange>,
+        changes: Vec<LedgerChange>,
         rules: AccessRules,
         state: &BlockState<'_>,
-    ) -> Result<Changes, Refusal> {
+    ) -> Result<Changes, Refused> {
+        self.need_operator(state)?;
         if changes.is_empty() {
-            return Err(Refusal::Empty);
+            return Err(Refusal::Empty.into());
         }
         self.need_room(state)?;
         // Check the changes even if the proposal needs more approvals. The ledger then refuses an
@@ -129,13 +131,13 @@ impl GovernanceCall<'_> {
             return Ok(made);
         }
         let until = self.time.plus_millis(self.active.proposal_lasts_ms);
-        let pending = PendingAccess { changes, proposer: self.sender, until, approvals: vec![self.sender] };
+        let pending = PendingChanges { changes, proposer: self.sender, until, approvals: vec![self.sender] };
         Ok(self.keep_proposal(&pending, state))
     }
 
     /// Stores `pending`, a proposal that needs more approvals. Also removes the proposer's finished
     /// and expired proposals.
-    fn keep_proposal(&self, pending: &PendingAccess, state: &BlockState<'_>) -> Changes {
+    fn keep_proposal(&self, pending: &PendingChanges, state: &BlockState<'_>) -> Changes {
         let person = self.person(self.sender, state);
         let (mut own, ended): (Vec<_>, Vec<_>) = own_proposals(person, |key| state.get(key))
             .into_iter()
@@ -168,16 +170,16 @@ impl GovernanceCall<'_> {
         proposal: TransactionId,
         mut approvals: Vec<PublicKey>,
         state: &BlockState<'_>,
-    ) -> Result<Changes, Refusal> {
+    ) -> Result<Changes, Refused> {
         let rules = self.active.access.ok_or(Refusal::NoSuchProposal)?;
         let key = StateKey::AccessProposal(proposal).to_bytes();
         let leaf = state.get(&key).ok_or(Refusal::NoSuchProposal)?;
         self.need_new_approval(&approvals, state)?;
         approvals.push(self.sender);
         approvals.sort_unstable();
-        let pending = || PendingAccess::from_bytes(&leaf).map_err(unreadable);
+        let pending = || PendingChanges::from_bytes(&leaf).map_err(unreadable);
         if self.needs_more(&approvals, state) {
-            let pending = PendingAccess { approvals, ..pending()? };
+            let pending = PendingChanges { approvals, ..pending()? };
             return Ok([(key, Some(Arc::from(pending.to_bytes())))].into());
         }
         let mut changes = state.make_approved(proposal, || self.make(&pending()?.changes, rules, state))?;
@@ -189,15 +191,15 @@ impl GovernanceCall<'_> {
     /// changes to the leaves of the state tree.
     fn make(
         &self,
-        changes: &[AccessChange],
+        changes: &[LedgerChange],
         rules: AccessRules,
         state: &BlockState<'_>,
-    ) -> Result<Changes, Refusal> {
+    ) -> Result<Changes, Refused> {
         let mut draft = Draft::new(self, rules, state);
         for change in changes {
-            draft.make(change)?;
+            draft.change(change)?;
         }
-        draft.finish()
+        Ok(draft.finish()?)
     }
 
     /// A7: replaces the sender's key with `new`.

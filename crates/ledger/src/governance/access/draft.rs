@@ -2,6 +2,8 @@
 //! The changes go, in order, to a copy of the affected state, so the ledger can discard them all if
 //! one fails.
 
+mod roles;
+
 use super::own_proposals;
 use crate::governance::registry::{approvals, person, persons, read_record, registry_mode};
 use crate::governance::{GovernanceCall, members};
@@ -76,7 +78,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.set(&StateKey::KeyRecord(key), Some(record.to_bytes()));
     }
 
-    pub(super) fn make(&mut self, change: &AccessChange) -> Result<(), Refusal> {
+    fn make(&mut self, change: &AccessChange) -> Result<(), Refusal> {
         match change {
             AccessChange::AddClient(client) => self.add_client(client),
             AccessChange::RemoveClient(key) => self.change_client(*key, |record| record.removed = true),
@@ -195,6 +197,9 @@ impl<'s, 'b> Draft<'s, 'b> {
             OperatorRecord { person: self.person(key), left: Some(self.call.height), name: text(&name) };
         self.set(&StateKey::Operator(key), None);
         self.set(&StateKey::OperatorRecord(key), Some(record.to_bytes()));
+        if self.get(&StateKey::Client(key)).is_none() {
+            self.take_all_roles(key);
+        }
         self.left.insert(key);
         self.is_council_changed = true;
         Ok(())
@@ -292,6 +297,7 @@ impl<'s, 'b> Draft<'s, 'b> {
             record.changed = self.call.height;
             if record.removed {
                 self.set(&StateKey::Client(key), None);
+                self.take_all_roles(first);
                 if let Some(ends) = record.ends {
                     self.set(&StateKey::KeyEnd(ends, key), None);
                 }

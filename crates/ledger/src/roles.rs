@@ -1,0 +1,219 @@
+//! Decides what a client's roles allow (A11, A13).
+
+use crate::budgets;
+use crate::governance::registry::read_record;
+use crate::leaves::{Leaves, Lookup, prefixed};
+use crate::state::State;
+use quorate_state::tree::Changes;
+use quorate_types::mutants::{Mutant, mutant};
+use quorate_types::roles::{
+    Allowance, DEFAULT, Grant, KeyRange, Rights, Role, RoleKey, RoleNames, RoleRecord,
+};
+use quorate_types::{LedgerTime, PublicKey, StateKey, rules};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The first key of the client that has `key`.
+pub(crate) fn first_key(leaves: &impl Lookup, key: PublicKey) -> PublicKey {
+    let record = leaves.leaf(&StateKey::KeyRecord(key)).filter(|_| !mutant(Mutant::RolesOfLatestKey));
+    record.map_or(key, |leaf| read_record(leaf).first)
+}
+
+/// The roles of the client with the first key `client`, without `default`.
+pub(crate) fn role_names(leaves: &impl Lookup, client: PublicKey) -> impl Iterator<Item = &str> {
+    RoleNames::in_leaf(leaves.at(&RoleKey::Roles(client).to_bytes()).unwrap_or_default())
+}
+
+/// Decodes the leaf of a role. Only a bug can make it malformed.
+pub(crate) fn read_role(leaf: &[u8]) -> RoleRecord {
+    RoleRecord::from_bytes(leaf).expect("execution must have written a valid role")
+}
+
+fn role_in(leaves: &Leaves, name: &str) -> Role {
+    let Some(record) = leaves.at(&RoleKey::Role(name).to_bytes()).map(read_role) else {
+        return Role::unchanged(name);
+    };
+    if mutant(Mutant::EmptyDefaultAllowsAll) && record.grants == 0 {
+        return Role::new(name, record.budget, Role::unchanged(name).grants);
+    }
+    let prefix = RoleKey::grants_of(name);
+    let grants = prefixed(leaves, &prefix, &[]).map(|(key, _)| Grant::from_bytes(&key[prefix.len()..]));
+    let grants = grants.collect::<Result<_, _>>().expect("execution must have written valid grants");
+    Role::new(name, record.budget, grants)
+}
+
+/// Ranges of which none lies within another, so both their starts and their ends ascend. If any of
+/// them covers a range, the last one that starts early enough does.
+#[derive(Debug)]
+struct Ranges(Vec<KeyRange>);
+
+impl Ranges {
+    fn of<'a>(grants: impl Iterator<Item = &'a Grant>) -> Self {
+        let mut sorted: Vec<&KeyRange> = grants.map(|grant| &grant.range).collect();
+        sorted.sort_unstable();
+        let mut kept: Vec<KeyRange> = Vec::new();
+        for range in sorted {
+            if kept.last().is_none_or(|last| !last.covers(range)) {
+                kept.pop_if(|last| last.from == range.from);
+                kept.push(range.clone());
+            }
+        }
+        Self(kept)
+    }
+
+    fn last_from(&self, key: &[u8]) -> Option<&KeyRange> {
+        self.0[..self.0.partition_point(|range| *range.from <= *key)].last()
+    }
+}
+
+/// What one role allows in one application.
+#[derive(Debug)]
+struct Allowed {
+    read: Ranges,
+    write: Ranges,
+}
+
+impl Allowed {
+    fn of(grants: &[&Grant]) -> Self {
+        let with = |rights| Ranges::of(grants.iter().copied().filter(|grant| grant.rights.include(rights)));
+        Self { read: with(Rights::Read), write: with(Rights::Write) }
+    }
+}
+
+/// What one role allows.
+#[derive(Debug)]
+struct IndexedRole {
+    /// The applications that grants name. Each also has the grants for all applications.
+    named: BTreeMap<String, Allowed>,
+    others: Allowed,
+}
+
+impl IndexedRole {
+    fn of(role: &Role) -> Self {
+        let allowed = |app: Option<&String>| {
+            let applies = |grant: &&Grant| grant.app.is_none() || grant.app.as_ref() == app;
+            Allowed::of(&role.grants.iter().filter(applies).collect::<Vec<_>>())
+        };
+        let apps: BTreeSet<&String> = role.grants.iter().filter_map(|grant| grant.app.as_ref()).collect();
+        Self {
+            named: apps.into_iter().map(|app| (app.clone(), allowed(Some(app)))).collect(),
+            others: allowed(None),
+        }
+    }
+
+    fn in_app(&self, app: &str) -> &Allowed {
+        self.named.get(app).unwrap_or(&self.others)
+    }
+}
+
+/// The grants of all roles, arranged so that a check takes one binary search per role.
+#[derive(Debug)]
+pub(crate) struct RoleIndex {
+    default: IndexedRole,
+    others: BTreeMap<String, IndexedRole>,
+}
+
+impl RoleIndex {
+    pub(crate) fn of(leaves: &Leaves) -> Self {
+        let mut index = Self { default: IndexedRole::of(&Role::unchanged(DEFAULT)), others: BTreeMap::new() };
+        index.read(leaves, prefixed(leaves, &RoleKey::ROLES, &[]).map(|(key, _)| key));
+        index
+    }
+
+    /// Takes in the `changes` of a block. `leaves` is the state after that block.
+    pub(crate) fn follow(&mut self, leaves: &Leaves, changes: &Changes) {
+        let changed = changes.range(RoleKey::ROLES.to_vec()..RoleKey::CLIENT_ROLES.to_vec());
+        self.read(leaves, changed.map(|(key, _)| key.as_slice()));
+    }
+
+    /// Reads the roles to which `keys` belong.
+    fn read<'a>(&mut self, leaves: &Leaves, keys: impl Iterator<Item = &'a [u8]>) {
+        for name in keys.filter_map(RoleKey::role_in).collect::<BTreeSet<_>>() {
+            match (name, IndexedRole::of(&role_in(leaves, name))) {
+                (DEFAULT, role) => self.default = role,
+                (_, role) => drop(self.others.insert(name.to_owned(), role)),
+            }
+        }
+    }
+}
+
+/// What one client may do in one application.
+#[derive(Clone, Debug)]
+pub struct ClientRights<'a>(Vec<&'a Allowed>);
+
+impl ClientRights<'_> {
+    /// Whether the client has `rights` on all of `range`. For each right, the range must lie within
+    /// one grant.
+    pub fn may(&self, rights: Rights, range: &KeyRange) -> bool {
+        self.each_right(rights, |ranges| ranges.last_from(&range.from).is_some_and(|held| held.covers(range)))
+    }
+
+    /// Whether the client has `rights` on the state key `key`.
+    pub fn may_key(&self, rights: Rights, key: &[u8]) -> bool {
+        let reaches = |held: &KeyRange| {
+            held.to.as_deref().is_none_or(|to| key < to || (mutant(Mutant::RangeIncludesEnd) && key == to))
+        };
+        self.each_right(rights, |ranges| ranges.last_from(key).is_some_and(reaches))
+    }
+
+    fn each_right(&self, rights: Rights, allows: impl Fn(&Ranges) -> bool) -> bool {
+        (!rights.reads() || self.0.iter().any(|role| allows(&role.read)))
+            && (!rights.writes() || self.0.iter().any(|role| allows(&role.write)))
+    }
+}
+
+impl State {
+    /// What the roles of the client that has `key` allow in the application `app`. Does not check
+    /// that the key is registered.
+    pub fn rights(&self, key: &PublicKey, app: &str) -> ClientRights<'_> {
+        ClientRights(self.indexed_roles(key).map(|role| role.in_app(app)).collect())
+    }
+
+    /// Like [`State::rights`], but `None` if every key may do everything in `app`.
+    pub(crate) fn limited_rights(&self, key: &PublicKey, app: &str) -> Option<ClientRights<'_>> {
+        let default = self.roles.default.in_app(app);
+        let is_whole = |ranges: &Ranges| ranges.0.first() == Some(&KeyRange::ALL);
+        (!is_whole(&default.read) || !is_whole(&default.write)).then(|| self.rights(key, app))
+    }
+
+    /// Whether the client that has `key` may read all applications, and so whole blocks (A14).
+    pub fn reads_everything(&self, key: &PublicKey) -> bool {
+        self.indexed_roles(key).any(|role| !role.others.read.0.is_empty())
+    }
+
+    fn indexed_roles(&self, key: &PublicKey) -> impl Iterator<Item = &IndexedRole> {
+        let own = role_names(self.leaves(), self.client(key)).filter_map(|name| self.roles.others.get(name));
+        std::iter::once(&self.roles.default).chain(own)
+    }
+
+    /// The first key of the client that has `key`.
+    pub fn client(&self, key: &PublicKey) -> PublicKey {
+        first_key(self.leaves(), *key)
+    }
+
+    /// The roles of the client that has `key`. The first is `default`.
+    pub fn roles_of(&self, key: &PublicKey) -> impl Iterator<Item = &str> {
+        std::iter::once(DEFAULT).chain(role_names(self.leaves(), self.client(key)))
+    }
+
+    /// The role `name`. A role that operators have never named is empty, except `default`.
+    pub fn role(&self, name: &str) -> Role {
+        role_in(self.leaves(), name)
+    }
+
+    /// The names of the roles that are greater than `after`, sorted. `default` is always a role.
+    pub fn role_names(&self, after: &str) -> impl Iterator<Item = &str> {
+        let later = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
+        let mut others = self.roles.others.range::<str, _>(later).map(|(name, _)| name.as_str()).peekable();
+        let mut default = Some(DEFAULT).filter(|name| *name > after);
+        std::iter::from_fn(move || {
+            default.take_if(|name| others.peek().is_none_or(|other| *name < *other)).or_else(|| others.next())
+        })
+    }
+
+    /// The budget of the client that has `key`, and its use at `time` (A15). `None` if the client has
+    /// no limit.
+    pub fn allowance(&self, key: &PublicKey, time: LedgerTime) -> Option<Allowance> {
+        let rules = rules::rules(self.versions().ledger).unwrap_or_else(rules::newest);
+        budgets::allowance(self.leaves(), &self.config, rules, key, time.max(self.time()))
+    }
+}
