@@ -85,6 +85,9 @@ pub struct Refused {
     /// suggests no delay.
     #[prost(uint32, tag = "2")]
     pub retry_after_ms: u32,
+    /// Whether the gateway is busy only because the sender has exhausted its budget (A16).
+    #[prost(bool, tag = "3")]
+    pub over_budget: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unknown {
@@ -768,9 +771,13 @@ pub struct Proposal {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetAccessRequest {
+    /// The newest version of the rules whose proposals the caller can decode. The answer omits proposals
+    /// with later kinds of change. Zero stands for version 3.
+    #[prost(uint32, tag = "5")]
+    pub rules: u32,
     /// Which list to read. The answer contains one page of that list. If the request names no list,
     /// the answer has only the access settings.
-    #[prost(oneof = "get_access_request::List", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "get_access_request::List", tags = "1, 2, 3, 4, 6, 7, 8")]
     pub list: ::core::option::Option<get_access_request::List>,
 }
 /// Nested message and enum types in `GetAccessRequest`.
@@ -790,11 +797,22 @@ pub mod get_access_request {
         /// Proposed changes to clients, operators and settings that still need approvals.
         #[prost(message, tag = "4")]
         Proposals(super::AccessPage),
+        /// The roles with their grants, `default` among them. With a name, only that role, even if it is
+        /// empty.
+        #[prost(message, tag = "6")]
+        Roles(super::AccessPage),
+        /// The first keys of the clients and operators that have the role which the page names, in the
+        /// answer's `clients`.
+        #[prost(message, tag = "7")]
+        Holders(super::AccessPage),
+        /// The roles and the budget of the client or operator that has this key.
+        #[prost(bytes, tag = "8")]
+        RightsOf(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessPage {
-    /// The page begins after this key or proposal id. Empty for the first page.
+    /// The page begins after this key, proposal id or role. Empty for the first page.
     #[prost(bytes = "vec", tag = "1")]
     pub after: ::prost::alloc::vec::Vec<u8>,
     /// How many entries to list, at most 1,000. Zero asks for as many as possible.
@@ -843,6 +861,60 @@ pub struct Access {
     /// entries.
     #[prost(bytes = "vec", tag = "11")]
     pub next: ::prost::alloc::vec::Vec<u8>,
+    /// The application of the genesis, followed by those that operators have added (A10).
+    #[prost(string, repeated, tag = "12")]
+    pub applications: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "13")]
+    pub roles: ::prost::alloc::vec::Vec<AccessRole>,
+    /// The answer to `rights_of`.
+    #[prost(message, optional, tag = "14")]
+    pub rights: ::core::option::Option<ClientRights>,
+    /// The budget of the role `default` in bytes per day. Absent if it has no limit.
+    #[prost(uint64, optional, tag = "15")]
+    pub default_budget: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AccessRole {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// In bytes per day. Absent if the role has no limit.
+    #[prost(uint64, optional, tag = "2")]
+    pub budget: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "3")]
+    pub grants: ::prost::alloc::vec::Vec<Grant>,
+}
+/// Rights on a range of one application's state keys (A11). In `kv`, the first byte of a state key is
+/// 1 for a key, 2 for a topic and 3 for a lease.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Grant {
+    /// Absent if the grant covers all applications.
+    #[prost(string, optional, tag = "1")]
+    pub app: ::core::option::Option<::prost::alloc::string::String>,
+    /// The first key of the range.
+    #[prost(bytes = "vec", tag = "2")]
+    pub from: ::prost::alloc::vec::Vec<u8>,
+    /// The first key after the range. Absent if the range has no end.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub to: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bool, tag = "4")]
+    pub read: bool,
+    #[prost(bool, tag = "5")]
+    pub write: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientRights {
+    /// The client's first key, to which its roles and its budget belong.
+    #[prost(bytes = "vec", tag = "1")]
+    pub client: ::prost::alloc::vec::Vec<u8>,
+    /// Begins with `default`.
+    #[prost(string, repeated, tag = "2")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In bytes per day. Absent if the client has no limit.
+    #[prost(uint64, optional, tag = "3")]
+    pub budget: ::core::option::Option<u64>,
+    /// The bytes that count against the budget, drained until the node's present time (A15).
+    #[prost(uint64, tag = "4")]
+    pub used: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessClient {

@@ -4,6 +4,7 @@ mod certificates;
 mod convert;
 mod endpoint;
 pub mod raises;
+pub mod roles;
 mod tls_files;
 
 /// Generated from `proto/quorate/v1/ledger.proto`.

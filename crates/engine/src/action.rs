@@ -56,6 +56,15 @@ pub struct Refusal {
     pub code: ErrorCode,
     /// If `code` is `Busy`: how many milliseconds the client should wait before it tries again.
     pub retry_after_ms: u32,
+    /// Whether the gateway is `Busy` only because the sender has exhausted its budget (A16).
+    pub over_budget: bool,
+}
+
+impl Refusal {
+    /// A refusal that has nothing to do with budgets.
+    pub fn new(code: ErrorCode, retry_after_ms: u32) -> Self {
+        Self { code, retry_after_ms, over_budget: false }
+    }
 }
 
 impl Class {

@@ -7,6 +7,7 @@ mod pair;
 mod state_transfer;
 
 use crate::action::Action;
+use crate::budgets::PooledBytes;
 use crate::peer_health::PeerHealth;
 use crate::recent_blocks::{CertifiedOutcome, RecentBlocks};
 use crate::transfer::{Taken, Transfer};
@@ -133,6 +134,7 @@ pub struct Host<S> {
     /// drops the requests of unregistered senders from the request pool.
     checked_view: (View, bool),
     admission: AdmissionControl,
+    pooled: PooledBytes,
     recent: RecentBlocks,
     waiting: WaitingClients,
     peers: PeerHealth,
@@ -157,6 +159,7 @@ impl<S: Signer> Host<S> {
             checked_view: (View::ZERO, true),
             replica,
             admission: config.admission,
+            pooled: PooledBytes::default(),
             recent: RecentBlocks::default(),
             waiting: WaitingClients::default(),
             peers: PeerHealth::default(),
@@ -313,6 +316,9 @@ impl<S: Signer> Host<S> {
             // time. If the primary dropped the transaction, the peer that forwarded it could keep
             // waiting and suspect the primary.
             Admission::Unregistered => self.admission.may_send(&transaction.sender),
+            // The same holds for a transaction that has expired on the way. Its block makes ledger
+            // time pass the expiry, and every replica then drops it.
+            Admission::Expired => transaction.valid_until >= self.admission.time(),
             _ => false,
         }
     }

@@ -8,6 +8,7 @@
 //! records and then returns the effects. The caller may perform the actions at once.
 
 mod action;
+mod budgets;
 mod host;
 mod peer_health;
 mod prefilter;

@@ -10,10 +10,14 @@ use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, ErrorCode, Now, PublicKey, Seq, TransactionId, TransactionResult, VoidReason, limits,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How many milliseconds a client should wait before it tries again to open a session.
 const NEXT_SESSION_MS: u32 = 1_000;
+/// The longest wait that a client without budget is told, in milliseconds. Operators may raise the
+/// budget at any time.
+const NEXT_BUDGET_MS: u32 = 1_000;
 
 impl<S: Signer> Host<S> {
     pub(super) fn on_submits(
@@ -22,10 +26,12 @@ impl<S: Signer> Host<S> {
         submits: Vec<(u64, Verified<HashedTransaction>)>,
         output: &mut Output,
     ) {
-        let mut requests = Vec::new();
+        let (mut requests, mut counted) = (Vec::new(), BTreeMap::new());
         for (token, transaction) in submits {
             let id = transaction.id();
-            if let Some(answer) = self.refuse(now, &transaction) {
+            if let Some(answer) =
+                self.refuse(now, &transaction).or_else(|| self.count(now, &transaction, &mut counted))
+            {
                 output.actions.push(Action::Answer { token, answer });
                 continue;
             }
@@ -37,6 +43,33 @@ impl<S: Signer> Host<S> {
             }
         }
         self.request(now, requests, output);
+        for (id, (client, bytes)) in counted {
+            if !self.replica.has_request(&id) {
+                self.pooled.refund(&client, bytes);
+            }
+        }
+    }
+
+    /// A16: counts `transaction` against its sender's budget, or returns the refusal. Anyone can
+    /// submit a transaction again, so it counts only once. `counted` has the transactions that are
+    /// on their way into the pool, each with its client and its size.
+    fn count(
+        &mut self,
+        now: Now,
+        transaction: &HashedTransaction,
+        counted: &mut BTreeMap<TransactionId, (PublicKey, usize)>,
+    ) -> Option<Answer> {
+        let (id, signed) = (transaction.id(), transaction.signed());
+        let allowance = self.admission.allowance(&signed.transaction.sender, now.wall)?;
+        if counted.contains_key(&id) || self.replica.has_request(&id) || self.recent.by_id(&id).is_some() {
+            return None;
+        }
+        let Err(wait_ms) = self.pooled.take(&allowance, signed.size(), now.wall) else {
+            counted.insert(id, (allowance.client, signed.size()));
+            return None;
+        };
+        let retry_after_ms = u32::try_from(wait_ms).unwrap_or(u32::MAX).min(NEXT_BUDGET_MS);
+        Some(Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms, over_budget: true }))
     }
 
     /// C5: passes `requests` to the core. They go in as a single input if the pool has plenty of
@@ -61,7 +94,7 @@ impl<S: Signer> Host<S> {
         }
         for id in ids {
             if !self.replica.has_request(&id) {
-                let refusal = Refusal { code: ErrorCode::Busy, retry_after_ms: 100 };
+                let refusal = Refusal::new(ErrorCode::Busy, 100);
                 self.answer(&id, &Answer::Refused(refusal), output);
             }
         }
@@ -71,7 +104,7 @@ impl<S: Signer> Host<S> {
     /// or an outcome that is already known. Returns `None` if the core should order the
     /// transaction.
     fn refuse(&self, now: Now, transaction: &HashedTransaction) -> Option<Answer> {
-        let refused = |code, retry_after_ms| Some(Answer::Refused(Refusal { code, retry_after_ms }));
+        let refused = |code, retry_after_ms| Some(Answer::Refused(Refusal::new(code, retry_after_ms)));
         match self.status.phase {
             Phase::Starting | Phase::Learner | Phase::Halted => return refused(ErrorCode::NotReady, 200),
             Phase::Normal | Phase::ViewChange | Phase::CatchingUp => {}
@@ -109,7 +142,7 @@ impl<S: Signer> Host<S> {
             }
             _ if self.waiting.has_room_to_spare() => self.waiting.wait(token, id, None),
             _ => {
-                let answer = Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms: 100 });
+                let answer = Answer::Refused(Refusal::new(ErrorCode::Busy, 100));
                 output.actions.push(Action::Answer { token, answer });
             }
         }
@@ -124,7 +157,7 @@ impl<S: Signer> Host<S> {
             // `TooManySessions` means that the sender has opened too many sessions in a short time.
             // The same transaction may succeed later, so answer `Busy` to make the client retry.
             if *result == (TransactionResult::Void { reason: VoidReason::TooManySessions }) {
-                let refusal = Refusal { code: ErrorCode::Busy, retry_after_ms: NEXT_SESSION_MS };
+                let refusal = Refusal::new(ErrorCode::Busy, NEXT_SESSION_MS);
                 self.answer(&id, &Answer::Refused(refusal), output);
             }
         }
@@ -172,7 +205,7 @@ impl<S: Signer> Host<S> {
     /// transactions. Skips any transaction that the ledger has already executed, so that its client
     /// still receives the real outcome.
     fn refuse_waiting(&mut self, senders: &[PublicKey], output: &mut Output) {
-        let refusal = Refusal { code: ErrorCode::Unregistered, retry_after_ms: 0 };
+        let refusal = Refusal::new(ErrorCode::Unregistered, 0);
         let waiting: Vec<_> =
             senders.iter().flat_map(|sender| self.waiting.waiting_for_sender(sender)).collect();
         for (nonce, id) in waiting {

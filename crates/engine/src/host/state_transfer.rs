@@ -84,7 +84,7 @@ impl<S: Signer> Host<S> {
         // may have been in those blocks, and then this replica never learns their outcomes. Answer
         // `Busy` so that the clients retry at another member.
         for token in self.waiting.take_all() {
-            let answer = Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms: 100 });
+            let answer = Answer::Refused(Refusal::new(ErrorCode::Busy, 100));
             output.actions.push(Action::Answer { token, answer });
         }
     }

@@ -5,11 +5,14 @@ use crate::api::access_log;
 use crate::api::reads::max_entries;
 use crate::api::service::Service;
 use crate::api::status::QUARANTINED;
+use crate::pipeline::shared::wall_millis;
+use quorate_api::roles::role_to;
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_ledger::State;
 use quorate_pbft::Phase;
-use quorate_types::{KeyRecord, PendingAccess, PublicKey, StateKey, limits};
+use quorate_types::roles::{self, PendingChanges, RoleKey, RoleNames};
+use quorate_types::{KeyRecord, LedgerTime, PendingAccess, PublicKey, StateKey, limits, rules};
 use serde_json::json;
 use std::collections::BTreeMap;
 use tonic::Status;
@@ -24,7 +27,11 @@ impl Service {
         if self.shared.status().phase == Phase::Halted {
             return Err(Status::unavailable(QUARANTINED));
         }
-        Ok(access(&self.shared.state.read(), asked.list.as_ref()))
+        if matches!(&asked.list, Some(List::RightsOf(key)) if key.len() != PublicKey::LEN) {
+            return Err(Status::invalid_argument("`rights_of` must be a public key of 32 bytes"));
+        }
+        let now = LedgerTime(wall_millis());
+        Ok(access(&self.shared.state.read(), asked, now))
     }
 }
 
@@ -34,10 +41,13 @@ fn list_name(list: &List) -> &'static str {
         List::FormerClients(_) => "former-clients",
         List::Operators(_) => "operators",
         List::Proposals(_) => "proposals",
+        List::Roles(_) => "roles",
+        List::Holders(_) => "holders",
+        List::RightsOf(_) => "rights",
     }
 }
 
-fn access(state: &State, list: Option<&List>) -> v1::Access {
+fn access(state: &State, asked: &v1::GetAccessRequest, now: LedgerTime) -> v1::Access {
     let timeouts = state.view_timeouts();
     let mut access = v1::Access {
         height: state.height().get(),
@@ -47,10 +57,12 @@ fn access(state: &State, list: Option<&List>) -> v1::Access {
         rules: state.versions().ledger,
         view_timeout_ms: timeouts.first_ms,
         view_timeout_max_ms: timeouts.longest_ms,
+        applications: state.applications(),
+        default_budget: state.role(roles::DEFAULT).budget.limit(),
         ..v1::Access::default()
     };
     let record = |key| state.get(&StateKey::KeyRecord(key)).unwrap_or_default().to_vec();
-    access.next = match list {
+    access.next = match &asked.list {
         None => Vec::new(),
         Some(List::Clients(page)) => each(state, &StateKey::CLIENTS, page, |key, leaf| {
             let (key, name) = (PublicKey(key.try_into().ok()?), String::from_utf8_lossy(leaf));
@@ -80,11 +92,65 @@ fn access(state: &State, list: Option<&List>) -> v1::Access {
         }),
         Some(List::Proposals(page)) => each(state, &StateKey::ACCESS_PROPOSALS, page, |id, leaf| {
             let until = PendingAccess::without_changes(leaf).ok()?.until;
-            (state.time() <= until)
+            (state.time() <= until && is_known(leaf, asked.rules))
                 .then(|| access.proposals.push(v1::Proposal { id: id.to_vec(), pending: leaf.to_vec() }))
         }),
+        Some(List::Roles(page)) => list_roles(state, page, &mut access.roles),
+        Some(List::Holders(page)) => each(state, &RoleKey::CLIENT_ROLES, page, |key, leaf| {
+            RoleNames::in_leaf(leaf).find(|name| *name == page.name)?;
+            let key = PublicKey(key.try_into().ok()?);
+            let record = record(key);
+            let named = state.get(&StateKey::Client(key)).or_else(|| state.get(&StateKey::Operator(key)));
+            let name = named.map(|name| String::from_utf8_lossy(name).into_owned());
+            let name = name.or_else(|| Some(KeyRecord::from_bytes(&record).ok()?.name)).unwrap_or_default();
+            access.clients.push(v1::AccessClient { key: key.0.to_vec(), name, record });
+            Some(())
+        }),
+        Some(List::RightsOf(key)) => {
+            access.rights = key.as_slice().try_into().ok().map(|key| rights(state, &PublicKey(key), now));
+            Vec::new()
+        }
     };
     access
+}
+
+/// Whether a caller that knows `version` of the rules can decode the proposal in `leaf`. One unknown
+/// change would make a released client refuse the whole list.
+fn is_known(leaf: &[u8], version: u32) -> bool {
+    let Some(known) = rules::rules(version.max(3)).filter(|rules| rules.version < rules::NEWEST) else {
+        return true;
+    };
+    PendingChanges::from_bytes(leaf)
+        .is_ok_and(|pending| pending.changes.iter().all(|change| change.is_known_to(known.last_change_kind)))
+}
+
+/// Fills `listed` with one page of roles, and returns the cursor for the next page.
+fn list_roles(state: &State, page: &v1::AccessPage, listed: &mut Vec<v1::AccessRole>) -> Vec<u8> {
+    if !page.name.is_empty() {
+        listed.push(role_to(&state.role(&page.name)));
+        return Vec::new();
+    }
+    let (mut bytes, mut leaves) = (0, 0);
+    for name in state.role_names(&String::from_utf8_lossy(&page.after)) {
+        if listed.len() == max_entries(page.limit) || bytes >= limits::MAX_PAGE_BYTES || leaves >= MAX_LEAVES
+        {
+            return listed.last().map(|role| role.name.clone().into_bytes()).unwrap_or_default();
+        }
+        let role = role_to(&state.role(name));
+        (bytes, leaves) = (bytes + prost::Message::encoded_len(&role), leaves + 1 + role.grants.len());
+        listed.push(role);
+    }
+    Vec::new()
+}
+
+fn rights(state: &State, key: &PublicKey, now: LedgerTime) -> v1::ClientRights {
+    let allowance = state.allowance(key, now);
+    v1::ClientRights {
+        client: state.client(key).0.to_vec(),
+        roles: state.roles_of(key).map(str::to_owned).collect(),
+        budget: allowance.map(|allowance| allowance.budget.0),
+        used: allowance.map_or(0, |allowance| allowance.usage.bytes()),
+    }
 }
 
 /// Scans the state leaves of the given `kind` to fill one page of a list. The callback `take` adds

@@ -5,7 +5,7 @@ use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use crate::pipeline::channel::lock;
 use quorate_api::{receipt_to, receipt_with_id_to, v1};
-use quorate_engine::{Answer, receipt};
+use quorate_engine::{Answer, Refusal, receipt};
 use quorate_proof::Receipt;
 use quorate_types::{ErrorCode, Seq, TransactionId};
 use serde_json::json;
@@ -16,7 +16,11 @@ use tonic::Status;
 const MIN_OUTCOME_WAIT_MS: u32 = 50;
 
 pub(crate) fn refused(txid: TransactionId, code: ErrorCode, retry_after_ms: u32) -> v1::Outcome {
-    let refused = v1::Refused { code: code.code().to_owned(), retry_after_ms };
+    refused_with(txid, Refusal::new(code, retry_after_ms))
+}
+
+fn refused_with(txid: TransactionId, Refusal { code, retry_after_ms, over_budget }: Refusal) -> v1::Outcome {
+    let refused = v1::Refused { code: code.code().to_owned(), retry_after_ms, over_budget };
     v1::Outcome { txid: txid.0.to_vec(), result: Some(v1::outcome::Result::Refused(refused)) }
 }
 
@@ -31,7 +35,7 @@ pub(crate) fn answered(txid: TransactionId, answer: &Answer) -> v1::Outcome {
             v1::outcome::Result::Receipt(receipt_with_id_to(&receipt(outcome), &txid))
         }
         Answer::Superseded(outcome) => v1::outcome::Result::Superseded(receipt_to(&receipt(outcome))),
-        Answer::Refused(refusal) => return refused(txid, refusal.code, refusal.retry_after_ms),
+        Answer::Refused(refusal) => return refused_with(txid, *refusal),
     };
     v1::Outcome { txid: txid.0.to_vec(), result: Some(result) }
 }

@@ -168,7 +168,7 @@ impl<S: Signer> CoreThread<S> {
     }
 
     fn refuse(&self, token: u64, code: ErrorCode, retry_after_ms: u32) {
-        self.dispatcher.shared.waiters.answer(token, Answer::Refused(Refusal { code, retry_after_ms }));
+        self.dispatcher.shared.waiters.answer(token, Answer::Refused(Refusal::new(code, retry_after_ms)));
     }
 
     fn explain(&self) -> Explanation {

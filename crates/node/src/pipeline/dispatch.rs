@@ -74,7 +74,7 @@ fn stream_of(message: &Message) -> Stream {
 /// milliseconds.
 fn with_short_retry(mut answer: Answer, started: Instant) -> Answer {
     const SHORT_RETRY_MS: u32 = 20;
-    if let Answer::Refused(Refusal { code: ErrorCode::NotReady, retry_after_ms }) = &mut answer
+    if let Answer::Refused(Refusal { code: ErrorCode::NotReady, retry_after_ms, .. }) = &mut answer
         && started.elapsed() < Duration::from_secs(1)
     {
         *retry_after_ms = SHORT_RETRY_MS;
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn only_a_replica_that_has_just_started_asks_for_a_quick_retry() {
         let retry_ms = |code, age_s| {
-            let refused = Answer::Refused(Refusal { code, retry_after_ms: 200 });
+            let refused = Answer::Refused(Refusal::new(code, 200));
             match with_short_retry(refused, Instant::now() - Duration::from_secs(age_s)) {
                 Answer::Refused(refusal) => refusal.retry_after_ms,
                 _ => panic!("the answer must still be a refusal"),

@@ -126,7 +126,7 @@ pub(super) async fn ask(gateway: &Gateway, list: Option<List>) -> Result<v1::Acc
     let request = |mut api: Api| {
         let list = list.clone();
         async move {
-            match api.get_access(v1::GetAccessRequest { list }).await {
+            match api.get_access(v1::GetAccessRequest { list, rules: 0 }).await {
                 Err(status) if status.code() == tonic::Code::Unimplemented => {
                     Ok(tonic::Response::new(v1::Access::default()))
                 }

@@ -15,7 +15,8 @@ async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     let (id, mut attempts) = (TransactionId([1; 32]), attempts());
     attempts.waiting.insert(0, Instant::now());
     task.submissions.insert(id, vec![Submission { attempts, reply: oneshot::channel().0 }]);
-    let busy = v1::Refused { code: ErrorCode::Busy.code().to_owned(), retry_after_ms: 1_000 };
+    let busy =
+        v1::Refused { code: ErrorCode::Busy.code().to_owned(), retry_after_ms: 1_000, over_budget: false };
     task.on_refused(0, id, &busy);
     let next = task.submissions[&id][0].attempts.next;
     task.on_refused(0, id, &busy);
@@ -56,7 +57,11 @@ async fn c3_an_attempt_ends_with_enough_equal_refusals_or_with_the_last_one() {
             assert!(outcome.try_recv().is_err(), "gateway {index} has not refused yet");
             let list = task.submissions.get_mut(&id).expect("the attempt goes on");
             list[0].attempts.waiting.insert(index, Instant::now());
-            task.on_refused(index, id, &v1::Refused { code: code.code().to_owned(), retry_after_ms: 0 });
+            task.on_refused(
+                index,
+                id,
+                &v1::Refused { code: code.code().to_owned(), retry_after_ms: 0, over_budget: false },
+            );
         }
         let code = codes[codes.len() - 1];
         assert_eq!(outcome.try_recv(), Ok(Outcome::Refused { id, code, gateways: urls }));

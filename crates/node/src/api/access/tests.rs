@@ -25,7 +25,7 @@ fn a_list_of_many_clients_comes_in_pages() {
     let mut page = v1::AccessPage::default();
     let (mut found, mut pages) = (Vec::new(), 0);
     loop {
-        let answer = access(&state, Some(&List::Clients(page.clone())));
+        let answer = listed(&state, Some(&List::Clients(page.clone())));
         found.extend(answer.clients.into_iter().map(|client| client.key));
         (page.after, pages) = (answer.next, pages + 1);
         if page.after.is_empty() {
@@ -36,15 +36,15 @@ fn a_list_of_many_clients_comes_in_pages() {
     assert!(found.is_sorted_by(|one, next| one < next));
 
     let shops = List::Clients(v1::AccessPage { name: "shop".to_owned(), ..v1::AccessPage::default() });
-    let shops = access(&state, Some(&shops));
+    let shops = listed(&state, Some(&shops));
     assert_eq!((shops.clients.len(), shops.next), (5, Vec::new()));
-    assert_eq!(access(&state, None).clients, []);
+    assert_eq!(listed(&state, None).clients, []);
 }
 
 #[test]
 fn settings_come_with_every_answer() {
     let machine = machine();
-    let answer = access(&machine.state(), Some(&List::Operators(v1::AccessPage::default())));
+    let answer = listed(&machine.state(), Some(&List::Operators(v1::AccessPage::default())));
     assert_eq!((answer.registry.as_str(), answer.approvals, answer.rules), ("closed", 2, 1));
     let names: Vec<_> = answer.operators.iter().map(|operator| operator.name.as_str()).collect();
     assert_eq!(names, ["ann", "bob"]);
@@ -64,4 +64,8 @@ fn spare_keys_are_those_that_may_be_lost_in_the_worst_case() {
     ] {
         assert_eq!(spare_keys(keys.to_vec(), needed), spare, "{keys:?}, {needed} needed");
     }
+}
+
+fn listed(state: &State, list: Option<&List>) -> v1::Access {
+    access(state, &v1::GetAccessRequest { list: list.cloned(), rules: 0 }, state.time())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 fn refused(code: ErrorCode) -> Answer {
-    Answer::Refused(Refusal { code, retry_after_ms: 0 })
+    Answer::Refused(Refusal::new(code, 0))
 }
 
 /// The time between `from` and the end of the pause.

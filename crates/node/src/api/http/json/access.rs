@@ -123,7 +123,7 @@ pub(super) async fn clients(
 ) -> Result<Response, Problem> {
     let list = Some(List::Clients(page.read()?));
     let read = page.freshness().records(&service, move |service| {
-        let found = service.access(&v1::GetAccessRequest { list })?;
+        let found = service.access(&v1::GetAccessRequest { list, rules: 0 })?;
         let (moved, next) = page.after("/v1/clients", &found);
         let clients = found.clients.into_iter().map(Client::from).collect();
         let answer = Clients { height: found.height, moved, registry: found.registry, clients, next };
@@ -296,7 +296,7 @@ pub(super) async fn operators(
 }
 
 fn operator_page(service: &Service, page: &Page) -> Result<(u64, u64, Response), Problem> {
-    let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list) });
+    let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list), rules: 0 });
     let found = ask(List::Operators(page.read()?))?;
     let (mut proposals, mut after, mut newest) =
         (Vec::new(), Vec::new(), (found.height, found.block_time_ms));
