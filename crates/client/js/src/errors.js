@@ -26,6 +26,11 @@ export class RemovedError extends ClientError {
   code = "Q0509";
 }
 
+/** The gateways of a private ledger refuse a read, because the key's roles do not allow it. */
+export class MissingRightError extends ClientError {
+  name = "MissingRightError";
+}
+
 /** A text is not a valid genesis. */
 export class GenesisError extends QuorateError {
   name = "GenesisError";

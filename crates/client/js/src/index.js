@@ -30,6 +30,7 @@ export { grpcWeb } from "./wire/web.js";
 /** @typedef {import("./ledger/core.js").FalseAnswer} FalseAnswer */
 /** @typedef {import("./ledger/outcome.js").Committed} Committed */
 /** @typedef {import("./ledger/outcome.js").Outcome} Outcome */
+/** @typedef {import("./ledger/roles.js").Role} Role */
 /** @typedef {import("./ledger/session.js").Sessions} Sessions */
 /** @typedef {import("./ledger/values.js").Value} Value */
 /** @typedef {import("./lock/lock.js").Guard} Guard */

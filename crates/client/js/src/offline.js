@@ -6,6 +6,7 @@ export {
   InputError,
   KeyFileError,
   LayoutError,
+  MissingRightError,
   ProofError,
   QuorateError,
   RemovedError,
@@ -19,6 +20,7 @@ export { parsePublicKey, publicKeyText } from "./format/key-text.js";
 export { Key, generateKey, keyFromSeed, loadKey } from "./format/keys.js";
 export { MemberSet } from "./format/members.js";
 export { decodeOperations, encodeOperations, op } from "./format/operations.js";
+export { describeRange, permissionsOf } from "./format/permissions.js";
 export { Result, decodeOutputs, describeFailure } from "./format/results.js";
 export { decodeStatement, viewChangeDigest } from "./format/statement.js";
 export { SignedTransaction, Transaction } from "./format/transaction.js";
@@ -34,6 +36,8 @@ export { Trust, verifyStatement } from "./proof/trust.js";
 /** @typedef {import("./format/leaves.js").Lease} Lease */
 /** @typedef {import("./format/members.js").Member} Member */
 /** @typedef {import("./format/operations.js").Operation} Operation */
+/** @typedef {import("./format/permissions.js").Permission} Permission */
+/** @typedef {import("./format/roles.js").Grant} Grant */
 /** @typedef {import("./format/results.js").Output} Output */
 /** @typedef {import("./format/statement.js").Statement} Statement */
 /** @typedef {import("./proof/chain.js").Step} Step */

@@ -1,9 +1,10 @@
-// Reads the payloads and proposals of the application `members`, which changes members, clients, operators and rules.
+// Reads the payloads and proposals of the application `members`, which changes members, clients, roles and rules.
 
 import { LayoutError } from "../errors.js";
 import { Reader } from "./layout.js";
 import { readRegistryMode } from "./leaves.js";
 import { MAX_MEMBERS } from "./members.js";
+import { readBudget, readGrant } from "./roles.js";
 
 /** @typedef {ReturnType<typeof readMemberChange>} MemberChange */
 /** @typedef {ReturnType<typeof readAccessChange>} AccessChange */
@@ -63,6 +64,12 @@ function readAccessChange(reader) {
   if (type === 10)
     return /** @type {const} */ ({ kind: "setViewTimeouts", firstMs: reader.u64(), longestMs: reader.u64() });
   if (type === 11) return /** @type {const} */ ({ kind: "endLease", name: reader.short() });
+  if (type === 12) return /** @type {const} */ ({ kind: "addApplication", name: text() });
+  if (type === 13) return /** @type {const} */ ({ kind: "addGrant", role: text(), grant: readGrant(reader) });
+  if (type === 14) return /** @type {const} */ ({ kind: "removeGrant", role: text(), grant: readGrant(reader) });
+  if (type === 15) return /** @type {const} */ ({ kind: "giveRole", role: text(), key: key() });
+  if (type === 16) return /** @type {const} */ ({ kind: "takeRole", role: text(), key: key() });
+  if (type === 17) return /** @type {const} */ ({ kind: "setBudget", role: text(), budget: readBudget(reader) });
   throw new LayoutError("a change is of an unknown kind");
 }
 
@@ -130,7 +137,7 @@ export function decodeMemberProposal(leaf) {
 }
 
 /**
- * Reads the leaf of a proposal to change clients, operators or settings, which waits for approvals.
+ * Reads the leaf of a proposal to change clients, operators, roles or settings, which waits for approvals.
  * @param {Uint8Array} leaf
  */
 export function decodeAccessProposal(leaf) {

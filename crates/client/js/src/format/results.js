@@ -1,10 +1,11 @@
 // The results of transactions, and the outputs of the application `kv`.
 
-import { LayoutError, meaning } from "../errors.js";
-import { concat, fromUtf8, hex, quoted } from "./bytes.js";
+import { InputError, LayoutError, meaning } from "../errors.js";
+import { concat, equal, fromUtf8, hex, quoted, utf8 } from "./bytes.js";
 import { Reader, long, u8, u32 } from "./layout.js";
 import { readLease } from "./leaves.js";
-import { MAX_OPERATIONS } from "./operations.js";
+import { MAX_OPERATIONS, decodeOperations, encodeOperations } from "./operations.js";
+import { describeNeed } from "./permissions.js";
 
 /**
  * @typedef {{kind: "done", existed: boolean}
@@ -56,6 +57,25 @@ const REFUSALS = [
   "no client has a lease with this name",
   "a new key is malformed or weak: its owner must make another one",
 ];
+/** The same for a change of applications, roles or budgets, counted from `FIRST_ROLE_REFUSAL`. */
+const ROLE_REFUSALS = [
+  "the ledger's rules list no built-in application with this name",
+  "the ledger already has an application with this name",
+  "the ledger has no application with this name",
+  "a role's name must have 1 to 64 bytes and no control characters",
+  "a range is empty, has too long a bound, or belongs to no single application",
+  "the role would have too many grants: put the others into a second role",
+  "the role does not have this grant",
+  "the client would have too many roles",
+  "the client does not have this role",
+  "every key has the role `default`: change its grants instead",
+];
+const FIRST_ROLE_REFUSAL = 64;
+export const BUDGET_EXHAUSTED = "the sender has exhausted its budget";
+/** The outputs of a transaction that the ledger has not passed to its application, unless that is `kv`. */
+const [NO_CALL, OVER_BUDGET] = ["the sender's roles lack the right to call this application", BUDGET_EXHAUSTED].map(
+  utf8,
+);
 
 /** The result of a transaction in a block. `void` is no outcome: the block includes it, but did not execute it. */
 export class Result {
@@ -139,14 +159,76 @@ export function decodeOutputs(bytes) {
 }
 
 /**
+ * The operation at which a `kv` transaction has failed, if its payload has one there.
+ * @param {Result} result
+ * @param {Uint8Array} payload
+ */
+export function failedOperation(result, payload) {
+  try {
+    return decodeOperations(payload)[result.operation] ?? null;
+  } catch (error) {
+    if (error instanceof LayoutError) return null;
+    throw error;
+  }
+}
+
+/**
+ * Whether roles or a budget have failed a transaction (A13, A15). In `kv`, an exhausted budget looks like a first
+ * operation that exceeds a limit. So `isOverBudget` is null if that operation could.
+ * @param {Result} result
+ * @param {string} app
+ * @param {Uint8Array} [payload]
+ * @returns {{ missingRight: string | null, isOverBudget: boolean | null }}
+ */
+export function deniedBy(result, app, payload) {
+  const { code, output } = result;
+  const neither = { missingRight: null, isOverBudget: false };
+  if (app !== "kv") {
+    if (code === "Q0417" && equal(output, NO_CALL))
+      return { ...neither, missingRight: `call the application ${quoted(app)}` };
+    return { ...neither, isOverBudget: code === "Q0415" && equal(output, OVER_BUDGET) };
+  }
+  if (!equal(output, u32(0))) return neither;
+  const operation = payload && failedOperation(result, payload);
+  if (code === "Q0417") {
+    return { ...neither, missingRight: operation ? describeNeed(operation) : `run operation ${result.operation}` };
+  }
+  if (code !== "Q0415" || result.operation > 0) return neither;
+  const isCertain = operation === null || (operation !== undefined && !mayExceedLimit(operation));
+  return { ...neither, isOverBudget: isCertain || null };
+}
+
+/** @param {import("./operations.js").Operation} first */
+function mayExceedLimit(first) {
+  try {
+    encodeOperations([first]);
+  } catch (error) {
+    if (error instanceof InputError) return true;
+    throw error;
+  }
+  return first.kind === "get" || first.kind === "expire";
+}
+
+/**
  * Says why a transaction did not commit, with the error code. Null if it committed.
  * @param {Result} result
  * @param {string} app The transaction's application.
+ * @param {Uint8Array} [payload] With it, the text names the right that an operation of `kv` lacks.
  */
-export function describeFailure({ code, output }, app) {
+export function describeFailure(result, app, payload) {
+  const { code, output } = result;
   if (code === null) return null;
+  const { missingRight, isOverBudget } = deniedBy(result, app, payload);
+  if (missingRight) {
+    const where = app === "kv" && payload ? `, which operation ${result.operation} needs` : "";
+    return `the sender's roles lack the right to ${missingRight}${where} (${code})`;
+  }
+  if (isOverBudget) return `${BUDGET_EXHAUSTED} (${code})`;
+  if (isOverBudget === null) return `an operation exceeds a limit, or ${BUDGET_EXHAUSTED} (${code})`;
   if (code !== "Q0417" || !output.length) return meaning(code);
-  if (app === "members")
-    return `the ledger refuses the change (${code}): ${REFUSALS[output[0] - 1] ?? `reason ${output[0]}`}`;
+  if (app === "members") {
+    const why = REFUSALS[output[0] - 1] ?? ROLE_REFUSALS[output[0] - FIRST_ROLE_REFUSAL] ?? `reason ${output[0]}`;
+    return `the ledger refuses the change (${code}): ${why}`;
+  }
   return `${meaning(code)}: ${quoted(fromUtf8(output) ?? hex(output.subarray(0, 64)))}`;
 }

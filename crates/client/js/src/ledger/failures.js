@@ -1,5 +1,5 @@
 // Conclusions from the failures of several gateways, of which some may be down or lie.
-import { ClientError, ProofError, RemovedError, TooOldError } from "../errors.js";
+import { ClientError, MissingRightError, ProofError, RemovedError, TooOldError } from "../errors.js";
 import { NoAnswerError } from "../wire/grpc.js";
 
 /** @typedef {NoAnswerError | ProofError} Failure */
@@ -36,6 +36,14 @@ export function saysRemoved(error) {
 }
 
 /**
+ * Whether a gateway has refused a read that the key's roles do not allow (A14).
+ * @param {Error} error
+ */
+export function saysMissingRight(error) {
+  return hasStatus(error, "UNAUTHENTICATED") && error.message.includes("roles lack the right to");
+}
+
+/**
  * The gateways' errors in one line, with each reason once, and the answers before the silences.
  * @param {Error[]} errors
  */
@@ -60,6 +68,9 @@ export function conclusion(failures, gateways, faults) {
     failures.filter((one) => hasStatus(one, status)).length;
   if (isAgreed(failures.filter(saysRemoved).length, gateways, faults)) {
     return new RemovedError(`no gateway has the block any more (Q0509): ${why}`);
+  }
+  if (isAgreed(failures.filter(saysMissingRight).length, gateways, faults)) {
+    return new MissingRightError(`the gateways refuse the read: ${why}`);
   }
   if (count("FAILED_PRECONDITION") || isAgreed(count("NOT_FOUND"), gateways, faults)) {
     return new TooOldError(`no gateway has a block that is new enough: ${why}`);

@@ -1,8 +1,7 @@
 // The outcome of a transaction (C3). All kinds except `refused` and `unknown` are final and proven.
-import { LayoutError, QuorateError, advice, meaning } from "../errors.js";
+import { QuorateError, advice, meaning } from "../errors.js";
 import { fromUtf8, hex, quoted } from "../format/bytes.js";
-import { decodeOperations } from "../format/operations.js";
-import { decodeOutputs, describeFailure } from "../format/results.js";
+import { BUDGET_EXHAUSTED, decodeOutputs, deniedBy, describeFailure, failedOperation } from "../format/results.js";
 
 /** @import { Operation } from "../format/operations.js" */
 /** @import { Output, Result } from "../format/results.js" */
@@ -29,8 +28,10 @@ import { decodeOutputs, describeFailure } from "../format/results.js";
  * @typedef {Executed & { kind: "committed" }} Committed
  */
 /**
- * The ledger executed the transaction, and none of its operations took effect.
- * @typedef {Executed & Stopped & { kind: "failed", reason: string, operation: Operation | null }} Failed
+ * The ledger executed the transaction, and none of its operations took effect. `missingRight` is what the sender's
+ * roles do not allow, such as `write the key "a"`. `isOverBudget` is null if another limit may be the cause.
+ * @typedef {Executed & Stopped & { kind: "failed", reason: string, operation: Operation | null,
+ *   missingRight: string | null, isOverBudget: boolean | null }} Failed
  */
 /**
  * The transaction `usedBy` took its number, so it will never be executed. The receipt is that of `usedBy`.
@@ -47,7 +48,7 @@ import { decodeOutputs, describeFailure } from "../format/results.js";
  */
 /**
  * At least f + 1 gateways, or all, refuse it. That is no proof: it may still be executed.
- * @typedef {Stopped & { kind: "refused", gateways: string[] }} Refused
+ * @typedef {Stopped & { kind: "refused", gateways: string[], isOverBudget: boolean }} Refused
  */
 /**
  * The call ended first. It is safe to submit `signed` again.
@@ -114,21 +115,11 @@ export function executed(receipt, signers) {
   const proven = { ...place, signers, result, output: result.output, outputs, receipt, signed };
   if (result.kind === "committed") return printable({ kind: "committed", ...proven });
   const [code, reason] = [String(result.code), String(result.failure)];
-  const operation = app === "kv" ? operationAt(payload, result.operation) : null;
+  const operation = app === "kv" ? failedOperation(result, payload) : null;
   const name = operation && ("key" in operation ? operation.key : "name" in operation ? operation.name : null);
   const named = name && FAILURES[reason]?.replace("#", () => quoted(fromUtf8(name) ?? hex(name)));
-  const why = named ? `${named} (${code})` : String(describeFailure(result, app));
-  return printable({ kind: "failed", code, why, reason, operation, ...proven });
-}
-
-/** @param {Uint8Array} payload @param {number} index */
-function operationAt(payload, index) {
-  try {
-    return decodeOperations(payload)[index] ?? null;
-  } catch (error) {
-    if (error instanceof LayoutError) return null;
-    throw error;
-  }
+  const why = named ? `${named} (${code})` : String(describeFailure(result, app, payload));
+  return printable({ kind: "failed", code, why, reason, operation, ...deniedBy(result, app, payload), ...proven });
 }
 
 /** @param {SignedTransaction} signed @param {Receipt} receipt @returns {Superseded} */
@@ -162,7 +153,21 @@ export function rejected(signed, code) {
 
 /** @param {SignedTransaction} signed @param {string} code @param {string[]} gateways @returns {Refused} */
 export function refused(signed, code, gateways) {
-  return printable({ kind: "refused", txid: signed.id, code, why: meaning(code), gateways, signed });
+  return printable({
+    kind: "refused",
+    txid: signed.id,
+    code,
+    why: meaning(code),
+    gateways,
+    isOverBudget: false,
+    signed,
+  });
+}
+
+/** @param {SignedTransaction} signed @param {string[]} gateways @returns {Refused} */
+export function overBudget(signed, gateways) {
+  const [code, why] = ["Q0502", `${BUDGET_EXHAUSTED} (Q0502)`];
+  return printable({ kind: "refused", txid: signed.id, code, why, gateways, isOverBudget: true, signed });
 }
 
 /** @param {SignedTransaction} signed @param {string} why @returns {Unknown} */
@@ -196,7 +201,12 @@ export class NotCommittedError extends QuorateError {
 }
 
 /** @param {Exclude<Outcome, Committed>} outcome */
-function remedy({ kind, txid, code }) {
+function remedy(outcome) {
+  const { kind, txid, code } = outcome;
+  if ("missingRight" in outcome && outcome.missingRight) return "ask an operator for the right: see `rightsOf`";
+  if ("isOverBudget" in outcome && outcome.isOverBudget) {
+    return "wait until the use has drained, or ask an operator for a larger budget: see `rightsOf`";
+  }
   if (kind === "unknown") return `it may still commit: ask for its outcome before you repeat it (id ${hex(txid)})`;
   return kind === "expired" ? "it is safe to submit the same operations again" : advice(code);
 }

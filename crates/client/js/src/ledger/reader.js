@@ -6,8 +6,9 @@ import { CALL, READ, checkOptions } from "../format/options.js";
 import { readBlock } from "./blocks.js";
 import { addGateway } from "./core.js";
 import { MAX_HEADERS, readHeaders } from "./headers.js";
-import { Listing, asLimit, asScan, readPage } from "./lists.js";
+import { Listing, MAX_ITEMS, asLimit, asScan, readPage } from "./lists.js";
 import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
+import { asRoleName, provenApplications, provenRightsOf, provenRole, provenRoles } from "./roles.js";
 import { provenLease, provenNames, provenRights, provenTopic, readEntries } from "./values.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -98,13 +99,57 @@ export class LedgerReader {
   }
 
   /**
-   * What a public key may do, proven.
+   * Whether a public key is registered, and may send and read at all, proven. `rightsOf` adds its roles.
    * @param {PublicKeyLike} key
    * @param {CallOptions & Freshness} [options]
    */
   async rights(key, options = {}) {
     checkOptions(options, READ);
     return this.core.within(options, (signal) => provenRights(this.core, asPublicKey(key), options, signal));
+  }
+
+  /**
+   * Like `rights`, with the key's `roles`, all their `permissions`, its `budget` and what it has `used`, proven.
+   * @param {PublicKeyLike} key
+   * @param {CallOptions & Freshness} [options]
+   */
+  async rightsOf(key, options = {}) {
+    checkOptions(options, READ);
+    return this.core.within(options, (signal) => provenRightsOf(this.core, asPublicKey(key), options, signal));
+  }
+
+  /**
+   * A role with its budget and all its grants, proven. One that operators have never named is empty, except `default`.
+   * @param {string} name
+   * @param {CallOptions & Freshness} [options]
+   */
+  async role(name, options = {}) {
+    checkOptions(options, READ);
+    return this.core.within(options, (signal) => provenRole(this.core, asRoleName(name), options, signal));
+  }
+
+  /**
+   * All roles in the order of their names, or `limit` of those behind the name `after`. Each is proven, but a gateway
+   * could leave one out.
+   * @param {CallOptions & Freshness & { after?: string | null, limit?: number }} [options]
+   */
+  async roles(options = {}) {
+    checkOptions(options, ["after", "limit", ...READ]);
+    const { after = null, limit } = options;
+    const range = {
+      after: after === null ? "" : asRoleName(after),
+      limit: limit === undefined ? Infinity : asLimit(limit, MAX_ITEMS),
+    };
+    return this.core.within(options, (signal) => provenRoles(this.core, range, options, signal));
+  }
+
+  /**
+   * The ledger's `applications`, proven: that of the genesis, and then those that operators have added.
+   * @param {CallOptions & Freshness} [options]
+   */
+  async applications(options = {}) {
+    checkOptions(options, READ);
+    return this.core.within(options, (signal) => provenApplications(this.core, options, signal));
   }
 
   /**

@@ -8,16 +8,22 @@ import { MemberSet } from "../format/members.js";
 import { isFailure } from "./failures.js";
 import { TimeUp } from "./hedging.js";
 import { MAX_ITEMS, asLimit } from "./lists.js";
+import { asRoleName } from "./roles.js";
 
 /** @import { Access, Members } from "../wire/messages.js" */
 /** @import { Core } from "./core.js" */
 /**
  * @typedef {object} AccessOptions
- * @property {"clients" | "formerClients" | "operators" | "proposals"} [list] Without it, only the settings.
+ * @property {"clients" | "formerClients" | "operators" | "proposals" | "holders"} [list] Without it, only the settings.
  * @property {Uint8Array | null} [after] The `next` of the previous page.
  * @property {number} [limit]
- * @property {string} [name] Only the clients with this name. A page can then be empty although more follow.
+ * @property {string} [name] Only the clients with this name, or the `holders` of this role, which come as `clients`. A page
+ *   can then be empty although more follow.
  */
+
+const LISTS = ["clients", "formerClients", "operators", "proposals", "holders"];
+// Gateways leave out the proposals that a client of these rules could not decode.
+const KNOWN_RULES = 4;
 
 /** @param {Core} core @param {AbortSignal} signal */
 export function reportedMembers(core, signal) {
@@ -33,10 +39,11 @@ export function reportedMembers(core, signal) {
 
 /** @param {Core} core @param {AccessOptions} options @param {AbortSignal} signal */
 export function reportedAccess(core, { list, after = null, limit = MAX_ITEMS, name = "" }, signal) {
-  if (list !== undefined && !["clients", "formerClients", "operators", "proposals"].includes(list)) {
-    throw new InputError(`list must be "clients", "formerClients", "operators" or "proposals", not ${quoted(list)}`);
+  if (list !== undefined && !LISTS.includes(list)) {
+    throw new InputError(`list must be one of ${LISTS.map(quoted).join(", ")}, not ${quoted(list)}`);
   }
   if (typeof name !== "string") throw new InputError("name must be a string");
+  if (list === "holders") asRoleName(name);
   const page = { after: asBytes(after ?? "", "after"), limit: asLimit(limit, MAX_ITEMS), name };
   /** @param {Access} answer */
   function check(answer) {
@@ -54,7 +61,7 @@ export function reportedAccess(core, { list, after = null, limit = MAX_ITEMS, na
     const proposals = answer.proposals.map(({ id, pending }) => ({ id, ...decodeAccessProposal(pending) }));
     return { ...answer, registry, clients, proposals, next };
   }
-  const request = list ? { [list]: page } : {};
+  const request = { ...(list && { [list]: page }), rules: KNOWN_RULES };
   return core.firstValid((gateway, signal) => core.ask(gateway, "GetAccess", request, signal, check), signal);
 }
 

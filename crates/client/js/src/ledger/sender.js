@@ -11,6 +11,7 @@ import { PATIENCE_MS } from "./gateway.js";
 import { Numbers } from "./numbers.js";
 import { executed, expired, isFinal, superseded, unknown } from "./outcome.js";
 import { OWN, sizeOf } from "./receipts.js";
+import { hasAddedKv } from "./roles.js";
 import { memorySession } from "./session.js";
 import { proveState } from "./state.js";
 import { OUTSIDE_WINDOW, Submission } from "./submission.js";
@@ -22,7 +23,7 @@ import { provenRights } from "./values.js";
 /** @import { CallOptions, Core } from "./core.js" */
 /** @import { Outcome, Refused } from "./outcome.js" */
 /** @import { SessionNumber, Sessions } from "./session.js" */
-/** @typedef {{ app: string, payload: Uint8Array }} Request */
+/** With `needsKv`, the client first makes sure that the ledger has `kv`. @typedef {{ app: string, payload: Uint8Array, needsKv?: boolean }} Request */
 /** @typedef {{ sessions?: Sessions, validForMs: number }} Settings */
 
 const MAX_IN_FLIGHT = 1_024;
@@ -31,6 +32,7 @@ const EMPTY = { app: "kv", payload: encodeOperations([]) };
 
 export class Sender {
   #turns = new Turns(MAX_IN_FLIGHT);
+  #hasAddedKv = false;
   #core;
   #own;
 
@@ -62,9 +64,19 @@ export class Sender {
 
   /** @param {readonly Operation[]} operations */
   operations(operations) {
+    return { ...this.request("kv", encodeOperations(operations)), needsKv: true };
+  }
+
+  /** @param {AbortSignal} signal */
+  async #checkKv(signal) {
     const { app } = this.#core.trust.genesis;
-    if (app !== "kv") throw new InputError(`this ledger runs the application ${quoted(app)}: use executePayload`);
-    return this.request(app, encodeOperations(operations));
+    if (app === "kv" || this.#hasAddedKv) return;
+    if (!(await hasAddedKv(this.#core, signal))) {
+      throw new InputError(
+        `this ledger runs the application ${quoted(app)}: use executePayload, or ask an operator for "quorate app add kv"`,
+      );
+    }
+    this.#hasAddedKv = true;
   }
 
   /**
@@ -199,6 +211,7 @@ export class Sender {
    */
   async #signNext(request, signal) {
     const { numbers } = this.#signer;
+    if (request.needsKv) await this.#checkKv(signal);
     await abortable(this.#core.clock.synchronized(), signal);
     const taken = await numbers.take(signal);
     try {

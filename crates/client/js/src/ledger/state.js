@@ -45,28 +45,39 @@ export function askLocal(core, gateway, query, signal, check) {
 }
 
 /**
- * The first valid proof of `keys`. Throws a `TooOldError` if no gateway has a block that is new enough.
+ * One gateway's proof of `keys`.
  * @param {Core} core
+ * @param {Gateway} gateway
  * @param {Uint8Array[]} keys
  * @param {{ atLeast?: bigint, notBeforeMs?: bigint }} block
  * @param {AbortSignal} signal
  * @returns {Promise<Read>}
  */
-export function proveState(core, keys, { atLeast = 0n, notBeforeMs = 0n }, signal) {
+export function askState(core, gateway, keys, { atLeast = 0n, notBeforeMs = 0n }, signal) {
   const request = { keys, atLeast, notBeforeMs, waitMs: BLOCK_WAIT_MS, askedMs: BigInt(Date.now()) };
-  /** @param {Gateway} gateway @param {AbortSignal} signal */
-  const ask = (gateway, signal) =>
-    core.ask(gateway, "ProveState", request, signal, async (answer) => {
-      const state = ProvenState.fromMessage(checkEcho(request, answer));
-      await core.learn(gateway, state.certificate.epoch, signal);
-      const { signers, header } = await state.verify(core.trust, keys);
-      if (header.height < atLeast || header.timeMs < notBeforeMs) {
-        throw new ProofError("its block is older than the request allows", "state");
-      }
-      core.observe(header);
-      return { state: state.withHandovers(core.trust), signers, silentMs: answer.silentMs };
-    });
-  return core.firstValid(ask, signal, { waitMs: BLOCK_WAIT_MS });
+  return core.ask(gateway, "ProveState", request, signal, async (answer) => {
+    const state = ProvenState.fromMessage(checkEcho(request, answer));
+    await core.learn(gateway, state.certificate.epoch, signal);
+    const { signers, header } = await state.verify(core.trust, keys);
+    if (header.height < atLeast || header.timeMs < notBeforeMs) {
+      throw new ProofError("its block is older than the request allows", "state");
+    }
+    core.observe(header);
+    return { state: state.withHandovers(core.trust), signers, silentMs: answer.silentMs };
+  });
+}
+
+/**
+ * The first valid proof of `keys`. Throws a `TooOldError` if no gateway has a block that is new enough.
+ * @param {Core} core
+ * @param {Uint8Array[]} keys
+ * @param {{ atLeast?: bigint, notBeforeMs?: bigint }} block
+ * @param {AbortSignal} signal
+ */
+export function proveState(core, keys, block, signal) {
+  return core.firstValid((gateway, signal) => askState(core, gateway, keys, block, signal), signal, {
+    waitMs: BLOCK_WAIT_MS,
+  });
 }
 
 /**

@@ -1,9 +1,10 @@
 // Sends one signed transaction to more and more gateways, until one of them proves its outcome (C3).
 import { ProofError } from "../errors.js";
+import { BUDGET_EXHAUSTED } from "../format/results.js";
 import { NoAnswerError, printable } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
 import { summary } from "./failures.js";
-import { refused, rejected, unknown } from "./outcome.js";
+import { overBudget, refused, rejected, unknown } from "./outcome.js";
 import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
 
 /** @import { SignedTransaction } from "../format/transaction.js" */
@@ -108,7 +109,12 @@ export class Submission {
    * @param {Refused} refusal
    * @param {AbortSignal} signal
    */
-  async #onRefused(gateway, { code, retryAfterMs }, signal) {
+  async #onRefused(gateway, { code, retryAfterMs, overBudget: isOverBudget }, signal) {
+    if (code === BUSY && isOverBudget) {
+      // That can last for hours, so it counts like a refusal, and is not waited out (A16).
+      this.#refusals.set(gateway, BUDGET_EXHAUSTED);
+      throw gateway.error("ABORTED", `it says that ${BUDGET_EXHAUSTED}`);
+    }
     if (await hasFlaw(this.#core.trust, this.#signed, code)) return rejected(this.#signed, code);
     const mayBeBehind = code === OUTSIDE_WINDOW && performance.now() < this.#begun + WINDOW_DOUBT_MS;
     if (code === BUSY || code === NOT_READY || mayBeBehind) {
@@ -145,11 +151,8 @@ export class Submission {
         (one) =>
           this.#refusals.size === gateways.length || (by(one).length > faults && (one !== PRUNED || hasHeardAll)),
       );
-    if (code !== undefined)
-      return refused(
-        this.#signed,
-        code,
-        by(code).map((one) => one.address),
-      );
+    if (code === undefined) return;
+    const addresses = by(code).map((one) => one.address);
+    return code === BUDGET_EXHAUSTED ? overBudget(this.#signed, addresses) : refused(this.#signed, code, addresses);
   }
 }

@@ -47,7 +47,7 @@ import { askLocal, readState } from "./state.js";
 const ABSENT = { value: null, revision: null, expiresMs: null };
 
 /** @param {Core} core @param {Read | null} read @param {Freshness} freshness */
-function placeOf(core, read, { guarantee = "current" }) {
+export function placeOf(core, read, { guarantee = "current" }) {
   const { height, timeMs } = read?.state.header ?? { height: 0n, timeMs: core.trust.genesis.createdMs };
   return { guarantee, height, timeMs, signers: read?.signers ?? [], silentMs: read?.silentMs ?? 0n };
 }

@@ -12,7 +12,7 @@ export class LeaseHeldError extends QuorateError {
    */
   constructor(message, by) {
     super(message);
-    /** The lease of the other process. */
+    /** The lease of the other process. If the key may not read it, its numbers are 0 and `about` is empty. */
     this.by = by;
   }
 }

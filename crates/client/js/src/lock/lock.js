@@ -82,6 +82,13 @@ async function take(ledger, lease, end, signal) {
         throw new LeaseHeldError(`${lease.shownName} is held by ${holder} with fence ${by.fence}`, by);
       }
       pauseMs = Math.min(Math.max(Number(by.expiresMs) - ledger.nowMs(), 50), POLL_INTERVAL_MS);
+    } else if (outcome.kind === "failed" && outcome.reason === "lease-held") {
+      // The ledger shows the holder only to a key that may read the lease (A13).
+      if (performance.now() >= end) {
+        const hidden = { fence: 0n, expiresMs: 0n, about: new Uint8Array() };
+        throw new LeaseHeldError(`${lease.shownName} is held by another process`, hidden);
+      }
+      pauseMs = POLL_INTERVAL_MS;
     } else if (outcome.kind === "failed" || outcome.kind === "rejected" || refusals >= MAX_REFUSALS) {
       throw new LeaseRefusedError(`the ledger refuses the lease: the transaction ${describeOutcome(outcome)}`);
     } else if (performance.now() >= end) {
@@ -163,13 +170,19 @@ class Holding {
   /** @param {Operation} guard */
   async #renew(guard) {
     const { signal } = this.#keeping;
-    for (;;) {
+    const { fence } = this.#lease;
+    for (let before = [guard]; ;) {
       await sleep(this.#problem ? RETRY_DELAY_MS : Math.min(this.#lastsMs / 3, this.#lease.leftMs / 2), signal);
       this.#problem ||= ": the renewal has no outcome yet";
       try {
-        const outcome = await this.#lease.acquire([guard], signal);
+        const outcome = await this.#lease.acquire(before, signal);
         this.#problem = outcome.kind === "committed" ? "" : `: the renewal ${describeOutcome(outcome)}`;
-        if (outcome.kind === "failed") this.#lose("has ended");
+        if (this.#lease.fence !== fence) this.#lose("has ended");
+        // Without budget, the lease lasts until its deadline, by which there may be budget again.
+        if (outcome.kind !== "failed" || outcome.isOverBudget) continue;
+        // A guard needs the right to read. Without it, a new fence shows that the lease had ended.
+        if (outcome.missingRight && outcome.operation?.kind === "guard") before = [];
+        else this.#lose(outcome.missingRight ? "cannot be renewed" : "has ended");
       } catch (error) {
         this.#problem = `: ${error instanceof Error ? error.message : error}`;
       }

@@ -8,7 +8,7 @@
  * @typedef {{ txid: Uint8Array, waitMs: number, }} GetOutcomeRequest
  * @typedef {{ txid: Uint8Array, receipt: Receipt | null, superseded: Receipt | null, refused: Refused | null,
  *   unknown: Unknown | null, }} Outcome
- * @typedef {{ code: string, retryAfterMs: number, }} Refused
+ * @typedef {{ code: string, retryAfterMs: number, overBudget: boolean, }} Refused
  * @typedef {{ why: string, }} Unknown
  * @typedef {{ index: number, count: number, siblings: Uint8Array[], }} Path
  * @typedef {{ tx: Transaction | null, txPath: Path | null, result: Uint8Array, resultPath: Path | null,
@@ -63,11 +63,16 @@
  *   height: bigint, }} Members
  * @typedef {{ id: Uint8Array, pending: Uint8Array, }} Proposal
  * @typedef {{ clients: AccessPage | null, formerClients: AccessPage | null, operators: AccessPage | null,
- *   proposals: AccessPage | null, }} GetAccessRequest
+ *   proposals: AccessPage | null, roles: AccessPage | null, holders: AccessPage | null, rightsOf: Uint8Array | null,
+ *   rules: number, }} GetAccessRequest
  * @typedef {{ after: Uint8Array, limit: number, name: string, }} AccessPage
  * @typedef {{ height: bigint, blockTimeMs: bigint, registry: string, approvals: number, rules: number,
  *   viewTimeoutMs: bigint, viewTimeoutMaxMs: bigint, clients: AccessClient[], operators: AccessOperator[],
- *   proposals: Proposal[], next: Uint8Array, }} Access
+ *   proposals: Proposal[], next: Uint8Array, applications: string[], roles: AccessRole[], rights: ClientRights | null,
+ *   defaultBudget: bigint | null, }} Access
+ * @typedef {{ name: string, budget: bigint | null, grants: Grant[], }} AccessRole
+ * @typedef {{ app: string | null, from: Uint8Array, to: Uint8Array | null, read: boolean, write: boolean, }} Grant
+ * @typedef {{ client: Uint8Array, roles: string[], budget: bigint | null, used: bigint, }} ClientRights
  * @typedef {{ key: Uint8Array, name: string, record: Uint8Array, }} AccessClient
  * @typedef {{ key: Uint8Array, name: string, person: Uint8Array, }} AccessOperator
  * @typedef {{ }} GetStatusRequest
@@ -121,10 +126,11 @@
  *   BlockTransaction: BlockTransaction, GetHeadersRequest: GetHeadersRequest, Headers: Headers,
  *   CertifiedHeader: CertifiedHeader, GetHandoversRequest: GetHandoversRequest, Handovers: Handovers,
  *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,
- *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessClient: AccessClient,
- *   AccessOperator: AccessOperator, GetStatusRequest: GetStatusRequest, Status: Status, PairStatus: PairStatus,
- *   Predecessor: Predecessor, ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults,
- *   Side: Side, PeerStatus: PeerStatus, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
+ *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessRole: AccessRole, Grant: Grant,
+ *   ClientRights: ClientRights, AccessClient: AccessClient, AccessOperator: AccessOperator,
+ *   GetStatusRequest: GetStatusRequest, Status: Status, PairStatus: PairStatus, Predecessor: Predecessor,
+ *   ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults, Side: Side,
+ *   PeerStatus: PeerStatus, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
  *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
  *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
  *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis, }} Messages

@@ -293,7 +293,7 @@ function size(entries) {
  * @param {Outcome} outcome
  */
 function culprit(entries, outcome) {
-  if (outcome.kind !== "failed" || outcome.reason === "malformed") return undefined;
+  if (outcome.kind !== "failed" || outcome.reason === "malformed" || outcome.isOverBudget) return undefined;
   let end = 0;
   return entries.find((entry) => (end += entry.operations) > outcome.result.operation);
 }

@@ -34,7 +34,7 @@ export function writerLedger(core, sender) {
   return {
     mostBytes: core.trust.genesis.params.maxTxBytes,
     room: sender.room(empty.app) - empty.payload.length,
-    execute: (payload) => sender.attempt({ app: empty.app, payload }, {}),
+    execute: (payload) => sender.attempt({ ...empty, payload }, {}),
     resend: (signed) => sender.submit(signed, {}),
     cancel: (signed) => sender.cancel(signed.transaction, {}),
     timeMs: () => core.clock.ledgerNow(),

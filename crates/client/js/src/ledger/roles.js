@@ -1,0 +1,231 @@
+// Proven applications, roles and budgets (A10 to A15).
+//
+// The state tree cannot list its keys. So a gateway first claims what a role has, and must then prove it: each grant is
+// a leaf, and the role's own leaf has their number.
+import { InputError, ProofError } from "../errors.js";
+import { asBytes, compare, hex, quoted, utf8 } from "../format/bytes.js";
+import { permissionsOf } from "../format/permissions.js";
+import * as roles from "../format/roles.js";
+import { MAX_APP_BYTES } from "../format/transaction.js";
+import { MAX_PROVEN_KEYS } from "../proof/state.js";
+import { LIST_HEDGE_MS, MAX_ITEMS } from "./lists.js";
+import { askState, proveState, readState } from "./state.js";
+import { placeOf, provenRights } from "./values.js";
+
+/** @import { Permission } from "../format/permissions.js" */
+/** @import { Grant } from "../format/roles.js" */
+/** @import { Core } from "./core.js" */
+/** @import { Gateway } from "./gateway.js" */
+/** @import { Freshness } from "./state.js" */
+/**
+ * @typedef {object} Role
+ * @property {string} name
+ * @property {bigint | null} budget In bytes per day. Null for no limit.
+ * @property {Grant[]} grants
+ * @property {Permission[]} permissions The grants in the words of the command line.
+ * @property {Grant[]} otherGrants Those that are part of no permission.
+ */
+/**
+ * What a gateway says of a role. If it has named the role itself, the role must have a leaf.
+ * @typedef {{ name: string, grants: Grant[], needsLeaf?: boolean }} Claim
+ */
+
+// Operators may change a role between the claim and its proof.
+const TRIES = 3;
+
+/** @param {unknown} name */
+export function asRoleName(name) {
+  const length = typeof name === "string" ? asBytes(name, "the role's name").length : 0;
+  if (typeof name === "string" && length >= 1 && length <= roles.MAX_ROLE_BYTES) return name;
+  throw new InputError(`a role's name must be a string of 1 to ${roles.MAX_ROLE_BYTES} bytes, not ${quoted(name)}`);
+}
+
+/** @param {Omit<Role, "permissions" | "otherGrants">} role @returns {Role} */
+const stated = (role) => ({ ...role, ...permissionsOf(role.grants) });
+
+/** @param {Claim} claim @returns {Claim} */
+function checkedClaim({ name, grants }) {
+  const fits = (/** @type {Grant} */ { app, from, to }) =>
+    utf8(app ?? "").length <= MAX_APP_BYTES && Math.max(from.length, to?.length ?? 0) <= roles.MAX_BOUND_BYTES;
+  if (utf8(name).length > roles.MAX_ROLE_BYTES || grants.length > roles.MAX_GRANTS || !grants.every(fits)) {
+    throw new ProofError("it lists a role that no ledger can have");
+  }
+  if (new Set(grants.map((grant) => hex(roles.encodeGrant(grant)))).size < grants.length) {
+    throw new ProofError(`it lists a grant of the role ${quoted(name)} twice`);
+  }
+  return { name, grants };
+}
+
+/**
+ * Proves claims at one gateway. Null if the state differs from one of them. A large role takes several proofs, each of
+ * which has the role's leaf.
+ * @param {Core} core @param {Gateway} gateway @param {Claim[]} claims @param {bigint} atLeast @param {AbortSignal} signal
+ */
+async function proveClaims(core, gateway, claims, atLeast, signal) {
+  /** @type {{ claim: Claim, keys: Uint8Array[] }[][]} */
+  const batches = [[]];
+  let size = 0;
+  for (const claim of claims) {
+    const left = claim.grants.map((grant) => roles.grantKey(claim.name, grant));
+    do {
+      const keys = [roles.roleKey(claim.name), ...left.splice(0, MAX_PROVEN_KEYS - 1)];
+      if (size + keys.length > MAX_PROVEN_KEYS) {
+        batches.push([]);
+        size = 0;
+      }
+      size += keys.length;
+      batches[batches.length - 1].push({ claim, keys });
+    } while (left.length > 0);
+  }
+  /** @type {Map<Claim, bigint | null>} */
+  const budgets = new Map();
+  for (const batch of batches.filter((one) => one.length > 0)) {
+    const all = batch.flatMap(({ keys }) => keys);
+    const leaves = (await askState(core, gateway, all, { atLeast }, signal)).state.leaves.map(({ value }) => value);
+    for (const { claim, keys } of batch) {
+      const [leaf, ...grants] = leaves.splice(0, keys.length);
+      const record = leaf && roles.decodeRoleRecord(leaf);
+      const unchanged = roles.unchangedRole(claim.name);
+      const ids = (/** @type {Claim} */ one) => one.grants.map((grant) => hex(roles.encodeGrant(grant))).join();
+      const holds = record
+        ? record.grants === claim.grants.length && !grants.includes(null)
+        : !claim.needsLeaf && ids(claim) === ids(unchanged);
+      if (!holds) return null;
+      budgets.set(claim, (record ?? unchanged).budget);
+    }
+  }
+  return budgets;
+}
+
+/**
+ * The roles that `claim` gets from a gateway, proven at the block `atLeast` or a later one.
+ * @param {Core} core
+ * @param {(gateway: Gateway, signal: AbortSignal) => Promise<{ claims: Claim[], height: bigint }>} claim
+ * @param {bigint} atLeast
+ * @param {AbortSignal} signal
+ */
+function claimedRoles(core, claim, atLeast, signal) {
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function ask(gateway, signal) {
+    for (let [tries, lowest] = [0, atLeast]; tries < TRIES; tries++) {
+      const { claims, height } = await claim(gateway, signal);
+      // The gateway may have executed a change that has no certificate yet.
+      if (tries > 0 && height > lowest) lowest = height;
+      const budgets = await proveClaims(core, gateway, claims, lowest, signal);
+      if (budgets) return [...budgets].map(([{ name, grants }, budget]) => stated({ name, budget, grants }));
+    }
+    throw gateway.error("ABORTED", "the roles that it lists are not those in the certified state");
+  }
+  return core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS });
+}
+
+/** @param {Core} core @param {string[]} names @param {bigint} atLeast @param {AbortSignal} signal */
+async function namedRoles(core, names, atLeast, signal) {
+  if (atLeast === 0n) return names.map((name) => stated(roles.unchangedRole(name)));
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function claim(gateway, signal) {
+    const found = { claims: /** @type {Claim[]} */ ([]), height: 0n };
+    for (const name of names) {
+      await core.ask(gateway, "GetAccess", { roles: { name } }, signal, (answer) => {
+        // A node of an earlier release lists no roles.
+        found.claims.push(checkedClaim({ name, grants: (answer.roles[0] ?? roles.unchangedRole(name)).grants }));
+        found.height = answer.height;
+      });
+    }
+    return found;
+  }
+  return claimedRoles(core, claim, atLeast, signal);
+}
+
+/** @param {Core} core @param {string} name @param {Freshness} freshness @param {AbortSignal} signal */
+export async function provenRole(core, name, freshness, signal) {
+  const place = placeOf(core, await readState(core, [roles.roleKey(name)], freshness, signal), freshness);
+  const [role] = await namedRoles(core, [name], place.height, signal);
+  return { ...role, ...place };
+}
+
+/**
+ * Up to `limit` roles whose names are greater than `after`. Nothing proves that the list lacks no role.
+ * @param {Core} core @param {{ after: string, limit: number }} range @param {Freshness} freshness
+ * @param {AbortSignal} signal
+ */
+export async function provenRoles(core, { after, limit }, freshness, signal) {
+  const read = await readState(core, [roles.roleKey(roles.DEFAULT_ROLE)], freshness, signal);
+  const place = placeOf(core, read, freshness);
+  const isAfter = (/** @type {string} */ name, /** @type {string} */ other) => compare(utf8(name), utf8(other)) > 0;
+  const onlyDefault = isAfter(roles.DEFAULT_ROLE, after) ? [roles.unchangedRole(roles.DEFAULT_ROLE)] : [];
+  if (!read) return { roles: onlyDefault.map(stated), ...place };
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function claim(gateway, signal) {
+    const found = { claims: /** @type {Claim[]} */ ([]), height: 0n };
+    for (let hasMore = true; hasMore && found.claims.length < limit;) {
+      const last = () => found.claims.at(-1)?.name ?? after;
+      const page = { after: utf8(last()), limit: Math.min(limit - found.claims.length, MAX_ITEMS) };
+      await core.ask(gateway, "GetAccess", { roles: page }, signal, (answer) => {
+        for (const role of answer.roles.slice(0, page.limit)) {
+          if (!isAfter(role.name, last())) throw new ProofError("its list is not in order");
+          found.claims.push({ ...checkedClaim(role), needsLeaf: role.name !== roles.DEFAULT_ROLE });
+        }
+        hasMore = answer.roles.length > 0 && answer.next.length > 0;
+        found.height = answer.height;
+      });
+    }
+    // Every ledger has `default`, whether the gateway lists it or not.
+    const missing = found.claims.some(({ name }) => name === roles.DEFAULT_ROLE) ? [] : onlyDefault;
+    const all = [...found.claims, ...missing].sort((a, b) => compare(utf8(a.name), utf8(b.name)));
+    return { ...found, claims: all.slice(0, limit) };
+  }
+  return { roles: await claimedRoles(core, claim, place.height, signal), ...place };
+}
+
+/** @param {Core} core @param {Uint8Array} key @param {Freshness} freshness @param {AbortSignal} signal */
+export async function provenRightsOf(core, key, freshness, signal) {
+  const rights = await provenRights(core, key, freshness, signal);
+  const [firstKey, atLeast] = [rights.record?.first ?? key, rights.height];
+  const keys = [roles.clientRolesKey(firstKey), roles.usageKey(firstKey)];
+  const own = atLeast > 0n ? (await proveState(core, keys, { atLeast }, signal)).state : null;
+  const [names, usage] = keys.map((_, at) => own?.leaves[at].value ?? null);
+  const held = await namedRoles(core, [roles.DEFAULT_ROLE, ...roles.decodeRoleNames(names)], atLeast, signal);
+  const budgets = [...held.map((role) => role.budget), rights.operator === null ? 0n : roles.OPERATOR_BUDGET];
+  const largest = budgets.reduce((a, b) => (a === null || b === null ? null : a > b ? a : b));
+  const budget = rights.registry === "open" ? null : largest;
+  // An idle ledger makes no blocks, but the use drains all the same.
+  const use =
+    budget === null ? { used: 0n, isExhausted: false } : roles.decodeUsage(usage, budget, core.clock.ledgerNow());
+  return { ...rights, firstKey, roles: held, ...permissionsOf(held.flatMap((role) => role.grants)), budget, ...use };
+}
+
+/**
+ * The application of the genesis, and those that operators have added. `kv` is always looked for, so a gateway can hide
+ * only the applications of later rules.
+ * @param {Core} core @param {Freshness} freshness @param {AbortSignal} signal
+ */
+export async function provenApplications(core, freshness, signal) {
+  const read = await readState(core, [roles.applicationKey("kv")], freshness, signal);
+  const [place, first] = [placeOf(core, read, freshness), core.trust.genesis.app];
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function ask(gateway, signal) {
+    const { applications } = await gateway.call("GetAccess", {}, signal);
+    const others = [...new Set(applications)].filter((name) => name !== first && name !== "kv");
+    for (let at = 0; at < others.length; at += MAX_PROVEN_KEYS) {
+      const keys = others.slice(at, at + MAX_PROVEN_KEYS).map(roles.applicationKey);
+      const { state } = await askState(core, gateway, keys, { atLeast: place.height }, signal);
+      if (state.leaves.some(({ value }) => value === null)) {
+        throw gateway.error("ABORTED", "it lists an application that is not in the certified state");
+      }
+    }
+    return read?.state.leaves[0].value ? [...others, "kv"] : others;
+  }
+  const added = read ? await core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS }) : [];
+  return { applications: [first, ...added.sort()], ...place };
+}
+
+/**
+ * Whether operators have added `kv`. They cannot remove it, so only its absence needs a current read.
+ * @param {Core} core @param {AbortSignal} signal
+ */
+export async function hasAddedKv(core, signal) {
+  const has = async (/** @type {Freshness["guarantee"]} */ guarantee) =>
+    Boolean((await readState(core, [roles.applicationKey("kv")], { guarantee }, signal))?.state.leaves[0].value);
+  return (await has("proven")) || has("current");
+}
