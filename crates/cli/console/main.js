@@ -14,6 +14,7 @@ import { dataPage } from "./pages/data.js";
 import { frame, topBar } from "./pages/frame.js";
 import { membersPage } from "./pages/members.js";
 import { overviewPage } from "./pages/overview.js";
+import { rolePage, rolesPage } from "./pages/roles.js";
 import { searchPage } from "./pages/search.js";
 import { clientPage, keyPage, leasePage, topicPage } from "./pages/subjects.js";
 import { transactionPage } from "./pages/transaction.js";
@@ -37,6 +38,8 @@ const PAGES = new Map([
   ["lease", leasePage],
   ["members", membersPage],
   ["client", clientPage],
+  ["roles", rolesPage],
+  ["role", rolePage],
   ["verify", verifyPage],
   ["search", searchPage],
 ]);

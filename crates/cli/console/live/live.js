@@ -11,6 +11,8 @@ import { pause, repeat } from "./repeat.js";
 import { Sender } from "./sender.js";
 
 const POLL_MS = 250;
+/** How often the page looks whether operators have added `kv` to a ledger that lacks it. */
+const APPLICATIONS_MS = 5000;
 /**
  * A browser opens six connections to the program, for all tabs together. So the SDK holds no stream, lets no call wait
  * long, and has three calls open at most. `Server` makes the fourth. A gateway that never answers cannot take all three.
@@ -43,6 +45,7 @@ export class Live {
     void repeat(POLL_MS, () => live.#pollCluster());
     void repeat(POLL_MS, () => live.chain.poll(cluster.answering().filter(({ gateway }) => !lies.has(gateway.index))));
     void repeat(POLL_MS, () => live.#followMembers());
+    void repeat(APPLICATIONS_MS, () => live.findKv().catch(() => {}));
     return live;
   }
 
@@ -50,6 +53,7 @@ export class Live {
   constructor(ledger, cluster, lies) {
     this.ledger = ledger;
     this.genesis = ledger.trust.genesis;
+    this.hasKv = this.genesis.app === "kv";
     this.cluster = cluster;
     this.lies = lies;
     this.chain = new Chain(ledger);
@@ -64,6 +68,13 @@ export class Live {
   /** The ledger from which this one was reopened, by the replicas' word. */
   get predecessor() {
     return this.cluster.predecessor(this.ledger.trust.members.faults);
+  }
+
+  /** Whether the ledger has `kv`, which operators can add but never remove. */
+  async findKv() {
+    if (this.hasKv) return true;
+    const { applications } = await this.ledger.applications({ guarantee: "proven" });
+    return (this.hasKv ||= applications.includes("kv"));
   }
 
   /** Names a gateway by its address, never by its own word. @param {number} gateway */

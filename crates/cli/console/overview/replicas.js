@@ -48,8 +48,8 @@ export class ReplicasCard {
   }
 
   #sending() {
-    const { sender, cluster, genesis } = this.#live;
-    if (genesis.app !== "kv") return null;
+    const { sender, cluster, hasKv } = this.#live;
+    if (!hasKv) return null;
     const send = ["Send a transaction", icon("next")];
     if (!cluster.testnet || !sender.hasKey) return h("div.end.full", null, linkButton("#/data", send));
     const load = {

@@ -4,7 +4,7 @@ import { readHeaders } from "../live/chain.js";
 import { h, redraw } from "../ui/dom.js";
 import { button, card, empty, heading, icon, linkButton, seal, table, verified } from "../ui/parts.js";
 import { address, to, wholeNumber } from "../ui/routes.js";
-import { Task } from "../ui/task.js";
+import { Task, forbidden } from "../ui/task.js";
 import { count, moment, number, shortHash } from "../ui/words.js";
 import { firstBlock, reopenedFrom } from "./reopened.js";
 import { counted, summaryOf } from "./summary.js";
@@ -17,13 +17,16 @@ export function blocksPage({ live, query, signal }) {
   const top = wholeNumber(query.get("from")) || null;
   /** @type {Map<bigint, import("../ui/dom.js").Child>} */
   const summaries = new Map();
+  /** @type {Error | null} */
+  let refusal = null;
 
   /** One after the other, so that the page's other calls get their turn. @param {import("../live/chain.js").Certified[]} blocks */
   async function summarize(blocks) {
     summaries.clear();
+    refusal = null;
     for (const block of blocks) {
-      if (signal.aborted) return;
-      summaries.set(block.header.height, await summaryOf(ledger, block, signal));
+      if (signal.aborted || refusal) return;
+      summaries.set(block.header.height, await summaryOf(ledger, block, signal, (error) => (refusal = error)));
       redraw();
     }
   }
@@ -111,5 +114,13 @@ export function blocksPage({ live, query, signal }) {
 
   const text = () =>
     `${live.members.isPair ? "The primary" : "A quorum of members"} signs each block. This browser checks the signatures against the pinned genesis.`;
-  return { title: "Blocks", section: "Blocks", view: () => [heading("Blocks", text()), task.show("the blocks", list)] };
+  return {
+    title: "Blocks",
+    section: "Blocks",
+    view: () => [
+      heading("Blocks", text()),
+      refusal && forbidden("what is in the blocks", refusal),
+      task.show("the blocks", list),
+    ],
+  };
 }

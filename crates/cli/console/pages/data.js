@@ -62,18 +62,10 @@ function filter(kind, prefix) {
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
 export function dataPage({ live, subject, query, signal }) {
-  const { app } = live.genesis;
-  if (app !== "kv") {
-    const text = [
-      "This ledger runs the application ",
-      h("b", null, app),
-      ", whose state the console cannot read. Its blocks and receipts are verified as usual.",
-    ];
-    return { title: "Data", section: "Data", view: () => heading("Data", text) };
-  }
   const kind = subject === "topics" || subject === "leases" ? subject : "keys";
   const [prefix, after] = [query.get("prefix"), query.get("after")];
   const task = new Task(() => live.ledger.page(kind, { prefix, after, limit: PAGE, values: true, signal }));
+  const search = new Task(() => live.findKv());
   const write = writeCard(live, signal);
 
   /** @param {NonNullable<typeof task.value>} page */
@@ -98,7 +90,20 @@ export function dataPage({ live, subject, query, signal }) {
     ];
   }
 
+  function withoutKv() {
+    const text = [
+      "This ledger runs the application ",
+      h("b", null, live.genesis.app),
+      ", whose state the console cannot read. Its blocks and receipts are verified as usual.",
+    ];
+    return heading("Data", text);
+  }
+
   function view() {
+    if (!live.hasKv)
+      return search.isBusy || search.error
+        ? [heading("Data", null), search.show("the applications", withoutKv)]
+        : withoutKv();
     const tabs = Object.entries(KINDS).map(([each, { title }]) =>
       h("a.button", { href: address(`data/${each}`), "aria-current": each === kind && "true" }, title),
     );

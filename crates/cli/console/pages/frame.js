@@ -19,6 +19,7 @@ const SECTIONS = [
   ["Blocks", "#/blocks"],
   ["Data", "#/data"],
   ["Members", "#/members"],
+  ["Roles", "#/roles"],
   ["Verify a file", "#/verify"],
 ];
 /** More liars than this share one notice. */

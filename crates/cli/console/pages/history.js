@@ -1,11 +1,11 @@
 // The proven history of a key or a topic, newest first. A search may take long, so it goes a step at a time.
 
-import { hex } from "../sdk/index.js";
+import { MissingRightError, hex } from "../sdk/index.js";
 import { value } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, notice, table, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
-import { Task, causeOf } from "../ui/task.js";
+import { Task, causeOf, forbidden } from "../ui/task.js";
 import { age, moment, number } from "../ui/words.js";
 import { reopenedFrom } from "./reopened.js";
 
@@ -58,13 +58,15 @@ export function historyCard(search, unit, sender) {
   }
 
   return () =>
-    card(
-      "History",
-      writes.length > 0 && verified(),
-      writes.length > 0
-        ? table("writes", ["Block", "How", "Value", "Sender", "Age"], writes.map(row))
-        : !task.isBusy && !task.error && empty("No write was found."),
-      Boolean(task.error) && notice("fault", "The search has stopped.", causeOf(task.error)),
-      h("footer", null, progress()),
-    );
+    task.error instanceof MissingRightError && writes.length === 0
+      ? forbidden("the history, which lies in whole blocks", task.error)
+      : card(
+          "History",
+          writes.length > 0 && verified(),
+          writes.length > 0
+            ? table("writes", ["Block", "How", "Value", "Sender", "Age"], writes.map(row))
+            : !task.isBusy && !task.error && empty("No write was found."),
+          Boolean(task.error) && notice("fault", "The search has stopped.", causeOf(task.error)),
+          h("footer", null, progress()),
+        );
 }

@@ -1,6 +1,6 @@
 // Who runs the ledger and who may use it: members and epochs, which are verified, and the registry, which is reported.
 
-import { accessDeed, memberDeeds } from "../proof/governance.js";
+import { accessDeeds, memberDeeds } from "../proof/governance.js";
 import { MAX_SHOWN, deedList } from "../proof/operations.js";
 import { hex, publicKeyText } from "../sdk/index.js";
 import { wholeHash } from "../ui/data.js";
@@ -95,7 +95,7 @@ const genesisCard = ({ genesis }) =>
       ["Ledger", genesis.name],
       ["Id", wholeHash(genesis.id)],
       ["Created", moment(genesis.createdMs)],
-      ["Application", genesis.app],
+      ["Application", link("#/roles", genesis.app)],
     ]),
     h("footer", null, "Everything green follows from this id. Compare it with the one that the members gave you."),
   );
@@ -143,7 +143,7 @@ function proposalsCard({ ledger }, signal) {
     ]);
     const all = [
       ...members.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: memberDeeds(proposal.change) })),
-      ...access.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: proposal.changes.map(accessDeed) })),
+      ...access.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: accessDeeds(proposal.changes) })),
     ];
     return { all, needed: members.approvals, hasMore: access.next !== null || members.proposals.length > PAGE };
   });

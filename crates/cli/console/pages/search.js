@@ -11,7 +11,7 @@ import { count, number, shortKey } from "../ui/words.js";
 
 /** @typedef {import("../ui/dom.js").Child} Child */
 /** A match that is not `isExact` only begins with the text. @typedef {{ kind: string, href: string, title: Child, detail?: Child, isExact: boolean }} Match */
-/** @typedef {{ ledger: import("../sdk/index.js").Ledger, text: string, bytes: Uint8Array, options: { signal: AbortSignal, timeoutMs: number } }} Query */
+/** @typedef {{ ledger: import("../sdk/index.js").Ledger, hasKv: () => Promise<boolean>, text: string, bytes: Uint8Array, options: { signal: AbortSignal, timeoutMs: number } }} Query */
 
 const TIMEOUT_MS = 5000;
 const MAX_MATCHES = 8;
@@ -70,8 +70,8 @@ async function clients({ ledger, text, options }) {
 }
 
 /** @param {Query} query @param {"keys" | "topics" | "leases"} list @returns {Promise<Match[]>} */
-async function listed({ ledger, bytes, options }, list) {
-  if (ledger.trust.genesis.app !== "kv" || bytes.length > (list === "keys" ? MAX_KEY_BYTES : MAX_NAME_BYTES)) return [];
+async function listed({ ledger, hasKv, bytes, options }, list) {
+  if (!(await hasKv()) || bytes.length > (list === "keys" ? MAX_KEY_BYTES : MAX_NAME_BYTES)) return [];
   const { items, next } = await ledger.page(list, { ...options, prefix: bytes, limit: MAX_MATCHES, values: true });
   const matches = items.map((item) => {
     const own = "key" in item ? item.key : item.name;
@@ -91,9 +91,10 @@ async function listed({ ledger, bytes, options }, list) {
 }
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
-export function searchPage({ live: { ledger }, query: given, signal }) {
+export function searchPage({ live, query: given, signal }) {
+  const [ledger, hasKv] = [live.ledger, () => live.findKv()];
   const bytes = given.get("text") ?? new Uint8Array();
-  const query = { ledger, bytes, text: asText(bytes)?.trim() ?? "", options: { signal, timeoutMs: TIMEOUT_MS } };
+  const query = { ledger, hasKv, bytes, text: asText(bytes)?.trim() ?? "", options: { signal, timeoutMs: TIMEOUT_MS } };
   const task = new Task(async () => {
     const lists = /** @type {const} */ (["keys", "topics", "leases"]).map((list) => listed(query, list));
     const answers = await Promise.allSettled([transactions(query), blocks(query), clients(query), ...lists]);
@@ -112,7 +113,7 @@ export function searchPage({ live: { ledger }, query: given, signal }) {
     }));
     const none = empty(
       "The replicas report nothing of this name. ",
-      ledger.trust.genesis.app === "kv" &&
+      live.hasKv &&
         bytes.length <= MAX_KEY_BYTES && [h("a.link", { href: to.key(bytes) }, "Prove that no such key exists"), "."],
     );
     return [

@@ -1,9 +1,10 @@
 // The pages of one key, topic, lease or client. Each is a `current` read, which a quorum's marks make up to date.
 
 import { Members } from "../live/members.js";
+import { allowanceFields, permissionList } from "../proof/roles.js";
 import { senderView } from "../proof/sender.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "../proof/state.js";
-import { parsePublicKey } from "../sdk/index.js";
+import { MissingRightError, parsePublicKey } from "../sdk/index.js";
 import { label, name, wholeValue } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, heading, link, notice, saveButton, seal, verified } from "../ui/parts.js";
@@ -15,29 +16,41 @@ import { BLOCKS_AT_A_TIME, historyCard } from "./history.js";
 /** @typedef {import("./frame.js").Visit} Visit */
 /** @typedef {import("./frame.js").Page} Page */
 /** @typedef {import("../ui/dom.js").Child} Child */
-/** @typedef {{ guarantee: string, height: bigint, timeMs: bigint, signers: number[], proof: { toFile(): string } | null }} Read */
+/** @typedef {{ guarantee: string, height: bigint, timeMs: bigint, signers: number[], proof?: { toFile(): string } | null }} Read */
 /** @typedef {{ guarantee: "current" | "proven", signal: AbortSignal, timeoutMs: number }} ReadOptions */
 
 /** Without a quorum no read is current. The page then settles for a proven one, and says so. */
 const TIMEOUT_MS = 4000;
 const MAX_NAME = 1024;
 
+/** @template T @param {(options: ReadOptions) => Promise<T>} read @param {AbortSignal} signal */
+export async function currentOrProven(read, signal) {
+  const options = { signal, timeoutMs: TIMEOUT_MS };
+  try {
+    return { found: await read({ ...options, guarantee: "current" }), whyNotCurrent: null };
+  } catch (whyNotCurrent) {
+    if (whyNotCurrent instanceof MissingRightError) throw whyNotCurrent;
+    return { found: await read({ ...options, guarantee: "proven" }), whyNotCurrent };
+  }
+}
+
+/** @param {unknown} why */
+export const outOfDate = (why) =>
+  notice("warning", "This may be out of date.", `No quorum confirms that it is the newest state. ${causeOf(why)}`);
+
 /**
  * @template {Read} T
  * @param {Visit} visit
- * @param {{ what: string, title: (read?: T) => Child, read: (options: ReadOptions) => Promise<T>, body: (read: T) => Child, history?: () => () => Child }} subject
+ * @param {{ what: string, title: (read?: T) => Child, read: (options: ReadOptions) => Promise<T>, body: (read: T) => Child, history?: () => () => Child, beside?: (read: T) => Child }} subject
  */
-function subjectView({ live, signal }, { what, title, read, body, history }) {
+export function subjectView({ live, signal }, { what, title, read, body, history, beside }) {
   /** @type {(() => Child) | undefined} */
   let past;
   /** @type {unknown} */
   let whyNotCurrent = null;
   const task = new Task(async () => {
-    const options = { signal, timeoutMs: TIMEOUT_MS };
-    const found = await read({ ...options, guarantee: "current" }).catch((error) => {
-      whyNotCurrent = error;
-      return read({ ...options, guarantee: "proven" });
-    });
+    const { found, whyNotCurrent: why } = await currentOrProven(read, signal);
+    whyNotCurrent = why;
     past = found.guarantee === "current" ? history?.() : undefined;
     return found;
   });
@@ -59,13 +72,12 @@ function subjectView({ live, signal }, { what, title, read, body, history }) {
     const state = card(isCurrent ? "Now" : `After block ${number(height)}`, verified(), body(found));
     return [
       heading(title(found), text, { before, after: h("div.end", null, actions) }),
-      !isCurrent &&
-        notice(
-          "warning",
-          "This may be out of date.",
-          `No quorum confirms that it is the newest state. ${causeOf(whyNotCurrent)}`,
-        ),
-      past ? h("div.columns.side-first.loose", null, state, past()) : state,
+      !isCurrent && outOfDate(whyNotCurrent),
+      past
+        ? h("div.columns.side-first.loose", null, state, past())
+        : beside
+          ? h("div.columns.halves.loose", null, state, beside(found))
+          : state,
     ];
   }
 
@@ -129,9 +141,20 @@ export function clientPage(visit) {
   const view = subjectView(visit, {
     what: "key’s standing",
     read: async (/** @type {ReadOptions} */ options) =>
-      visit.live.ledger.rights(parsePublicKey(visit.subject), options),
+      visit.live.ledger.rightsOf(parsePublicKey(visit.subject), options),
     title: (read) => (read ? (read.name ?? h("code", null, shortKey(read.key))) : "Client"),
     body: rightsFields,
+    beside: (read) =>
+      card(
+        "What its roles allow",
+        verified(),
+        permissionList(read, "Its roles allow nothing."),
+        allowanceFields(read),
+        !read.maySend && h("footer", null, "Roles count only while a key is registered, and this one is not."),
+        read.maySend &&
+          read.registry !== "private" &&
+          h("footer", null, "Roles limit reading only within transactions, since this ledger is not private."),
+      ),
   });
   return { title: "Client", section: "Members", view };
 }

@@ -1,12 +1,15 @@
-// Changes of members, clients, operators and rules, in words.
+// Changes of members, clients, operators, roles and rules, in words.
 
+import { permissionsOf } from "../sdk/index.js";
 import { name } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { to } from "../ui/routes.js";
 import { count, duration, shortHash, shortKey } from "../ui/words.js";
+import { budgetText, permissionDeeds } from "./roles.js";
 
 /** @typedef {import("./operations.js").Deed} Deed */
 /** @typedef {ReturnType<typeof import("../sdk/index.js").decodeMembersPayload>} Payload */
+/** @typedef {Extract<Payload, { kind: "proposeAccess" }>["changes"][number]} Change */
 
 /** @param {string} verb @param {string} what @param {Uint8Array} key @returns {Deed} */
 const aboutKey = (verb, what, key) => ({
@@ -15,8 +18,8 @@ const aboutKey = (verb, what, key) => ({
   href: to.client(key),
 });
 
-/** @param {Extract<Payload, { kind: "proposeAccess" }>["changes"][number]} change @returns {Deed} */
-export function accessDeed(change) {
+/** @param {Exclude<Change, { kind: "addGrant" | "removeGrant" }>} change @returns {Deed} */
+function accessDeed(change) {
   switch (change.kind) {
     case "addClient":
       return aboutKey("add", `client ${change.name}`, change.key);
@@ -50,7 +53,43 @@ export function accessDeed(change) {
       };
     case "endLease":
       return { verb: "end", subject: ["the lease ", name(change.name)], href: to.lease(change.name) };
+    case "addApplication":
+      return { verb: "add", subject: `the application ${change.name}` };
+    case "giveRole":
+      return aboutKey("give", `the role ${change.role} to`, change.key);
+    case "takeRole":
+      return aboutKey("take", `the role ${change.role} from`, change.key);
+    case "setBudget":
+      return {
+        verb: "set",
+        subject: `the budget of the role ${change.role} to ${budgetText(change.budget)}`,
+        href: to.role(change.role),
+      };
   }
+}
+
+/** One permission can take three changes, so neighbours that do the same to one role are stated together. @param {Change[]} changes */
+export function accessDeeds(changes) {
+  /** @type {Deed[]} */
+  const deeds = [];
+  /** @type {import("../sdk/index.js").Grant[]} */
+  let grants = [];
+  for (const [index, change] of changes.entries()) {
+    if (change.kind !== "addGrant" && change.kind !== "removeGrant") {
+      deeds.push(accessDeed(change));
+      continue;
+    }
+    grants.push(change.grant);
+    const [{ kind, role }, next] = [change, changes.at(index + 1)];
+    if (next?.kind === kind && next.role === role) continue;
+    const [verb, whom] =
+      kind === "addGrant" ? ["allow", `the role ${role} to`] : ["revoke", `from the role ${role} the right to`];
+    for (const right of permissionDeeds(permissionsOf(grants))) {
+      deeds.push({ verb, subject: [`${whom} ${right.verb} `, right.subject], href: to.role(role) });
+    }
+    grants = [];
+  }
+  return deeds;
 }
 
 /** @param {Extract<Payload, { kind: "propose" }>["change"]} change @returns {Deed[]} */
@@ -71,7 +110,7 @@ export function governanceDeeds(payload) {
     case "propose":
       return memberDeeds(payload.change).map(proposed);
     case "proposeAccess":
-      return payload.changes.map(accessDeed).map(proposed);
+      return accessDeeds(payload.changes).map(proposed);
     case "approve":
     case "withdraw":
       return [

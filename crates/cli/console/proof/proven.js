@@ -118,7 +118,8 @@ export function provenView(ledger, signal) {
   /** @param {Proof} proof @param {{ text: () => string, fileName: string, actions: Child }} file */
   return (proof, { text, fileName, actions }) => {
     const said = statementOf(proof, sender);
-    const failure = proof.kind === "receipt" && describeFailure(proof.result, proof.transaction.app);
+    const failure =
+      proof.kind === "receipt" && describeFailure(proof.result, proof.transaction.app, proof.transaction.payload);
     const signed = [
       failure && `${sentence(failure)} `,
       h("b", null, `${whoSigned(signedBy(proof))} signed`),

@@ -55,7 +55,7 @@ export const rightsFields = (rights) =>
     ["Client", rights.client ?? "not registered"],
     ["Operator", rights.operator ?? "no"],
     ["Standing", standing(rights)],
-    ["May write", rights.maySend ? "yes" : "no"],
-    ["May read", rights.mayRead ? "yes" : "no"],
+    ["May write", rights.maySend ? "yes, as its roles allow" : "no"],
+    ["May read", rights.mayRead ? (rights.registry === "private" ? "yes, as its roles allow" : "yes") : "no"],
     ["Ledger", rights.registry],
   ]);

@@ -1,5 +1,6 @@
 // Work whose result a page shows: under way, failed with its cause, or done.
 
+import { MissingRightError } from "../sdk/index.js";
 import { h, redraw } from "./dom.js";
 import { button, notice } from "./parts.js";
 import { sentence } from "./words.js";
@@ -14,6 +15,13 @@ export const rewordErrors = (how) => void (reword = how);
 
 /** @param {unknown} error */
 export const causeOf = (error) => reword(sentence(error instanceof Error ? error.message : String(error)));
+
+/** Says that the console's key may not read `what` on this private ledger. @param {string} what @param {unknown} error */
+export function forbidden(what, error) {
+  const why = /[^:]*roles lack the right to.*/.exec(causeOf(error))?.[0].trim() ?? causeOf(error);
+  const fix = ["Start the console with another ", h("code", null, "--key"), ", or ask an operator for the right."];
+  return notice("hint", `This key may not read ${what}.`, [sentence(why), " ", fix]);
+}
 
 /** @template T */
 export class Task {
@@ -53,6 +61,7 @@ export class Task {
   show(what, view) {
     if (this.#done) return view(this.#done.value);
     if (this.isBusy) return h("p.empty.busy", { role: "status" }, `Reading ${what}…`);
+    if (this.error instanceof MissingRightError) return forbidden(what, this.error);
     return notice(
       "fault",
       `Cannot show ${what}.`,

@@ -49,7 +49,7 @@ export function moment(timeMs) {
 export function size(bytes) {
   const value = Number(bytes);
   if (value < 1024) return count(value, "byte");
-  const [unit, name] = value < 1024 ** 2 ? [1024, "KiB"] : [1024 ** 2, "MiB"];
+  const [unit, name] = value < 1024 ** 2 ? [1024, "KiB"] : value <= 1024 ** 3 ? [1024 ** 2, "MiB"] : [1024 ** 3, "GiB"];
   return `${number(Math.round((value / unit) * 10) / 10)} ${name}`;
 }
 

@@ -80,6 +80,19 @@ test("every payload of `members` is decoded, and refused if it is cut off", () =
     [[u8(9), text("n"), u8(0), u8(1), text("a")], { kind: "setMemberAddress", member: "n", peer: null, api: "a" }],
     [[u8(10), u64(1), u64(2)], { kind: "setViewTimeouts", firstMs: 1n, longestMs: 2n }],
     [[u8(11), text("job")], { kind: "endLease", name: utf8("job") }],
+    [[u8(12), text("kv")], { kind: "addApplication", name: "kv" }],
+    [
+      [u8(13), text("r"), u8(1), text("kv"), u8(2), text("a"), u8(1), text("b")],
+      { kind: "addGrant", role: "r", grant: { app: "kv", from: utf8("a"), to: utf8("b"), read: false, write: true } },
+    ],
+    [
+      [u8(14), text("r"), u8(0), u8(1), text(""), u8(0)],
+      { kind: "removeGrant", role: "r", grant: { app: null, from: utf8(""), to: null, read: true, write: false } },
+    ],
+    [[u8(15), text("r"), key], { kind: "giveRole", role: "r", key }],
+    [[u8(16), text("r"), key], { kind: "takeRole", role: "r", key }],
+    [[u8(17), text("r"), u64(7)], { kind: "setBudget", role: "r", budget: 7n }],
+    [[u8(17), text("r"), u64(2n ** 64n - 1n)], { kind: "setBudget", role: "r", budget: null }],
   ];
   const raise = {
     application: "kv",

@@ -72,6 +72,15 @@ test("the body never runs under a backdated or undecided lease, which is release
   }
 });
 
+test("a holder that may not read its lease renews it without a guard, and notices a new fence", async () => {
+  const forbidden = () => ({ kind: "failed", missingRight: 'read the lease "job"', operation: { kind: "guard" } });
+  const afresh = () => ({ ...granted(2_000)(), outputs: [{ ...granted(2_000)().outputs[0], fence: 8n }] });
+  const ledger = scripted(granted(2_000), forbidden, granted(2_000), afresh);
+  const body = (guard, signal) => sleep(60_000, null, { signal });
+  await assert.rejects(lock(ledger, "job", body, { lastsMs: 2_000 }), { name: "LeaseLostError", message: /has ended/ });
+  assert.deepEqual(ledger.sent, ["acquire", "guard,acquire", "acquire", "acquire", "release"]);
+});
+
 test("a lock has one holder at a time, is renewed, and fences off its former holder", async () => {
   const [first, second] = [world.direct, await world.net.connect()];
   let waiting;

@@ -3,7 +3,7 @@ import { InputError, ProofError, meaning } from "../errors.js";
 import { equal, fromHex, isBytes } from "../format/bytes.js";
 import { Receipt } from "../proof/receipt.js";
 import { sleep } from "../wire/waiting.js";
-import { summary } from "./failures.js";
+import { isAgreed, saysMissingRight, summary } from "./failures.js";
 import { race } from "./hedging.js";
 import { executed, notFound, superseded } from "./outcome.js";
 
@@ -99,5 +99,7 @@ export async function findOutcome(core, txid, waitMs, signal) {
     }
   }
   const result = await race(core, ask, signal, { hedgeMs: 0, waitMs });
-  return "found" in result ? result.found : notFound(txid, summary(result.failures));
+  if ("found" in result) return result.found;
+  const isMissingRight = isAgreed(result.failures.filter(saysMissingRight).length, core.gateways.length, core.faults);
+  return notFound(txid, summary(result.failures), isMissingRight);
 }

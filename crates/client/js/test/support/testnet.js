@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -12,6 +12,8 @@ import { connect, loadKey, parseGenesis } from "../../src/node.js";
 export const PROGRAM = resolve(
   process.env.QUORATE ?? fileURLToPath(new URL("../../../../../target/debug/quorate", import.meta.url)),
 );
+/** The same with the example applications, such as `tokens`. */
+export const EXAMPLES = join(dirname(PROGRAM), "quorate-examples");
 /** Long enough for unoptimised replicas on a busy machine. */
 export const TIMEOUT_MS = 60_000;
 
@@ -31,9 +33,10 @@ export class Testnet {
    * Creates and starts a testnet. `options` go to `quorate testnet new`.
    * `prepare(net)` may change files before the replicas start.
    */
-  static async start({ options = ["--open"], prepare = async () => {} } = {}) {
-    if (!existsSync(PROGRAM)) throw new Error(`${PROGRAM} is missing: run cargo build -p quorate, or set QUORATE`);
+  static async start({ options = ["--open"], prepare = async () => {}, program = PROGRAM } = {}) {
+    if (!existsSync(program)) throw new Error(`${program} is missing: run cargo build --workspace, or set QUORATE`);
     const net = new Testnet();
+    net.program = program;
     net.directory = net.home = await mkdtemp(join(tmpdir(), "quorate-js-"));
     await net.run("testnet", "new", "net", "--base-port", "0", ...options);
     net.directory = join(net.home, "net");
@@ -53,7 +56,7 @@ export class Testnet {
   /** Runs a `quorate` command in the testnet's directory, and returns its output. The command must succeed. */
   async run(...args) {
     const env = { PATH: process.env.PATH, HOME: this.home };
-    return (await promisify(execFile)(PROGRAM, args, { cwd: this.directory, env })).stdout;
+    return (await promisify(execFile)(this.program, args, { cwd: this.directory, env })).stdout;
   }
 
   path(name) {
