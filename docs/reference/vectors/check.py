@@ -5,6 +5,7 @@ It does not check signatures, because Python's standard library has no Ed25519.
 """
 
 import json
+import re
 import struct
 import tomllib
 from hashlib import sha256
@@ -217,6 +218,118 @@ def pair():
         equal(vector["what"], valid, vector["valid"])
 
 
-for part in (statements, transactions, results, blocks, view_changes, state, pair):
+DAY = 86_400_000
+# The rights of each verb, and the first bytes of its state keys in `kv`.
+VERBS = {"read": (1, [1, 2, 3]), "write": (3, [1]), "append": (2, [2]), "lock": (3, [3]), "call": (2, [])}
+
+
+def optional_short(data: bytes | None) -> bytes:
+    return b"\0" if data is None else b"\1" + short(data)
+
+
+def grant(app: str | None, rights: int, start: bytes = b"", end: bytes | None = None) -> bytes:
+    return optional_short(app.encode() if app else None) + bytes([rights]) + short(start) + optional_short(end)
+
+
+def bound(text: str) -> bytes:
+    if not re.fullmatch(r"([^*\\]|\\x[0-9a-fA-F]{2})*", text):
+        raise ValueError(text)
+    return re.sub(rb"\\x(..)", lambda found: bytes([int(found[1], 16)]), text.encode())
+
+
+def key_range(text: str) -> tuple[bytes, bytes | None]:
+    if not text or len(re.findall(r"(?=\.\.)", text)) > 1:
+        raise ValueError(text)
+    if ".." in text:
+        start, end = map(bound, text.split(".."))
+        if end and end <= start:
+            raise ValueError(text)
+        return start, end or None
+    if text.endswith("*"):
+        stem = bound(text[:-1]).rstrip(b"\xff")
+        return bound(text[:-1]), stem[:-1] + bytes([stem[-1] + 1]) if stem else None
+    return bound(text), bound(text) + b"\0"
+
+
+def ranges() -> None:
+    file = load("roles.json")
+    for vector in file["ranges"]:
+        for text in (vector["text"], vector["shown"]):
+            start, end = key_range(text)
+            equal(f"start of {text}", start, vector["from"])
+            equal(f"end of {text}", end, vector["to"])
+    for text in file["bad_ranges"]:
+        try:
+            equal(f"the range {text}", key_range(text), "no range")
+        except ValueError:
+            pass
+
+
+def grants_of(app: str | None, verb: str, text: str | None) -> list[bytes]:
+    rights, kinds = VERBS[verb]
+    if text is None:
+        return [grant(app, rights)] if verb in ("read", "write", "call") else []
+    start, end = key_range(text)
+    if app == "kv":
+        return [grant(app, rights, bytes([b]) + start, bytes([b]) + end if end else bytes([b + 1])) for b in kinds]
+    return [grant(app, rights, start, end)] if app and verb in ("read", "write") else []
+
+
+def permissions() -> None:
+    file = load("roles.json")
+    for vector in file["permissions"]:
+        asked = vector["app"], vector["verb"], vector["range"]
+        equal(str(asked), [one.hex() for one in grants_of(*asked)], [one["bytes"] for one in vector["grants"] or []])
+    key, topic, lease = b"\1" + KEY, b"\2t", b"\3job"
+    rights = [2, 2, 1, 3, 3, 2, 2, 2, 1, 1, 2]
+    for right, name, vector in zip(rights, [key] * 5 + [topic] + [lease] * 4 + [key], file["needs"], strict=True):
+        equal(vector["text"], (right, name.hex()), (vector["read"] + 2 * vector["write"], vector["key"]))
+
+
+def roles() -> None:
+    file = load("roles.json")
+    client, role, acme = bytes.fromhex(file["client"]), short(b"acme"), grant("kv", 3, b"\1acme/", b"\1acme0")
+    changes = [
+        b"\x0c" + short(b"kv"),
+        b"\x0d" + role + acme,
+        b"\x0e" + short(b"default") + grant(None, 3),
+        b"\x0f" + role + client,
+        b"\x10" + role + client,
+        b"\x11" + role + u64(10 << 20),
+        b"\x11" + role + u64(2**64 - 1),
+    ]
+    for change, vector in zip(changes, file["changes"], strict=True):
+        equal(vector["what"], b"\6" + u32(1) + change, vector["payload"])
+    pending = client + u64(99) + u32(1) + client + u32(8) + b"\7" + u16(2) + b"".join(changes)
+    equal("pending proposal", pending, file["pending"]["bytes"])
+    equal("refusals", list(range(64, 74)), [one["code"] for one in file["refusals"]])
+    equal("refusal of kv", u32(0), file["outputs"]["kv"])
+    equal("missing right", b"the sender's roles lack the right to call this application", file["outputs"]["no_call"])
+    equal("exhausted budget", b"the sender has exhausted its budget", file["outputs"]["over_budget"])
+    leaves = [
+        (b"\0\x11kv", b"\1"),
+        (b"\0\x12acme", u64(10 << 20) + u16(1)),
+        (b"\0\x13" + role + acme, b""),
+        (b"\0\x14" + client, role + short(b"auditor")),
+        (b"\0\x15" + client, u64(99) + (1_500 * DAY).to_bytes(16, "big")),
+    ]
+    for (key, value), vector in zip(leaves, file["leaves"], strict=True):
+        equal(vector["what"] + ": key", key, vector["key"])
+        equal(vector["what"], value, vector["value"])
+
+
+def usage() -> None:
+    for vector in load("roles.json")["draining"]:
+        leaf, budget = bytes.fromhex(vector["leaf"]), vector["budget"]
+        then = int.from_bytes(leaf[:8], "big")
+        now = max(then, vector["time_ms"])
+        left = max(0, int.from_bytes(leaf[8:], "big") - budget * (now - then))
+        equal("drained usage", u64(now) + left.to_bytes(16, "big"), vector["drained"])
+        equal("used bytes", left // DAY, vector["used"])
+        equal("exhaustion", left >= budget * DAY, vector["exhausted"])
+        equal("wait", max(0, (left - budget * DAY) // budget + 1) if budget else None, vector["wait_ms"])
+
+
+for part in (statements, transactions, results, blocks, view_changes, state, pair, ranges, permissions, roles, usage):
     part()
 print("the vectors are what docs/reference/formats.md says")
