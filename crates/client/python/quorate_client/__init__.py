@@ -9,24 +9,34 @@ from .blocks import Block, Blocks, BlocksError, Change, Changes, Entry
 from .changes import (
     AccessChange,
     AccessProposal,
+    AddApplication,
     AddClient,
+    AddGrant,
     AddOperator,
     EndLease,
     FreezeClient,
+    GiveRole,
     KeyRecord,
     KeyRights,
+    LedgerChange,
     RemoveClient,
+    RemoveGrant,
     RemoveOperator,
     SetApprovals,
+    SetBudget,
     SetMemberAddress,
     SetRegistry,
     SetViewTimeouts,
+    TakeRole,
     UnfreezeClient,
+    allow,
+    revoke,
 )
 from .client import Client, StreamIterator
-from .errors import ClientError, IncompleteWarning, InputError, QuorateError, RemovedError, TooOldError
+from .errors import ClientError, IncompleteWarning, InputError, QuorateError, ReadDeniedError, RemovedError, TooOldError
 from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
+from .grants import Grant, KeyRange, Permission
 from .history import KeyHistory, PastWrite, TopicHistory
 from .keys import Key, KeyFileError
 from .layout import LayoutError
@@ -36,8 +46,10 @@ from .outcome import (
     Expired,
     Failed,
     IgnoredOutcomeWarning,
+    MissingRightError,
     NotCommittedError,
     Outcome,
+    OverBudgetError,
     Refused,
     Rejected,
     Superseded,
@@ -46,6 +58,7 @@ from .outcome import (
 from .predecessor import Predecessor
 from .receipt import Receipt, Verified
 from .registry import Operator, RegisteredClient, Settings
+from .roles import ClientRights, Role
 from .session import Session, SessionError
 from .snapshots import Items, Listing
 from .state import ProvenState, StatePath
@@ -87,7 +100,9 @@ __all__ = [
     "AccessChange",
     "AccessProposal",
     "Acquire",
+    "AddApplication",
     "AddClient",
+    "AddGrant",
     "AddOperator",
     "Append",
     "Appended",
@@ -103,6 +118,7 @@ __all__ = [
     "Changes",
     "Client",
     "ClientError",
+    "ClientRights",
     "Committed",
     "Delete",
     "Done",
@@ -117,6 +133,8 @@ __all__ = [
     "Genesis",
     "GenesisError",
     "Get",
+    "GiveRole",
+    "Grant",
     "Guarantee",
     "Guard",
     "Handover",
@@ -130,6 +148,7 @@ __all__ = [
     "Key",
     "KeyFileError",
     "KeyHistory",
+    "KeyRange",
     "KeyRecord",
     "KeyRights",
     "LayoutError",
@@ -138,18 +157,22 @@ __all__ = [
     "LeaseLostError",
     "LeaseRefusedError",
     "LeaseTimeoutError",
+    "LedgerChange",
     "Listing",
     "LocalValue",
     "Member",
     "MemberSet",
+    "MissingRightError",
     "NotCommittedError",
     "NotSentError",
     "Operation",
     "Operator",
     "Outcome",
     "Output",
+    "OverBudgetError",
     "PastWrite",
     "PendingWrite",
+    "Permission",
     "Predecessor",
     "ProofError",
     "ProvenState",
@@ -157,18 +180,22 @@ __all__ = [
     "Put",
     "PutIfAbsent",
     "QuorateError",
+    "ReadDeniedError",
     "Receipt",
     "Refused",
     "RegisteredClient",
     "Rejected",
     "Release",
     "RemoveClient",
+    "RemoveGrant",
     "RemoveOperator",
     "RemovedError",
     "Result",
+    "Role",
     "Session",
     "SessionError",
     "SetApprovals",
+    "SetBudget",
     "SetMemberAddress",
     "SetRegistry",
     "SetViewTimeouts",
@@ -177,6 +204,7 @@ __all__ = [
     "StatePath",
     "StreamIterator",
     "Superseded",
+    "TakeRole",
     "TooOldError",
     "TopicHistory",
     "Transaction",
@@ -190,4 +218,6 @@ __all__ = [
     "Writer",
     "Written",
     "__version__",
+    "allow",
+    "revoke",
 ]

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakSet
 
-from . import forks
+from . import forks, role_proofs
 from .access import Access
 from .certificates import TlsFiles
 from .checks import (
@@ -31,7 +31,7 @@ from .checks import (
 )
 from .endpoint import connect
 from .errors import ClientError, InputError, TooOldError
-from .failures import is_silence, mistakes
+from .failures import is_agreed, is_silence, mistakes
 from .gateway import Gateway, NoAnswer
 from .genesis import Genesis
 from .handshake import mistake
@@ -39,7 +39,7 @@ from .history import KeyHistory, TopicHistory
 from .joining import Joiner, is_interrupt
 from .keys import Key, verify_client
 from .lease import Held, lock
-from .outcome import FINAL, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
+from .outcome import FINAL, OVER_BUDGET, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
 from .reading import REQUEST_TIMEOUT_S
 from .receipt import Receipt
 from .registry import Registry
@@ -79,6 +79,10 @@ _EXPIRED, _NOT_REGISTERED = "Q0405", "Q0402"
 _BUSY, _NOT_READY, _OUTSIDE_WINDOW, _PRUNED = "Q0502", "Q0503", "Q0409", "Q0509"
 # The length of a signature. It counts towards the size of a transaction.
 _SIGNATURE_BYTES = 64
+# From this version of the rules on, operators can add `kv` to a ledger of another application.
+_ADDS_APPLICATIONS = 4
+# How long the client tries to find out whether they have.
+_LOOK_FOR_KV_S = 2.0
 
 
 def _key(key: str | bytes) -> bytes:
@@ -106,6 +110,8 @@ class _Submission:
     # The gateways whose last answer was that they are busy, and those that could not be reached.
     busy: set[str] = field(default_factory=set)
     unreachable: set[str] = field(default_factory=set)
+    # The gateways whose last answer was that the sender has exhausted its budget.
+    over_budget: dict[str, Gateway] = field(default_factory=dict)
     next_attempt: float = 0.0
     delay: float = _RETRY_DELAY_S
     problem: str = "no gateway has answered"
@@ -124,6 +130,8 @@ class AsyncClient(Registry):
         self._last_used = time.monotonic()
         self._joiners: WeakSet[Joiner] = WeakSet()
         self._is_closed = False
+        # Whether the ledger is known to run `kv`, and why the last attempt to find out failed.
+        self._has_kv, self._kv_doubt = trust.genesis.app == _KV, ""
 
     @classmethod
     async def connect(
@@ -171,7 +179,9 @@ class AsyncClient(Registry):
         client = cls(gateways, Trust.of(genesis), key, session)
         client.timeout, client.valid_for = timeout, valid_for
         try:
-            await client._handshake()
+            statuses = await client._handshake()
+            if any(status.rules and status.rules[0].active >= _ADDS_APPLICATIONS for status in statuses):
+                await client._look_for_kv()
         except BaseException:
             await client.close()
             raise
@@ -237,10 +247,25 @@ class AsyncClient(Registry):
 
     def _payload(self, operations: Sequence[Operation]) -> bytes:
         check_operations(operations)
-        app = self._trust.genesis.app
-        if app != _KV:
-            raise ClientError(f"this ledger runs the application {app!r}, not {_KV!r}: use execute_payload({app!r}, …)")
+        if not self._has_kv:
+            app = self._trust.genesis.app
+            advice = f"use execute_payload({app!r}, …){self._kv_doubt}"
+            raise ClientError(f"this ledger runs the application {app!r}, not {_KV!r}: {advice}")
         return payload(operations)
+
+    async def _look_for_kv(self) -> None:
+        """Finds out whether operators have added `kv`. They can never remove it."""
+        if self._has_kv:
+            return
+        doubt = "; operators may have added `kv`, but no gateway proves it: "
+        try:
+            async with asyncio.timeout(min(_LOOK_FOR_KV_S, self.timeout)):
+                is_added = await role_proofs.has_added(self, _KV, await self._known_height())
+            self._has_kv, self._kv_doubt = self._has_kv or is_added, ""
+        except TooOldError:
+            self._kv_doubt = ""  # The ledger has no block yet.
+        except (ClientError, ProofError, TimeoutError) as error:
+            self._kv_doubt = doubt + (str(error) or "too few answer in time")
 
     def _sign(self, app: str, data: bytes, number: tuple[int, int] | None) -> SignedTransaction:
         key = self._own_key()
@@ -376,6 +401,7 @@ class AsyncClient(Registry):
     def _problem(self, submission: _Submission) -> str:
         """Why a submission has no outcome. Lasting causes come first, whichever gateway failed last."""
         refusals = [f"{address} refuses it: {code}" for address, code in submission.refused.items()]
+        refusals += [f"{address} says that {OVER_BUDGET}" for address in submission.over_budget]
         is_told = any(gateway.mistake and gateway.mistake in submission.problem for gateway in self.gateways)
         return "; ".join(dict.fromkeys(filter(None, [mistakes(self.gateways), *refusals, "" if is_told else submission.problem])))
 
@@ -449,6 +475,7 @@ class AsyncClient(Registry):
         """Returns the outcome if the gateway's answer proves one."""
         if task.cancelled():
             raise ClientError("the client was closed")
+        submission.over_budget.pop(gateway.address, None)
         try:
             outcome = await self._read_answer(submission, gateway, task.result())
         except NoAnswer as error:
@@ -510,6 +537,8 @@ class AsyncClient(Registry):
         """
         if self._fault(submission.signed) == refused.code:
             return Rejected(submission.txid, refused.code)
+        if refused.code == _BUSY and refused.over_budget:
+            return self._on_over_budget(submission, gateway)
         submission.problem = f"{gateway.address} refuses it: {refused.code}"
         behind = refused.code == _OUTSIDE_WINDOW and time.monotonic() < submission.started + _WINDOW_DOUBT_S
         if refused.code in (_BUSY, _NOT_READY) or behind:
@@ -526,6 +555,17 @@ class AsyncClient(Registry):
             return Refused(submission.txid, refused.code, agreeing)
         return None
 
+    def _on_over_budget(self, submission: _Submission, gateway: Gateway) -> Refused | None:
+        """Handles a gateway's claim that the budget is exhausted. That may last for hours, so the client does not wait."""
+        submission.over_budget[gateway.address] = gateway
+        submission.problem = f"{gateway.address} says that {OVER_BUDGET}"
+        if not is_agreed(len(submission.over_budget), len(self.gateways), self._trust.members.faults):
+            return None
+        # These gateways have done nothing wrong, and the next refusal should be as prompt.
+        for agreeing in submission.over_budget.values():
+            agreeing.record_success()
+        return Refused(submission.txid, _BUSY, tuple(submission.over_budget), over_budget=True)
+
     async def execute(self, operations: Sequence[Operation], timeout: float | None = None) -> Outcome:
         """Signs operations and submits them as one transaction: all take effect, or none.
 
@@ -533,6 +573,7 @@ class AsyncClient(Registry):
         first obtains a proof that the expired transaction was never executed, so the operations are
         executed at most once.
         """
+        await self._look_for_kv()
         return await self._execute(_KV, self._payload(operations), timeout)
 
     async def execute_payload(self, app: str, payload: bytes, timeout: float | None = None) -> Outcome:

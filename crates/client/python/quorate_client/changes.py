@@ -6,13 +6,16 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal, Union, get_args
 
-from .checks import as_bytes
+from .checks import as_bytes, check_application, check_length
 from .errors import InputError
+from .grants import Grant, Permission
 from .layout import LayoutError, Reader, short, u8, u16, u32, u64
+from .roles import UNLIMITED, limit_of
 
 Mode = Literal["closed", "open", "private"]
 MODES: tuple[Mode, ...] = ("closed", "open", "private")
 _MAX_CHANGES, _MAX_APPROVALS, _MAX_INTEGER = 10_000, 10_000, (1 << 64) - 1
+_MAX_ROLE_BYTES = 64
 
 
 def _key(key: bytes, what: str = "the key") -> bytes:
@@ -25,6 +28,20 @@ def _text(text: str, what: str) -> bytes:
     if not isinstance(text, str):
         raise InputError(f"{what} must be str, not {type(text).__name__}")
     return short(as_bytes(text, what))
+
+
+def role_bytes(role: str) -> bytes:
+    """Checks the name of a role, and encodes it."""
+    if not isinstance(role, str) or not role:
+        raise InputError(f"the role's name must be a str that is not empty, not {role!r}")
+    check_length(as_bytes(role, "the role's name"), "the role's name", _MAX_ROLE_BYTES)
+    return short(role.encode())
+
+
+def _grant(grant: Grant) -> bytes:
+    if not isinstance(grant, Grant):
+        raise InputError(f"the grant must be a Grant, not {type(grant).__name__}; for a Permission, call `allow` or `revoke`")
+    return grant.encode()
 
 
 def _optional(data: bytes | None) -> bytes:
@@ -166,6 +183,89 @@ class EndLease:
         return u8(11) + short(as_bytes(self.name, "the lease's name"))
 
 
+@dataclass(frozen=True)
+class AddApplication:
+    """Adds the built-in application with this name, for good."""
+
+    name: str
+
+    def encode(self) -> bytes:
+        check_application(self.name)
+        return u8(12) + short(self.name.encode())
+
+
+@dataclass(frozen=True)
+class AddGrant:
+    """Adds a grant to a role, unless the role has it. See also `allow`."""
+
+    role: str
+    grant: Grant
+
+    def encode(self) -> bytes:
+        return u8(13) + role_bytes(self.role) + _grant(self.grant)
+
+
+@dataclass(frozen=True)
+class RemoveGrant:
+    """Removes a grant from a role, which must have exactly this grant. See also `revoke`."""
+
+    role: str
+    grant: Grant
+
+    def encode(self) -> bytes:
+        return u8(14) + role_bytes(self.role) + _grant(self.grant)
+
+
+@dataclass(frozen=True)
+class GiveRole:
+    """Gives a role to a client or operator. `key` can be any of the client's keys."""
+
+    role: str
+    key: bytes
+
+    def encode(self) -> bytes:
+        return u8(15) + role_bytes(self.role) + _key(self.key)
+
+
+@dataclass(frozen=True)
+class TakeRole:
+    """Takes a role from a client or operator, which must have it. `key` can be any of the client's keys."""
+
+    role: str
+    key: bytes
+
+    def encode(self) -> bytes:
+        return u8(16) + role_bytes(self.role) + _key(self.key)
+
+
+@dataclass(frozen=True)
+class SetBudget:
+    """Sets how many bytes per day each client with this role may add to the ledger. `None` means no limit."""
+
+    role: str
+    budget: int | None
+
+    def encode(self) -> bytes:
+        return u8(17) + role_bytes(self.role) + u64(UNLIMITED if self.budget is None else _integer(self.budget, "the budget"))
+
+
+def _grants_of(permissions: Iterable[Permission]) -> list[Grant]:
+    for permission in permissions:
+        if not isinstance(permission, Permission):
+            raise InputError(f"{permission!r} is not a permission such as Permission('write', 'acme/*')")
+    return list(dict.fromkeys(grant for permission in permissions for grant in permission.grants))
+
+
+def allow(role: str, *permissions: Permission) -> list[AddGrant]:
+    """The changes that add `permissions` to a role."""
+    return [AddGrant(role, grant) for grant in _grants_of(permissions)]
+
+
+def revoke(role: str, *permissions: Permission) -> list[RemoveGrant]:
+    """The changes that remove `permissions` from a role."""
+    return [RemoveGrant(role, grant) for grant in _grants_of(permissions)]
+
+
 AccessChange = Union[
     AddClient,
     RemoveClient,
@@ -179,10 +279,12 @@ AccessChange = Union[
     SetViewTimeouts,
     EndLease,
 ]
-_CHANGES = get_args(AccessChange)
+# The changes that operators can propose. Those beyond `AccessChange` need rules of version 4.
+LedgerChange = Union[AccessChange, AddApplication, AddGrant, RemoveGrant, GiveRole, TakeRole, SetBudget]
+_CHANGES = get_args(LedgerChange)
 
 
-def encode_changes(changes: Sequence[AccessChange]) -> bytes:
+def encode_changes(changes: Sequence[LedgerChange]) -> bytes:
     """Encodes the number of changes, followed by each change."""
     if isinstance(changes, _CHANGES) or not isinstance(changes, Iterable):
         raise InputError(f"the changes must be a list of changes, not {type(changes).__name__}")
@@ -192,7 +294,7 @@ def encode_changes(changes: Sequence[AccessChange]) -> bytes:
     return u32(len(changes)) + b"".join(change.encode() for change in changes)
 
 
-def _change(reader: Reader) -> AccessChange:
+def _change(reader: Reader) -> LedgerChange:
     kind = reader.number(1)
     if kind == 1:
         return AddClient(reader.text(), reader.fixed(32))
@@ -216,6 +318,14 @@ def _change(reader: Reader) -> AccessChange:
         return SetViewTimeouts(reader.number(8), reader.number(8))
     if kind == 11:
         return EndLease(reader.short())
+    if kind == 12:
+        return AddApplication(reader.text())
+    if kind in (13, 14):
+        return (AddGrant if kind == 13 else RemoveGrant)(reader.text(), Grant.decode(reader))
+    if kind in (15, 16):
+        return (GiveRole if kind == 15 else TakeRole)(reader.text(), reader.fixed(32))
+    if kind == 17:
+        return SetBudget(reader.text(), limit_of(reader.number(8)))
     raise LayoutError("an unknown change")
 
 
@@ -223,6 +333,11 @@ def _mode(number: int) -> Mode:
     if number >= len(MODES):
         raise LayoutError("an unknown registry mode")
     return MODES[number]
+
+
+def registry_mode(leaf: bytes | None, genesis: Mode) -> Mode:
+    """Decodes the leaf of the registry mode. Without a leaf, the mode in `genesis` applies."""
+    return genesis if leaf is None else _mode(int.from_bytes(leaf, "big"))
 
 
 @dataclass(frozen=True)
@@ -236,7 +351,7 @@ class AccessProposal:
     proposer: bytes
     until_ms: int
     approvals: tuple[bytes, ...]
-    changes: tuple[AccessChange, ...]
+    changes: tuple[LedgerChange, ...]
 
     @classmethod
     def from_leaf(cls, proposal: bytes, leaf: bytes) -> AccessProposal:
@@ -330,5 +445,5 @@ class KeyRights:
         """
         client, operator, record, _, registry = leaves
         names = [None if leaf is None else leaf.decode("utf-8", "replace") for leaf in (client, operator)]
-        mode = genesis if registry is None else _mode(int.from_bytes(registry, "big"))
+        mode = registry_mode(registry, genesis)
         return cls(key, *place, mode, names[0], names[1], None if record is None else KeyRecord.from_leaf(record))

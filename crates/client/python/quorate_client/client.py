@@ -13,7 +13,7 @@ from typing import Any, Protocol, TypeVar
 from . import forks
 from .aio import AsyncClient
 from .blocks import Block, Blocks, Change, Changes, Entry
-from .changes import AccessChange, AccessProposal, KeyRights
+from .changes import AccessProposal, KeyRights, LedgerChange
 from .checks import as_bytes
 from .errors import ClientError
 from .expiry import Expiry
@@ -26,6 +26,7 @@ from .lease import Held
 from .outcome import Outcome
 from .predecessor import Predecessor
 from .registry import Operator, RegisteredClient, Settings
+from .roles import ClientRights, Role
 from .session import Session
 from .snapshots import Items, Listing
 from .transaction import Operation, SignedTransaction
@@ -302,6 +303,7 @@ class Client:
         """See `AsyncClient.sign`."""
 
         async def sign() -> SignedTransaction:
+            await self._client._look_for_kv()
             return self._client.sign(operations)
 
         # Sign on the loop's thread, so that two threads never take the same transaction number.
@@ -367,6 +369,7 @@ class Client:
         """See `AsyncClient.writer`."""
 
         async def begin() -> Writer:
+            await self._client._look_for_kv()
             # Only the loop's thread changes the client's set of writers.
             return Writer(self._client._joiner(stop_on_failure, self._loop.schedule), self._loop)
 
@@ -486,7 +489,23 @@ class Client:
         """See `AsyncClient.rights`."""
         return self._loop.run(self._client.rights(key))
 
-    def propose(self, changes: Sequence[AccessChange]) -> Outcome:
+    def applications(self) -> Listing[str]:
+        """See `AsyncClient.applications`."""
+        return self._loop.run(self._client.applications())
+
+    def roles(self) -> Listing[Role]:
+        """See `AsyncClient.roles`."""
+        return self._loop.run(self._client.roles())
+
+    def role(self, name: str) -> Role:
+        """See `AsyncClient.role`."""
+        return self._loop.run(self._client.role(name))
+
+    def rights_of(self, key: Key | bytes) -> ClientRights:
+        """See `AsyncClient.rights_of`."""
+        return self._loop.run(self._client.rights_of(key))
+
+    def propose(self, changes: Sequence[LedgerChange]) -> Outcome:
         """See `AsyncClient.propose`."""
         return self._loop.run(self._client.propose(changes))
 

@@ -38,6 +38,13 @@ class RemovedError(ClientError):
     code = "Q0509"
 
 
+class ReadDeniedError(ClientError):
+    """Raised if the gateways of a private ledger refuse a read, because the client's roles lack a right."""
+
+    def __str__(self) -> str:
+        return f"the gateways refuse the read: {super().__str__()}"
+
+
 class IncompleteWarning(RuntimeWarning):
     """Warns that a list mixes several moments, a history lacks old writes, or a stream may miss expiries."""
 
@@ -116,10 +123,24 @@ _REFUSALS = (
     "no client has a lease with this name",
     "a new key is malformed or weak: its owner must make another one",
 )
+# The same for changes of applications, roles and budgets. These reasons start at 64.
+_ROLE_REFUSALS = (
+    "the ledger's rules list no built-in application with this name",
+    "the ledger already has an application with this name",
+    "the ledger has no application with this name",
+    "a role's name must have 1 to 64 bytes and no control characters",
+    "a range is empty, has too long a bound, or belongs to no single application",
+    "the role would have too many grants: put the others into a second role",
+    "the role does not have this grant",
+    "the client would have too many roles",
+    "the client does not have this role",
+    "every key has the role `default`: change its grants instead",
+)
+_REASONS = dict([*enumerate(_REFUSALS, 1), *enumerate(_ROLE_REFUSALS, 64)])
 
 
 def refusal(output: bytes) -> str:
     """Explains why the ledger refused a change, given the failed transaction's output."""
     number = output[0] if output else 0
-    reason = _REFUSALS[number - 1] if 0 < number <= len(_REFUSALS) else f"reason {number}"
+    reason = _REASONS.get(number, f"reason {number}")
     return f"the ledger refuses the change (Q0417): {reason}"

@@ -32,6 +32,13 @@ def says_removed(error: Exception) -> bool:
     return error.code is grpc.StatusCode.OUT_OF_RANGE or (is_missing and _REMOVED.search(str(error)) is not None)
 
 
+def says_denied(error: Exception) -> bool:
+    """Whether a gateway has refused a read because the client's roles lack a right."""
+    return (
+        isinstance(error, NoAnswer) and error.code is grpc.StatusCode.UNAUTHENTICATED and "roles lack the right to" in str(error)
+    )
+
+
 def first_kept(errors: Iterable[Exception], removed: int) -> int | None:
     """The lowest height after `removed` at which a gateway says that its blocks begin."""
     said = (_FIRST_KEPT.search(str(error)) for error in errors if says_removed(error))

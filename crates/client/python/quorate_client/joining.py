@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .errors import ClientError, InputError
-from .outcome import FINAL, Committed, Failed, NotCommittedError, Outcome, Refused, Superseded, Unknown
+from .outcome import FINAL, Committed, Failed, Outcome, Refused, Superseded, Unknown, error_for
 from .transaction import SignedTransaction
 from .write_queue import Doubt, Run, Write, WriteQueue, stopped_by
 from .written import Failures, NotSentError, Obstacle
@@ -247,15 +247,15 @@ class Joiner:
             if isinstance(outcome, FINAL):
                 return
             if not isinstance(outcome, Refused):
-                raise NotCommittedError(outcome)
+                raise error_for(outcome)
         # If this outcome has a receipt, whichever transaction it shows has used up the number.
         outcome = await client.cancel(transaction.session, transaction.number)
         if not isinstance(outcome, (Committed, Failed, Superseded)):
-            raise NotCommittedError(outcome)
+            raise error_for(outcome)
 
     async def _is_past(self, signed: SignedTransaction) -> bool:
         """Whether a new block proves that it is too late for `signed`. The ledger's time may be behind all clocks."""
         outcome = await self._client.execute([])
         if not isinstance(outcome, (Committed, Failed)):
-            raise NotCommittedError(outcome)
+            raise error_for(outcome)
         return outcome.verified.time_ms > signed.transaction.valid_until_ms

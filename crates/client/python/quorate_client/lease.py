@@ -26,7 +26,7 @@ from typing import Protocol
 from .checks import check_operations, milliseconds
 from .errors import InputError, QuorateError
 from .genesis import Genesis
-from .outcome import Committed, Failed, Outcome, Refused, Rejected, Unknown
+from .outcome import Committed, Failed, MissingRightError, Outcome, Refused, Rejected, Unknown, error_for
 from .transaction import Acquire, Guard, Lease, Operation, Release
 from .trust import Trust
 
@@ -46,10 +46,14 @@ _CLOCK_INTERVAL_S, _SHORTEST_SUSPENSION_S = 0.2, 0.05
 
 
 class LeaseHeldError(QuorateError, TimeoutError):
-    """Another process still held the lease when the `wait` time ran out."""
+    """Another process still held the lease when the `wait` time ran out.
 
-    def __init__(self, name: bytes, by: Lease) -> None:
-        super().__init__(f"{name!r} is held by {by.about.decode(errors='replace')!r} with fence {by.fence}")
+    `by` is that process's lease, or `None` if the client's roles lack the right to read it.
+    """
+
+    def __init__(self, name: bytes, by: Lease | None) -> None:
+        holder = "another process" if by is None else f"{by.about.decode(errors='replace')!r} with fence {by.fence}"
+        super().__init__(f"{name!r} is held by {holder}")
         self.by = by
 
 
@@ -159,9 +163,11 @@ class Held:
         """
         try:
             await self._take(wait)
-        except BaseException:
-            # The ledger may have granted the lease despite the error, so release the lease.
-            await self.give_back()
+        except BaseException as error:
+            # The ledger may have granted the lease despite the error, so release the lease. That
+            # needs the same right.
+            if not isinstance(error.__cause__, MissingRightError):
+                await self.give_back()
             raise
 
     async def _take(self, wait: float | None) -> None:
@@ -170,14 +176,15 @@ class Held:
         while not self.holds():
             outcome = await self._acquire()
             refusals = refusals + 1 if isinstance(outcome, Refused) else 0
-            if isinstance(outcome, Failed) and outcome.reason == "lease-held" and isinstance(by := outcome.outputs[0], Lease):
-                left = by.expires_ms / 1_000 - self._ledger.now()
+            if isinstance(outcome, Failed) and outcome.reason == "lease-held":
+                by = next((output for output in outcome.outputs if isinstance(output, Lease)), None)
+                left = _POLL_INTERVAL_S if by is None else by.expires_ms / 1_000 - self._ledger.now()
                 pause = min(max(left, 0.05), _POLL_INTERVAL_S)
                 if end is not None and time.monotonic() + pause > end:
                     raise LeaseHeldError(self.name, by)
                 await asyncio.sleep(pause)
-            elif isinstance(outcome, (Failed, Rejected)) or refusals >= _MAX_REFUSALS:
-                raise LeaseRefusedError(f"the ledger refuses the lease: the transaction {outcome}")
+            elif isinstance(outcome, (Failed, Rejected)) or (isinstance(outcome, Refused) and refusals >= _MAX_REFUSALS):
+                raise LeaseRefusedError(f"the ledger refuses the lease: the transaction {outcome}") from error_for(outcome)
             elif isinstance(outcome, Unknown) and (why := self._ledger._lockout()):
                 raise LeaseRefusedError(f"the gateways refuse the client: {why}")
             elif not self.holds():

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import grpc
 
 from .blocks import Entry
-from .errors import ClientError, RemovedError, TooOldError
-from .failures import is_agreed, summary
+from .errors import ClientError, ReadDeniedError, RemovedError, TooOldError
+from .failures import is_agreed, says_denied, summary
 from .gateway import Gateway, NoAnswer
 from .layout import LayoutError, Reader, digest, tag, u64
 from .predecessor import named_by
@@ -37,6 +37,8 @@ _PAGE_TIMEOUT_S = 5.0
 _BEHIND_LIMIT_S, _RETRY_DELAY_S = 2.0, 0.05
 # If a gateway has not sent the whole list after this time, the next one is asked too.
 _PATIENCE_S = 2.0
+# The newest version of the rules whose proposals this package can decode.
+_KNOWN_RULES = 4
 _Found = TypeVar("_Found")
 
 
@@ -106,7 +108,7 @@ async def _race(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]], e
         await asyncio.gather(*asked, return_exceptions=True)
 
 
-async def _from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
+async def from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
     """Returns the first valid list that a gateway sends."""
     errors: list[Exception] = []
     if (found := await _race(reading, ask, errors)) is not None:
@@ -117,6 +119,8 @@ async def _from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]
 
 
 def _error(reading: Reading, what: str, errors: list[Exception]) -> ClientError:
+    if (denying := sum(map(says_denied, errors))) and is_agreed(denying, len(errors), reading.trust.members.faults):
+        return ReadDeniedError(summary(errors))
     lacking = sum(isinstance(error, NoAnswer) and error.code is grpc.StatusCode.NOT_FOUND for error in errors)
     if lacking and is_agreed(lacking, len(errors), reading.trust.members.faults):
         return RemovedError(f"{what} ({RemovedError.code}): {summary(errors)}")
@@ -204,7 +208,7 @@ async def read_all(reading: Reading, query: str, prefix: bytes, height: int) -> 
                 return found
             last = names[-1]
 
-    return await _from_one(reading, ask)
+    return await from_one(reading, ask)
 
 
 async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> tuple[list[Any], int]:
@@ -232,7 +236,7 @@ async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> t
                 raise ProofError("it sends the same keys again")
             after = answer.next
 
-    return await _from_one(reading, ask)
+    return await from_one(reading, ask)
 
 
 async def read_places(
@@ -260,38 +264,39 @@ async def read_places(
             found += [one.txid for one in answer.topic_entries]
         return found
 
-    return await _from_one(reading, ask)
+    return await from_one(reading, ask)
 
 
-async def read_access(reading: Reading, kind: str | None, name: str, height: int) -> list[Any]:
-    """Reads all pages of a list of clients, operators or proposals. The pages come from a state at
-    `height` or later.
+async def access_pages(gateway: Gateway, kind: str | None, name: str, height: int) -> list[Any]:
+    """Reads all pages of a list of clients, operators, proposals or roles from one gateway. The pages
+    come from a state at `height` or later.
 
     `kind` selects the list. With `None`, this function reads no list, and returns a single page
     that holds the ledger's settings.
     """
+    pages: list[Any] = []
+    after = b""
+    while True:
+        query = {} if kind is None else {kind: {"after": after, "name": name}}
+        try:
+            page = await gateway.call("GetAccess", message("GetAccessRequest")(**query, rules=_KNOWN_RULES), _PAGE_TIMEOUT_S)
+        except NoAnswer as error:
+            if error.code is grpc.StatusCode.UNIMPLEMENTED:
+                raise NoAnswer(f"{gateway.address}: its version has no such lists") from error
+            raise
+        if page.height < height:
+            raise _BehindError(f"{gateway.address}: its last executed block is {page.height}, not yet {height}")
+        pages.append(page)
+        if not page.next:
+            return pages
+        if page.next <= after:
+            raise ProofError("it sends the same entries again")
+        after = page.next
 
-    async def ask(gateway: Gateway) -> list[Any]:
-        pages: list[Any] = []
-        after = b""
-        while True:
-            query = {} if kind is None else {kind: {"after": after, "name": name}}
-            try:
-                page = await gateway.call("GetAccess", message("GetAccessRequest")(**query), _PAGE_TIMEOUT_S)
-            except NoAnswer as error:
-                if error.code is grpc.StatusCode.UNIMPLEMENTED:
-                    raise NoAnswer(f"{gateway.address}: its version has no such lists") from error
-                raise
-            if page.height < height:
-                raise _BehindError(f"{gateway.address}: its last executed block is {page.height}, not yet {height}")
-            pages.append(page)
-            if not page.next:
-                return pages
-            if page.next <= after:
-                raise ProofError("it sends the same entries again")
-            after = page.next
 
-    return await _from_one(reading, ask)
+async def read_access(reading: Reading, kind: str | None, name: str, height: int) -> list[Any]:
+    """Like `access_pages`, from the first gateway that sends all pages."""
+    return await from_one(reading, lambda gateway: access_pages(gateway, kind, name, height))
 
 
 def topic_key(topic: bytes) -> bytes:
@@ -331,4 +336,4 @@ async def read_topic(reading: Reading, topic: bytes, start: int, leaf: bytes, he
             raise ProofError("its entries do not match the certified state")
         return found
 
-    return await _from_one(reading, ask)
+    return await from_one(reading, ask)

@@ -14,14 +14,18 @@ from dataclasses import dataclass, field
 from types import FrameType
 from typing import Literal, NoReturn, Self, Union
 
-from .errors import QuorateError, advice, meaning, refusal
+from .checks import check_operations
+from .errors import InputError, QuorateError, advice, meaning, refusal
 from .expiry import Expiry
-from .layout import LayoutError
+from .grants import Need
+from .layout import LayoutError, u32
 from .receipt import Receipt, Verified
 from .transaction import (
     FAIL_REASONS,
     Acquire,
     Cas,
+    Expire,
+    Get,
     Guard,
     Operation,
     Output,
@@ -34,6 +38,9 @@ from .transaction import (
 _KV, _MEMBERS = "kv", "members"
 _FAIL_CODES = {1: "Q0414", 2: "Q0412", 3: "Q0413", 4: "Q0415", 5: "Q0417", 6: "Q0418", 7: "Q0419"}
 _SUPERSEDED, _EXPIRED, _UNKNOWN = "Q0416", "Q0405", "Q0504"
+# The outputs of a transaction that lacks a right, or whose sender has exhausted its budget. For `kv`, both are an empty list.
+_NO_CALL, _NO_OUTPUTS = b"the sender's roles lack the right to call this application", u32(0)
+OVER_BUDGET = "the sender has exhausted its budget"
 # How many characters of a key, name or answer appear in a message.
 _SHOWN_CHARS = 80
 # How much of an outcome's description appears in its `repr`.
@@ -72,8 +79,34 @@ class NotCommittedError(QuorateError):
         elif isinstance(self.outcome, Expired):
             todo = "it is safe to submit the same operations again"
         else:
-            todo = advice(self.code)
+            todo = self._advice()
         return f"the transaction {self.outcome}; {todo}"
+
+    def _advice(self) -> str:
+        return advice(self.code)
+
+
+class MissingRightError(NotCommittedError):
+    """The transaction failed, because the sender's roles lack the right that `outcome.missing_right` names."""
+
+    def _advice(self) -> str:
+        return "an operator can grant it with `quorate role allow`, and `rights_of` shows the sender's roles"
+
+
+class OverBudgetError(NotCommittedError):
+    """The sender has exhausted its budget. If only gateways say so, `may_still_commit` is true."""
+
+    def _advice(self) -> str:
+        return "wait until the usage has drained (see `rights_of`), or ask an operator for `quorate role budget`"
+
+
+def error_for(outcome: Failed | Superseded | Expired | Rejected | Refused | Unknown) -> NotCommittedError:
+    """The most specific error for an outcome."""
+    if isinstance(outcome, Failed) and outcome.missing_right:
+        return MissingRightError(outcome)
+    if isinstance(outcome, (Failed, Refused)) and outcome.over_budget:
+        return OverBudgetError(outcome)
+    return NotCommittedError(outcome)
 
 
 def _is_ignored(frame: FrameType) -> bool:
@@ -90,7 +123,7 @@ class _NotCommitted:
 
     def committed(self) -> NoReturn:
         """Raises `NotCommittedError`, which says why the transaction did not commit."""
-        raise NotCommittedError(self)  # type: ignore[arg-type]
+        raise error_for(self)  # type: ignore[arg-type]
 
     def __del__(self) -> None:
         # Python warns about a coroutine that is never awaited, but not about an ignored result. So
@@ -184,9 +217,47 @@ class Failed(_NotCommitted, _Proven):
         except (LayoutError, IndexError):
             return None
 
+    @property
+    def missing_right(self) -> str | None:
+        """The right that the sender's roles lack, such as `write the key "a"`. `None` after any other failure."""
+        app = self.receipt.transaction.transaction.app
+        if self.code != "Q0417" or self.output != (_NO_OUTPUTS if app == _KV else _NO_CALL):
+            return None
+        if app != _KV:
+            return f"call the application {app!r}"
+        return None if (operation := self.operation) is None else str(Need.of(operation))
+
+    @property
+    def over_budget(self) -> bool:
+        """Whether the result shows that the sender had exhausted its budget.
+
+        If the first operation is a `Get` or an `Expire`, it cannot show that: these may exceed a limit
+        of their block, which has the same result.
+        """
+        if self.receipt.transaction.transaction.app != _KV:
+            return self.code == "Q0415" and self.output == OVER_BUDGET.encode()
+        return self._may_be_over_budget() and not isinstance(self.operation, (Get, Expire))
+
+    def _may_be_over_budget(self) -> bool:
+        """Whether `kv` failed with an exceeded limit, although the first operation keeps the fixed limits."""
+        if (self.code, self.verified.result.operation, self.output) != ("Q0415", 0, _NO_OUTPUTS):
+            return False
+        try:
+            check_operations([] if (operation := self.operation) is None else [operation])
+        except InputError:
+            return False
+        return True
+
     def __str__(self) -> str:
         why, operation = meaning(self.code), self.operation
-        if self.code == "Q0412" and isinstance(operation, Cas):
+        if right := self.missing_right:
+            place = "" if operation is None else f"operation {self.verified.result.operation} ({type(operation).__name__}): "
+            why = f"{place}the sender's roles lack the right to {right} ({self.code})"
+        elif self.over_budget:
+            why = f"{OVER_BUDGET} ({self.code})"
+        elif operation is not None and self._may_be_over_budget():
+            why = f"{why}, or {OVER_BUDGET}"
+        elif self.code == "Q0412" and isinstance(operation, Cas):
             why = f"the key {_quoted(operation.key)} has another value than expected ({self.code})"
         elif self.code == "Q0413" and isinstance(operation, PutIfAbsent):
             why = f"the key {_quoted(operation.key)} already exists ({self.code})"
@@ -254,16 +325,19 @@ class Refused(_NotCommitted):
     """At least f + 1 gateways, or all of them, refuse the transaction.
 
     A refusal is only a hint, not a proof: the transaction may still be executed later. `why` adds
-    what the client has found out about the cause, and may be empty.
+    what the client has found out about the cause, and may be empty. `over_budget` is true if the
+    gateways refuse because the sender has exhausted its budget.
     """
 
     txid: bytes
     code: str
     gateways: tuple[str, ...]
     why: str = field(default="", compare=False)
+    over_budget: bool = field(default=False, kw_only=True)
 
     def __str__(self) -> str:
-        return f"was refused: {meaning(self.code)}, according to {', '.join(self.gateways)}{self.why and ': '}{self.why}"
+        reason = f"{OVER_BUDGET} ({self.code})" if self.over_budget else meaning(self.code)
+        return f"was refused: {reason}, according to {', '.join(self.gateways)}{self.why and ': '}{self.why}"
 
 
 @dataclass(frozen=True, repr=False)

@@ -23,9 +23,9 @@ from .breaks import Breaks
 from .checks import as_bytes, check_number, key_bytes, topic_bytes
 from .clocks import CLOCK_LIMIT_S, CLOCK_TOLERANCE_S, is_enough, reported_ledger_time, straggler_wait
 from .current import ReadBatcher
-from .errors import ClientError, InputError, RemovedError, TooOldError
+from .errors import ClientError, InputError, ReadDeniedError, RemovedError, TooOldError
 from .expiry import Expiry
-from .failures import is_agreed, lockout, mistakes, says_removed, summary
+from .failures import is_agreed, lockout, mistakes, says_denied, says_removed, summary
 from .feeds import others_with
 from .gateway import Gateway, NoAnswer
 from .helptext import HidesInternals
@@ -141,8 +141,8 @@ class Reading(metaclass=HidesInternals):
         """Remembers this ledger time if it is later than the latest known one."""
         self._ledger_ms = max(self._ledger_ms, time_ms)
 
-    async def _handshake(self) -> None:
-        """Asks every gateway for its ledger, its epoch and its clock.
+    async def _handshake(self) -> list[Any]:
+        """Asks every gateway for its ledger, its epoch and its clock. Returns the statuses of this ledger.
 
         Stops waiting for slow gateways once enough others have answered.
         """
@@ -165,6 +165,7 @@ class Reading(metaclass=HidesInternals):
             if gateway.address in right:
                 await self._learn(gateway, max(status.epoch for status in ours))
         await self._learn_ledger_time([status.ledger_time_ms for status in ours])
+        return ours
 
     async def _learn_ledger_time(self, reported_ms: list[int]) -> None:
         """Takes the ledger's time from the gateways' reports, or from a proof if all of them may lie.
@@ -177,7 +178,7 @@ class Reading(metaclass=HidesInternals):
             self.observe_ledger_time(time_ms)
             return
         with contextlib.suppress(ClientError, ProofError):
-            self.observe_ledger_time((await self._get(b"", 0, 0, 0)).time_ms)
+            self.observe_ledger_time((await self._read([REGISTRY_LEAF], 0, 0, 0)).state.header.time_ms)
 
     async def _greet(self) -> dict[str, Any]:
         """Like `status`, but leaves out gateways that take much longer than the others."""
@@ -286,13 +287,15 @@ class Reading(metaclass=HidesInternals):
                         failed.append(error)
                         if is_agreed(sum(map(says_removed, failed)), len(self.gateways), self._trust.members.faults):
                             why = RemovedError(f"no gateway has the block ({RemovedError.code}): {summary(failed)}")
+                        elif is_agreed(sum(map(says_denied, failed)), len(self.gateways), self._trust.members.faults):
+                            why = ReadDeniedError(summary(failed))
                         elif type(why) is ClientError:
                             why = ClientError(f"no gateway answers: {summary(failed)}")
                     except (ProofError, LayoutError) as error:
                         gateway.invalid_answers += 1
-                        # Callers handle `TooOldError` specially, so never replace it with an error
+                        # Callers handle these two specially, so never replace them with an error
                         # about an invalid answer.
-                        if not isinstance(why, TooOldError):
+                        if not isinstance(why, (TooOldError, ReadDeniedError)):
                             why = ProofError(f"{gateway.address}: {error}")
         finally:
             for task in asked:

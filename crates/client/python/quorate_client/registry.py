@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-from . import snapshots
-from .changes import MODES, AccessChange, AccessProposal, KeyRecord, KeyRights, Mode, encode_changes
+from . import role_proofs, snapshots
+from .changes import MODES, AccessProposal, KeyRecord, KeyRights, LedgerChange, Mode, encode_changes, role_bytes
 from .checks import as_bytes, transaction_id
 from .errors import ClientError, InputError
 from .keys import Key
@@ -18,6 +18,7 @@ from .lists import read_access
 from .names import name_leaves
 from .outcome import Outcome
 from .reading import Reading
+from .roles import ClientRights, Role
 from .snapshots import Listing
 from .state import REGISTRY_LEAF
 from .trust import ProofError
@@ -76,8 +77,15 @@ def _client(wire: Any) -> RegisteredClient:
     return RegisteredClient(wire.key, wire.name, KeyRecord.from_leaf(wire.record) if wire.record else None)
 
 
+def _public(key: Key | bytes) -> bytes:
+    public = key.public if isinstance(key, Key) else as_bytes(key, "the key")
+    if len(public) != 32:
+        raise InputError("a public key has 32 bytes: Key.public, or public_key_from_text")
+    return public
+
+
 class Registry(Reading):
-    """The methods of `AsyncClient` that inspect and change clients, operators and settings."""
+    """The methods of `AsyncClient` that inspect and change clients, operators, settings and roles."""
 
     async def settings(self) -> Settings:
         """The settings of the ledger, as one node reports them."""
@@ -106,7 +114,7 @@ class Registry(Reading):
     async def proposals(self) -> Listing[AccessProposal]:
         """Lists the proposals that still need approvals.
 
-        These are proposals to change clients, operators or settings.
+        These are proposals to change clients, operators, settings, applications or roles.
         """
         return await self._access(
             "proposals", "", lambda page: (AccessProposal.from_leaf(p.id, p.pending) for p in page.proposals)
@@ -138,16 +146,41 @@ class Registry(Reading):
         This also works for the key of a removed client. If this client has the addresses of a
         quorum of gateways, the answer includes every change that was acknowledged before this call.
         """
-        public = key.public if isinstance(key, Key) else as_bytes(key, "the key")
-        if len(public) != 32:
-            raise InputError("a public key has 32 bytes: Key.public, or public_key_from_text")
+        public = _public(key)
         keys = [*name_leaves(public), REGISTRY_LEAF]
         state = (await self._read(keys, await self._known_height(), 0, _BLOCK_WAIT_S)).state
         place = (state.header.height, state.header.time_ms)
         leaves = [leaf for leaf, _ in state.leaves]
         return KeyRights.from_leaves(public, place, self._trust.genesis.registry, leaves)
 
-    async def propose(self, changes: Sequence[AccessChange]) -> Outcome:
+    async def applications(self) -> Listing[str]:
+        """The application of the genesis, followed by those that operators have added, with a proof.
+
+        If this client has the addresses of a quorum of gateways, the answer includes every change that
+        was acknowledged before this call. The same holds for `roles`, `role` and `rights_of`.
+        """
+        return await role_proofs.applications(self, await self._known_height())
+
+    async def roles(self) -> Listing[Role]:
+        """All roles, sorted by name. Each is proven like the answer of `role`, but nothing proves that none is missing."""
+        return await role_proofs.all_roles(self, await self._known_height())
+
+    async def role(self, name: str) -> Role:
+        """A role, with a proof of its budget and of all its grants. A role that operators have never named is empty.
+
+        More than 63 grants need several proofs, which may be of different blocks.
+        """
+        role_bytes(name)
+        return (await role_proofs.named_roles(self, [name], await self._known_height()))[0]
+
+    async def rights_of(self, key: Key | bytes) -> ClientRights:
+        """The roles, the budget and the usage of the client that has `key`, with proofs.
+
+        Whether the key may send transactions at all is another question, which `rights` answers.
+        """
+        return await role_proofs.rights_of(self, _public(key), await self._known_height())
+
+    async def propose(self, changes: Sequence[LedgerChange]) -> Outcome:
         """Proposes `changes`, which the ledger applies atomically. The client must sign with an operator's key.
 
         If the proposal needs more approvals, it appears in `proposals`. Other operators approve it

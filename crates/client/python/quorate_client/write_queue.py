@@ -14,7 +14,7 @@ from .checks import _MAX_OPERATIONS
 from .layout import u32
 from .outcome import Committed, Failed, Outcome, Refused, Unknown
 from .transaction import Appended, Done, SignedTransaction
-from .written import NotSentError, Obstacle, Subject, WriteError, WriteNotCommittedError, Written
+from .written import NotSentError, Obstacle, Subject, WriteError, Written, write_error
 
 MAX_IN_FLIGHT = 4
 # While a transaction is in flight, another one leaves only with this many operations or bytes.
@@ -121,7 +121,7 @@ class WriteQueue:
                 assert run.signed is not None
                 self.doubts.append(Doubt(run.signed, isinstance(outcome, Refused)))
             for write in run.writes:
-                self._finish(write, WriteNotCommittedError(write.subject, outcome))
+                self._finish(write, write_error(write.subject, outcome))
         self._drop_stopped()
 
     def give_up_waiting(self, obstacle: Obstacle) -> None:
@@ -148,7 +148,7 @@ class WriteQueue:
         # If every write fails, transactions of the same length would send n writes n times.
         self._most_operations = max(sum(write.operations for write in writes) // 2, 1)
         again = [write for write in writes if write is not culprit]
-        self._finish(culprit, WriteNotCommittedError(culprit.subject, outcome))
+        self._finish(culprit, write_error(culprit.subject, outcome))
         # Writes of another failed transaction may have returned first.
         while self._waiting and self._waiting[0].number < writes[-1].number:
             again.append(self._waiting.popleft())
@@ -179,7 +179,7 @@ def stopped_by(error: BaseException) -> Obstacle:
 
 def _culprit(writes: list[Write], outcome: Failed) -> Write | None:
     """The write for which the ledger failed a transaction, or `None` if it failed the payload as a whole."""
-    if outcome.reason == "malformed":
+    if outcome.reason == "malformed" or outcome.over_budget:
         return None
     end = 0
     for write in writes:

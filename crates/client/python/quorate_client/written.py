@@ -8,7 +8,16 @@ import warnings
 from dataclasses import dataclass
 
 from .errors import QuorateError
-from .outcome import Committed, IgnoredOutcomeWarning, NotCommittedError, Outcome, _quoted
+from .outcome import (
+    Committed,
+    IgnoredOutcomeWarning,
+    MissingRightError,
+    NotCommittedError,
+    Outcome,
+    OverBudgetError,
+    _quoted,
+    error_for,
+)
 from .receipt import Receipt
 
 # How many unreported errors a writer keeps. It only counts the rest, since each may hold a whole transaction.
@@ -78,6 +87,24 @@ class WriteNotCommittedError(NotCommittedError, WriteError):
 
     def __str__(self) -> str:
         return f"the write to {self._subject}: {super().__str__()}"
+
+
+class WriteMissingRightError(WriteNotCommittedError, MissingRightError):
+    """The sender's roles lack the right to make a write."""
+
+
+class WriteOverBudgetError(WriteNotCommittedError, OverBudgetError):
+    """The sender of a write has exhausted its budget."""
+
+
+def write_error(subject: Subject, outcome: Outcome) -> WriteNotCommittedError:
+    """The most specific error for a write whose transaction has this outcome."""
+    assert not isinstance(outcome, Committed)
+    kinds: dict[type, type[WriteNotCommittedError]] = {
+        MissingRightError: WriteMissingRightError,
+        OverBudgetError: WriteOverBudgetError,
+    }
+    return kinds.get(type(error_for(outcome)), WriteNotCommittedError)(subject, outcome)
 
 
 @dataclass(frozen=True)

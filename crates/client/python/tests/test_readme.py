@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import ROOT, Net
+from conftest import ROOT, Net, running_net
 
 from quorate_client import Client, ClientError
 
@@ -41,12 +41,14 @@ def test_the_readme(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     run([example])
 
 
-def test_the_guide(net: Net, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_guide(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plain = [example for example in examples(ROOT / "docs/develop/python.md") if "tls_trust" not in example[0]]
-    assert len(plain) == 17
+    assert len(plain) == 19
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "mynet").symlink_to(net.directory)
-    run(plain)["ledger"].close()
+    # The guide takes rights away, so it gets a ledger of its own.
+    with running_net(tmp_path, "--registry=closed") as net:
+        (tmp_path / "mynet").symlink_to(net.directory)
+        run(plain)["ledger"].close()
 
 
 def test_the_guide_with_tls(net: Net, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -62,7 +62,7 @@ def test_changes_have_the_documented_layout() -> None:
     assert encoded.endswith(b"\x0a" + u64(500) + u64(60_000) + b"\x0b\0\3job")
     leaf = ONE + u64(9) + b"\0\0\0\1" + TWO + encoded
     assert AccessProposal.from_leaf(b"id", leaf) == AccessProposal(b"id", ONE, 9, (TWO,), changes)
-    for bad in (leaf[:-1], leaf + b"\0", leaf.replace(b"\x0b\0\3job", b"\x0c\0\3job")):
+    for bad in (leaf[:-1], leaf + b"\0", leaf.replace(b"\x0b\0\3job", b"\x12\0\3job")):
         with pytest.raises(LayoutError):
             AccessProposal.from_leaf(b"id", bad)
 
