@@ -164,10 +164,7 @@ test("gateways cannot invent a role, an application or a budget, nor hide the ro
   await assert.rejects(ledger.applications(), /not in the certified state/);
   lieWith((answer) => (answer.roles = answer.roles.slice(0, 1).map((role) => ({ ...role, budget: 9n }))));
   assert.equal((await ledger.role("acme")).budget, 0n);
-  assert.deepEqual(
-    (await ledger.roles()).roles.map(({ name }) => name),
-    ["acme", "default"],
-  );
+  await assert.rejects(ledger.roles(), /not those in the certified state/);
 });
 
 test("one gateway that claims an exhausted budget or a missing right stops nothing", async () => {
@@ -188,9 +185,10 @@ test("an exhausted budget is a prompt refusal, which ends when operators raise t
   const budgetOf = async (key) => (await acme.rightsOf(key.publicKey)).budget;
   assert.deepEqual(await Promise.all([acmeKey, operator, world.net.key].map(budgetOf)), [20_000n, 64n << 20n, null]);
 
+  // The value counts twice: in the transaction, and in the state.
   await acme.put("acme/large", new Uint8Array(40_000));
   const { used, isExhausted, height } = await acme.rightsOf(acmeKey.publicKey);
-  assert.ok(isExhausted && used > 40_000n && used < 41_000n, String(used));
+  assert.ok(isExhausted && used > 80_000n && used < 81_000n, String(used));
   await until(async () => (await acme.status()).every(({ status }) => status.executed >= height));
   // Without a limit, a client that waited for the budget would never return.
   const error = await acme.put("acme/more", "", { timeoutMs: Infinity }).catch((error) => error);

@@ -7,6 +7,7 @@ import { sha256 } from "../../src/format/sha256.js";
 import { verifyClient, verifyStrict } from "../../src/format/signatures.js";
 import { leafHash, nodeHash, placeOf } from "../../src/format/state-tree.js";
 import { statementBytes } from "../../src/format/statement.js";
+import { roles } from "./judge-roles.js";
 
 const filled = (byte, length = 32) => new Uint8Array(length).fill(byte);
 const HOLDER = filled(7, 16);
@@ -211,6 +212,7 @@ const JUDGES = {
   "pair.json": pair,
   "receipts.json": (sdk, file, expect) => proofs(sdk, file, expect, ["receipt", "receipts"]),
   "results.json": results,
+  "roles.json": roles,
   "signatures.json": signatures,
   "state.json": state,
   "statements.json": statements,
