@@ -2,6 +2,7 @@
 //! a transaction nor a transaction number.
 
 use crate::error::{ClientError, TRANSACTION};
+use quorate_types::roles::{Grant, LedgerChange};
 use quorate_types::{Operation, Operations, RuleSet, StateKey, limits, rules};
 use std::ops::RangeInclusive;
 
@@ -50,7 +51,7 @@ fn lasting(what: &'static str, millis: u64, allowed: &RangeInclusive<u64>) -> Re
 pub(crate) fn check_operations(operations: &Operations, most: usize) -> Result<(), ClientError> {
     let rules = rules::newest();
     at_most("the number of operations", operations.0.len(), rules.max_operations)?;
-    operations.0.iter().try_for_each(|operation| check(operation, rules))?;
+    operations.0.iter().try_for_each(|operation| check_operation(operation, rules))?;
     at_most(TRANSACTION, operations.0.iter().map(value_bytes).sum(), most)
 }
 
@@ -65,7 +66,7 @@ fn value_bytes(operation: &Operation) -> usize {
     }
 }
 
-fn check(operation: &Operation, rules: &RuleSet) -> Result<(), ClientError> {
+pub(crate) fn check_operation(operation: &Operation, rules: &RuleSet) -> Result<(), ClientError> {
     // This client refuses to write an empty key. The ledger would accept the key, but some parts of
     // the API have no way to name an empty key. This client can still read and delete an empty key,
     // because another client may have written one.
@@ -98,6 +99,27 @@ pub(crate) fn check_lease_name(name: &[u8]) -> Result<(), ClientError> {
 
 pub(crate) fn check_application(name: &str) -> Result<(), ClientError> {
     at_most("the application's name", name.len(), limits::MAX_APP_BYTES)
+}
+
+pub(crate) fn check_role_name(name: &str) -> Result<(), ClientError> {
+    named("the role's name", name.as_bytes(), rules::newest().roles.map_or(0, |rules| rules.max_name_bytes))
+}
+
+/// Checks that `change` can be encoded. The ledger refuses what else is wrong with it.
+pub(crate) fn check_change(change: &LedgerChange) -> Result<(), ClientError> {
+    let longest = match change {
+        LedgerChange::AddGrant { role, grant } | LedgerChange::RemoveGrant { role, grant } => {
+            let Grant { app, range, .. } = grant;
+            let names = role.len().max(app.as_ref().map_or(0, String::len));
+            names.max(range.from.len()).max(range.to.as_ref().map_or(0, Vec::len))
+        }
+        LedgerChange::AddApplication(name)
+        | LedgerChange::GiveRole { role: name, .. }
+        | LedgerChange::TakeRole { role: name, .. }
+        | LedgerChange::SetBudget { role: name, .. } => name.len(),
+        _ => 0,
+    };
+    at_most("a name or bound in a change", longest, u16::MAX.into())
 }
 
 /// Checks the keys of a read request against the count and size limits.

@@ -10,7 +10,8 @@ mod state;
 mod submissions;
 
 pub use access::{
-    Access, AccessProposal, AccessSettings, ClientKey, Evidence, Membership, Newest, OperatorKey,
+    Access, AccessProposal, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership,
+    Newest, OperatorKey,
 };
 
 use crate::checks::{check_application, check_operations};

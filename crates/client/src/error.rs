@@ -5,7 +5,7 @@
 use crate::checks::too_large;
 use crate::lease::LeaseError;
 use crate::session::SessionError;
-use crate::submit::NotCommitted;
+use crate::submit::{Denial, NotCommitted};
 use crate::writer::WriteError;
 use quorate_api::EndpointError;
 use quorate_crypto::KeyError;
@@ -52,6 +52,17 @@ impl Error {
             Self::NotCommitted(error) => error.code(),
             Self::Lease(error) => error.code(),
             Self::Write(error) => error.code(),
+        }
+    }
+
+    /// Why the sender's roles or budget have stopped a transaction, if they have. A refused read is a
+    /// [`ClientError::MayNotRead`] instead.
+    pub fn denial(&self) -> Option<Denial> {
+        match self {
+            Self::Client(_) => None,
+            Self::NotCommitted(error) => error.denial(),
+            Self::Lease(error) => error.denial(),
+            Self::Write(error) => error.denial(),
         }
     }
 }
@@ -130,7 +141,8 @@ pub enum ClientError {
         /// What is wrong with the gateway's answer.
         why: String,
     },
-    /// The ledger is private, and the client's key may not read it.
+    /// The ledger is private, and the client's key may not read it, or not this part of it. The text
+    /// is the gateway's, and names a missing right.
     #[error("{0}")]
     MayNotRead(String),
     /// No gateway has a certified block that is new enough.

@@ -19,7 +19,7 @@ mod clock;
 use crate::checks::check_lease_name;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::submit::Outcome;
+use crate::submit::{Denial, Outcome};
 use clock::{Moment, suspension};
 use quorate_types::lease::{Holder, holds_for, margin};
 use quorate_types::{
@@ -60,9 +60,17 @@ pub enum LeaseError {
         /// The longest duration allowed.
         most: Duration,
     },
-    /// The client got no receipt that shows who holds the lease.
-    #[error("it is not known who has the lease: the transaction {0}")]
+    /// The client got no receipt that shows who holds the lease. With the code
+    /// [`ErrorCode::LeaseHeld`], another client has it, but this one may not read who.
+    #[error("{}", undecided(.0))]
     Undecided(Box<Outcome>),
+}
+
+fn undecided(outcome: &Outcome) -> String {
+    match outcome.denial() {
+        Some(denial) => format!("the transaction for the lease {outcome}; {}", denial.fix()),
+        None => format!("it is not known who has the lease: the transaction {outcome}"),
+    }
 }
 
 impl fmt::Debug for LeaseError {
@@ -81,9 +89,22 @@ impl LeaseError {
         }
     }
 
-    /// Whether another attempt may succeed, for example once the ledger has a quorum again.
+    /// Why the sender's roles or budget have stopped the transaction, if they have.
+    pub fn denial(&self) -> Option<Denial> {
+        match self {
+            Self::Undecided(outcome) => outcome.denial(),
+            _ => None,
+        }
+    }
+
+    /// Whether another attempt may succeed, for example once the ledger has a quorum again, or the
+    /// budget has drained. A missing right is not temporary.
     pub fn is_temporary(&self) -> bool {
-        !matches!(self, Self::Client(ClientError::Closed)) && Self::is_temporary_code(self.code())
+        match self {
+            Self::Client(ClientError::Closed) => false,
+            _ if self.denial() == Some(Denial::OverBudget) => true,
+            _ => self.code() == ErrorCode::LeaseHeld || Self::is_temporary_code(self.code()),
+        }
     }
 
     /// Whether a request for a lease that failed with `code` may succeed if it is retried.
@@ -267,6 +288,11 @@ async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<
                 latest.send_replace(None);
                 return;
             }
+            // Each further attempt would only add a failure to the ledger.
+            Err(error) if error.denial().is_some() && held.until() <= Instant::now() => {
+                latest.send_replace(None);
+                return;
+            }
             // The client does not know whether the renewal took effect. Either way, the lease
             // remains valid until its previous deadline, so keep trying.
             Err(_) => {}
@@ -338,7 +364,8 @@ impl Client {
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::candidate`] and [`Candidate::take`]. Once the ledger has
-    /// answered, the call waits out errors that [are temporary](LeaseError::is_temporary).
+    /// answered, the call waits out errors that [are temporary](LeaseError::is_temporary). Without
+    /// the right to lock `name`, it fails at once.
     pub async fn lock(
         &self,
         name: impl Into<Vec<u8>>,
@@ -349,6 +376,12 @@ impl Client {
         let mut is_waiting = false;
         loop {
             let taken = match candidate.take().await {
+                // The client may not read the lease, so each look costs a transaction.
+                Err(error) if error.code() == ErrorCode::LeaseHeld => {
+                    is_waiting = true;
+                    tokio::time::sleep(POLL_INTERVAL.max(lasts / RENEWALS)).await;
+                    continue;
+                }
                 Err(error) if is_waiting && error.is_temporary() => {
                     tracing::warn!(%error, "the client keeps waiting for the lock");
                     tokio::time::sleep(POLL_INTERVAL).await;
@@ -394,6 +427,10 @@ async fn decide(client: &Client, operations: Vec<Operation>) -> Result<Decision,
     let time = proven.verified.time;
     match (&outcome, proven.failure()) {
         (Outcome::Committed(_), _) => Ok(Decision { committed: true, lease, time }),
+        // A13: only a client that may read the lease learns its holder.
+        (_, Some((FailReason::LeaseHeld, _))) if lease.is_none() => {
+            Err(LeaseError::Undecided(Box::new(outcome)))
+        }
         (Outcome::Failed(_), Some((FailReason::LeaseHeld | FailReason::LeaseLost, _))) => {
             Ok(Decision { committed: false, lease, time })
         }

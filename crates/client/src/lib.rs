@@ -85,7 +85,8 @@ mod writer;
 
 pub use builder::Builder;
 pub use client::{
-    Access, AccessProposal, AccessSettings, Client, ClientKey, Evidence, Membership, Newest, OperatorKey,
+    Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Evidence,
+    Membership, Newest, OperatorKey,
 };
 pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
@@ -96,7 +97,7 @@ pub use read::{
     LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
 };
 pub use session::{PendingFile, Session, SessionError};
-pub use submit::{NotCommitted, Outcome, ProvenOutcome};
+pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};
 pub use writer::{PendingWrite, WriteError, Writer, Written};
 
 pub use futures_util::stream::{BoxStream, Stream};
@@ -112,6 +113,7 @@ pub use quorate_proof::{
     VerifiedReceipt,
 };
 pub use quorate_types::operation::StoredValue;
+pub use quorate_types::roles;
 pub use quorate_types::text_file::TextFileError;
 pub use quorate_types::{
     AccessChange, AccessRequest, Approval, BlockCertificate, CertificateKind, Digest, Epoch, ErrorCode,

@@ -1,5 +1,6 @@
 //! Submits signed transactions and obtains their proven outcomes.
 
+mod denial;
 mod not_committed;
 mod outcome;
 mod receipts;
@@ -9,6 +10,7 @@ mod submitter;
 mod task;
 mod window;
 
+pub use denial::Denial;
 pub use not_committed::NotCommitted;
 pub use outcome::{Outcome, ProvenOutcome};
 pub(crate) use receipts::{outcome_of, permanent_fault};

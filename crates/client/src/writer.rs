@@ -58,6 +58,9 @@ impl Client {
 /// client's timeout applies to each transaction, and begins when that transaction is sent. It
 /// begins anew, up to five times, if other transactions of the writer were executed meanwhile.
 ///
+/// A write that the sender's roles do not allow fails alone. An exhausted budget fails all writes of
+/// a transaction at once. [`WriteError::denial`] tells both.
+///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
 /// let writer = client.writer();

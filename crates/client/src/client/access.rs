@@ -4,24 +4,27 @@ mod claims;
 mod lists;
 mod members;
 mod proven;
+mod roles;
 mod survey;
 
 use super::Client;
-use crate::checks::invalid;
+use crate::checks::{check_change, invalid};
 use crate::error::ClientError;
 use crate::gateways::Api;
 use crate::submit::Outcome;
 use futures_util::future::join_all;
-pub use lists::{AccessProposal, AccessSettings, ClientKey, OperatorKey};
+pub use lists::{AccessProposal, AccessSettings, ChangeProposal, ClientKey, OperatorKey};
 pub use members::{Evidence, Membership};
 pub use proven::Newest;
 use quorate_api::v1;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{KeyProof, KeyRights};
+use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{
     AccessChange, AccessRequest, Governance, PendingAccess, PublicKey, StateKey, TransactionId, access,
     governance,
 };
+pub use roles::ClientRights;
 use std::time::Duration;
 
 /// How often the client asks a gateway whether it has executed a block.
@@ -37,7 +40,7 @@ impl Client {
     }
 }
 
-/// A handle for reading and changing a ledger's clients, operators and settings.
+/// A handle for reading and changing a ledger's clients, operators, roles and settings.
 ///
 /// An operator proposes changes with [`Access::propose`]. They take effect once enough operators
 /// have approved them. These calls work only if the ledger's rules are at version 3 or later.
@@ -88,7 +91,8 @@ impl Access<'_> {
 
     /// Returns the proposal `id` if it is still awaiting approvals. The client reads a certified
     /// state whose block height is at least `height`. `None` means that the proposal has taken
-    /// effect, has expired, was withdrawn, or was never made.
+    /// effect, has expired, was withdrawn, or was never made. It is also the answer for a proposal
+    /// that changes applications, roles or budgets, which only [`Access::change_proposal`] returns.
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::read_proven`].
@@ -97,11 +101,28 @@ impl Access<'_> {
         id: TransactionId,
         height: u64,
     ) -> Result<Option<PendingAccess>, ClientError> {
+        Ok(self.pending(id, height).await?.and_then(|leaf| PendingAccess::from_bytes(&leaf).ok()))
+    }
+
+    /// Like [`Access::proposal`], for every kind of change.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::read_proven`].
+    pub async fn change_proposal(
+        &self,
+        id: TransactionId,
+        height: u64,
+    ) -> Result<Option<PendingChanges>, ClientError> {
+        Ok(self.pending(id, height).await?.and_then(|leaf| PendingChanges::from_bytes(&leaf).ok()))
+    }
+
+    /// The leaf of the proposal `id`, unless the proposal has expired.
+    async fn pending(&self, id: TransactionId, height: u64) -> Result<Option<Vec<u8>>, ClientError> {
         let freshness = crate::Freshness { height, max_age: None };
         let read = self.client.read_proven(&[StateKey::AccessProposal(id)], freshness).await?;
         let time = read.state.header.time;
-        let pending = read.leaf(0).and_then(|leaf| PendingAccess::from_bytes(leaf).ok());
-        Ok(pending.filter(|pending| time <= pending.until))
+        let waits = |leaf: &&[u8]| PendingAccess::without_changes(leaf).is_ok_and(|head| time <= head.until);
+        Ok(read.leaf(0).filter(waits).map(<[u8]>::to_vec))
     }
 
     /// Proposes `changes`, which the ledger applies atomically. The client must sign with an
@@ -115,6 +136,17 @@ impl Access<'_> {
     /// Fails in the same cases as [`Client::execute`].
     pub async fn propose(&self, changes: Vec<AccessChange>) -> Result<Outcome, ClientError> {
         self.submit(AccessRequest::Propose { changes }.to_payload()).await
+    }
+
+    /// Like [`Access::propose`], but can also change applications, roles and budgets. Those changes
+    /// need version 4 of the rules, and [`crate::ProvenOutcome::role_refusal`] says why the ledger
+    /// refuses one.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::execute`].
+    pub async fn propose_changes(&self, changes: Vec<LedgerChange>) -> Result<Outcome, ClientError> {
+        changes.iter().try_for_each(check_change)?;
+        self.submit(LedgerChange::to_payload(&changes)).await
     }
 
     /// Approves `proposal`. The client must sign with the key of an operator other than the

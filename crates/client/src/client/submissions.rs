@@ -323,6 +323,10 @@ impl Client {
                 .map_err(bad),
             Some(v1::outcome::Result::Unknown(found)) => Ok(Outcome::Unknown { id, why: found.why }),
             Some(v1::outcome::Result::Refused(refused)) => match refused.code.parse() {
+                // This says nothing about the transaction, nor about its sender's budget.
+                Ok(code @ ErrorCode::Busy) => {
+                    Ok(Outcome::Unknown { id, why: format!("{endpoint}: {} ({code})", code.text().what) })
+                }
                 Ok(code) => Ok(Outcome::Refused { id, code, gateways: vec![endpoint.clone()] }),
                 Err(()) => Err(bad(format!("its error code {:?} is unknown", refused.code))),
             },

@@ -224,6 +224,18 @@ impl Gateway {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
+        self.ask_with_code(limit, request).await.map_err(|(_, why)| why)
+    }
+
+    /// Like [`Gateway::ask`], but an error also has the code of the gateway's status.
+    pub(crate) async fn ask_with_code<T, F>(
+        &self,
+        limit: impl Into<Limit>,
+        request: impl Fn(Api) -> F,
+    ) -> Result<T, (tonic::Code, String)>
+    where
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
         let (limit, mut attempts_left) = (limit.into(), 2);
         loop {
             attempts_left -= 1;
@@ -232,8 +244,13 @@ impl Gateway {
                 Some(Err(status)) if attempts_left > 0 && connection_broke(&status) => {
                     tokio::time::sleep(RECONNECT_DELAY).await;
                 }
-                Some(Err(status)) => return Err(reason(&self.url, &status)),
-                None => return Err(format!("no answer within {:?}", limit.time())),
+                Some(Err(status)) => return Err((status.code(), reason(&self.url, &status))),
+                None => {
+                    return Err((
+                        tonic::Code::DeadlineExceeded,
+                        format!("no answer within {:?}", limit.time()),
+                    ));
+                }
             }
         }
     }

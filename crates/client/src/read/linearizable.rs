@@ -119,6 +119,11 @@ impl ReadBatcher {
             self.wait_for_all.store(true, Ordering::Relaxed);
             found = async { read(read_index(&self.pool, true).await?).await }.await;
         }
+        if reads.len() > 1 && matches!(found, Err(ClientError::MayNotRead(_))) {
+            // A14: one key outside the client's roles must not fail the reads of other callers.
+            let alone = |read| Box::pin(self.read_group(vec![read], height, waited_for_all));
+            return drop(futures_util::future::join_all(reads.into_iter().map(alone)).await);
+        }
         let mut at = 0;
         for Waiting { keys, reply } in reads {
             let answer = match &found {

@@ -96,6 +96,8 @@ enum List<'a> {
 pub(super) enum Lack {
     /// The gateway's state is older than the client needs.
     Behind,
+    /// The gateway says that the client may not read the list.
+    Forbidden(String),
     Other(String),
 }
 
@@ -172,6 +174,7 @@ pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
     let mut waiting: VecDeque<_> = pool.in_order().map(|gateway| (gateway, Duration::ZERO)).collect();
     let (mut asked, mut patience) = (FuturesUnordered::new(), READ_TIMEOUT);
     let (mut behind_since, mut is_behind, mut whys) = (None, false, Vec::new());
+    let mut refusals = 0;
     loop {
         if let Some((gateway, pause)) = waiting.pop_front() {
             let answer = read(gateway);
@@ -190,6 +193,14 @@ pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
                 } else {
                     waiting.push_back((gateway, RETRY_DELAY));
                 }
+            }
+            Ok(Some((gateway, Err(Lack::Forbidden(why))))) => {
+                let why = format!("{}: {why}", gateway.url);
+                refusals += 1;
+                if refusals >= pool.witnesses() {
+                    return Err(ClientError::MayNotRead(why));
+                }
+                whys.push(why);
             }
             Ok(Some((gateway, Err(Lack::Other(why))))) => whys.push(format!("{}: {why}", gateway.url)),
             Ok(None) => break,
@@ -215,7 +226,10 @@ async fn read_from(
             let keys = read_list_request::List::Keys(scan.clone());
             Ok(ask_page(api, keys, first, wall_ms()).await?.map(|(page, _)| page))
         };
-        let mut page = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await.map_err(Lack::Other)?;
+        let mut page =
+            gateway.ask_with_code(Limit::Stall(READ_TIMEOUT), ask).await.map_err(|(code, why)| {
+                if code == tonic::Code::Unauthenticated { Lack::Forbidden(why) } else { Lack::Other(why) }
+            })?;
         if page.height < height {
             return Err(Lack::Behind);
         }

@@ -1,6 +1,7 @@
 //! Human-readable descriptions of outcomes, and the error type for transactions that have not
 //! committed.
 
+use super::denial::Denial;
 use super::outcome::{Outcome, ProvenOutcome};
 use quorate_types::{ErrorCode, FailReason, Operation, TransactionId};
 use std::fmt;
@@ -48,6 +49,11 @@ impl NotCommitted {
         self.0.code().unwrap_or(ErrorCode::NotApplied)
     }
 
+    /// Why the sender's roles or budget have stopped the transaction. See [`Outcome::denial`].
+    pub fn denial(&self) -> Option<Denial> {
+        self.0.denial()
+    }
+
     /// Whether the transaction can still commit. If so, repeating the change in a new transaction
     /// could apply it twice.
     pub fn may_still_commit(&self) -> bool {
@@ -66,7 +72,7 @@ impl fmt::Display for NotCommitted {
             _ if self.code() == ErrorCode::Unregistered => {
                 f.write_str("sign with the key of a registered client")
             }
-            _ => f.write_str(self.code().text().fix),
+            _ => f.write_str(self.denial().map_or(self.code().text().fix, |denial| denial.fix())),
         }
     }
 }
@@ -118,7 +124,10 @@ impl fmt::Display for Outcome {
             Self::Expired(expiry) => write!(f, "{expiry} ({})", ErrorCode::Expired),
             Self::Rejected { code, .. } => write!(f, "can never be executed: {} ({code})", code.text().what),
             Self::Refused { code, gateways, .. } => {
-                write!(f, "was refused: {} ({code})", code.text().what)?;
+                match self.denial() {
+                    Some(denial) => write!(f, "was refused: {denial} ({code})")?,
+                    None => write!(f, "was refused: {} ({code})", code.text().what)?,
+                }
                 if gateways.is_empty() { Ok(()) } else { write!(f, ", according to {}", gateways.join(", ")) }
             }
             Self::Unknown { why, .. } => {
@@ -142,6 +151,12 @@ impl ProvenOutcome {
     fn reason(&self, reason: FailReason, index: u32, code: ErrorCode) -> String {
         if let Some(refusal) = self.refusal() {
             return refusal.to_string();
+        }
+        if let Some(refusal) = self.role_refusal() {
+            return refusal.to_string();
+        }
+        if let Some(denial) = self.denial() {
+            return denial.to_string();
         }
         let operations = self.receipt.transaction.transaction.operations().unwrap_or_default().0;
         let operation = usize::try_from(index).ok().and_then(|index| operations.get(index));

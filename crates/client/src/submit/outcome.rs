@@ -1,6 +1,7 @@
 //! The outcome of a transaction (C3).
 
 use quorate_proof::{Expiry, Receipt, VerifiedReceipt};
+use quorate_types::roles::RoleRefusal;
 use quorate_types::{
     ErrorCode, FailReason, LedgerTime, OperationOutput, Refusal, TransactionId, TransactionResult,
     governance, operation,
@@ -38,9 +39,19 @@ impl ProvenOutcome {
     /// Why the ledger refused a change of clients, operators, members or settings. Returns `None`
     /// if the transaction committed, failed for another reason, or requested no such change.
     pub fn refusal(&self) -> Option<Refusal> {
+        Refusal::from_code(self.refusal_code()?)
+    }
+
+    /// Like [`ProvenOutcome::refusal`], for the reasons that only changes of applications, roles and
+    /// budgets have.
+    pub fn role_refusal(&self) -> Option<RoleRefusal> {
+        RoleRefusal::from_code(self.refusal_code()?)
+    }
+
+    fn refusal_code(&self) -> Option<u8> {
         let is_change = self.receipt.transaction.transaction.app == governance::APP;
         let (FailReason::Application, _) = self.failure().filter(|_| is_change)? else { return None };
-        Refusal::from_code(*self.output().first()?)
+        self.output().first().copied()
     }
 
     /// Why the transaction failed, and the zero-based index of the operation that failed; `None` if
@@ -86,6 +97,9 @@ pub enum Outcome {
     /// A refusal is only a hint, not a proof: the transaction may still be executed later. If
     /// `f + 1` gateways refuse, at least one of them is correct. If `gateways` lists at most `f`
     /// gateways, they may all be faulty.
+    ///
+    /// The code [`ErrorCode::Busy`] means that the sender has exhausted its budget. If gateways are
+    /// busy for another reason, the client keeps trying.
     Refused {
         /// The transaction.
         id: TransactionId,

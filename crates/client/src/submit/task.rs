@@ -4,6 +4,7 @@
 //! A transaction goes to one gateway first, and then to others until an outcome arrives (C2). All
 //! gateways get the same bytes, so the transaction is executed at most once.
 
+use super::denial::Denial;
 use super::outcome::Outcome;
 use super::receipts::{outcome_from, permanent_fault};
 use super::routes::{Attempts, MIN_AVOIDANCE, Route, TICK_INTERVAL, best};
@@ -255,7 +256,11 @@ impl SubmitTask {
             return self.finish(id, Outcome::Rejected { id, code });
         }
         let pause = Duration::from_millis(u64::from(refused.retry_after_ms.max(20))).min(MAX_REFUSAL_PAUSE);
+        // A16: a budget drains over a day, so waiting for it would only end in a timeout.
+        let over_budget = code == ErrorCode::Busy && refused.over_budget;
+        let what = if over_budget { Denial::OverBudget.to_string() } else { code.text().what.to_owned() };
         let temporary = match code {
+            _ if over_budget => false,
             ErrorCode::Busy | ErrorCode::NotReady => true,
             ErrorCode::NumberOutsideWindow => first.attempts.started.elapsed() < WINDOW_RETRY_LIMIT,
             _ => false,
@@ -267,7 +272,7 @@ impl SubmitTask {
             if attempts.waiting.remove(&index).is_none() {
                 continue;
             }
-            attempts.problem = format!("{url} refuses it: {} ({})", code.text().what, code.code());
+            attempts.problem = format!("{url} refuses it: {what} ({})", code.code());
             if !temporary {
                 attempts.refused.insert(index, code);
             }

@@ -11,7 +11,7 @@ use super::ledger::Sent;
 use super::results::{WriteError, Written};
 use super::settle::Doubt;
 use crate::error::ClientError;
-use crate::submit::{NotCommitted, Outcome, ProvenOutcome};
+use crate::submit::{Denial, NotCommitted, Outcome, ProvenOutcome};
 use flushes::Flushes;
 use quorate_types::layout::Writer;
 use quorate_types::{FailReason, limits};
@@ -284,9 +284,13 @@ impl Queue {
     }
 }
 
-/// The index of the write whose operation has failed the transaction, if the ledger names one.
+/// The index of the write whose operation has failed the transaction, if the ledger names one. An
+/// exhausted budget names operation 0, but would fail every other write too.
 fn culprit(entries: &[Entry], outcome: &Outcome) -> Option<usize> {
     let Outcome::Failed(proven) = outcome else { return None };
+    if proven.denial() == Some(Denial::OverBudget) {
+        return None;
+    }
     let (_, operation) = proven.failure().filter(|(reason, _)| *reason != FailReason::Malformed)?;
     let mut end = 0;
     entries.iter().position(|entry| {

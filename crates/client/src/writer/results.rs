@@ -1,7 +1,7 @@
 //! What the caller of a write gets back.
 
 use crate::error::ClientError;
-use crate::submit::{NotCommitted, ProvenOutcome};
+use crate::submit::{Denial, NotCommitted, ProvenOutcome};
 use quorate_types::{ErrorCode, OperationOutput, Seq};
 use std::fmt;
 use std::pin::Pin;
@@ -113,6 +113,16 @@ impl WriteError {
             Self::Client(error) => error.code(),
             Self::NotCommitted(error) => error.code(),
             Self::NotSent(cause) => cause.code(),
+        }
+    }
+
+    /// Why the sender's roles or budget have stopped the write, if they have. For [`Self::NotSent`],
+    /// it is the denial of the cause. An operation's index counts within the shared transaction.
+    pub fn denial(&self) -> Option<Denial> {
+        match self {
+            Self::Client(_) => None,
+            Self::NotCommitted(error) => error.denial(),
+            Self::NotSent(cause) => cause.denial(),
         }
     }
 

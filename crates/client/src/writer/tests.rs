@@ -70,6 +70,21 @@ fn an_idle_writer_sends_at_once_and_a_busy_one_gathers() {
 }
 
 #[tokio::test]
+async fn an_exhausted_budget_fails_all_writes_of_a_transaction_at_once() {
+    let (model, writer) = Model::start(0, 0, ROOM);
+    model.state().is_over_budget = true;
+    let writes: Vec<_> = (0..10).map(|_| writer.append("t", "lost")).collect();
+    for write in writes {
+        let error = ends(write).await.unwrap_err();
+        assert_eq!((error.denial(), error.may_still_commit()), (Some(crate::Denial::OverBudget), false));
+    }
+    assert_eq!(model.state().sent, [10]);
+    model.state().is_over_budget = false;
+    ends(writer.append("t", "later")).await.unwrap();
+    assert_eq!(applied(&model), ["later"]);
+}
+
+#[tokio::test]
 async fn callers_that_write_again_at_once_stay_in_one_transaction() {
     let (model, writer) = Model::start(0, 0, ROOM);
     let caller = |key: usize| {

@@ -7,7 +7,7 @@ use crate::gateways::{Api, Gateway};
 use crate::read::ListHeights;
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
-use quorate_types::{Genesis, NamedKey};
+use quorate_types::{Genesis, NamedKey, rules};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -23,15 +23,21 @@ pub(super) enum Kind {
     FormerClients,
     Operators,
     Proposals,
+    /// The applications, among them that of the genesis.
+    Applications,
+    Roles,
+    /// The holders of the role that the list's name stands for.
+    Holders,
 }
 
 /// An entry of any list.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
-    /// The key of a client or operator, or the id of a proposal.
+    /// The key of a client or operator, the id of a proposal, or an application's name followed by
+    /// zeros. All zeros for a role.
     pub(super) id: [u8; 32],
     pub(super) name: String,
-    /// A client's record, an operator's person, or the proposal.
+    /// A client's record, an operator's person, the proposal, or the message of a role.
     pub(super) data: Vec<u8>,
 }
 
@@ -89,13 +95,16 @@ async fn pages(
     loop {
         let page = v1::AccessPage { after: after.clone(), limit: 0, name: name.to_owned() };
         let list = match kind {
-            Kind::Clients => List::Clients(page),
-            Kind::FormerClients => List::FormerClients(page),
-            Kind::Operators => List::Operators(page),
-            Kind::Proposals => List::Proposals(page),
+            Kind::Clients => Some(List::Clients(page)),
+            Kind::FormerClients => Some(List::FormerClients(page)),
+            Kind::Operators => Some(List::Operators(page)),
+            Kind::Proposals => Some(List::Proposals(page)),
+            Kind::Roles => Some(List::Roles(page)),
+            Kind::Holders => Some(List::Holders(page)),
+            Kind::Applications => None,
         };
         let recent = || async {
-            let found = ask(gateway, Some(list.clone())).await?;
+            let found = ask(gateway, list.clone()).await?;
             Ok((is_unknown(&found) || found.height >= height).then_some(found))
         };
         let mut found = caught_up(gateway, height, recent).await?;
@@ -105,7 +114,11 @@ async fn pages(
         }
         let heights = ListHeights::at(found.height).with(before);
         let next = std::mem::take(&mut found.next);
-        let entries = entries_in(found)?;
+        let entries = match kind {
+            Kind::Applications => applications_in(found)?,
+            Kind::Roles => found.roles.iter().map(role_entry).collect(),
+            _ => entries_in(found)?,
+        };
         let size = |entry: &Entry| ENTRY_BYTES + entry.name.len() + entry.data.len();
         bytes += PAGE_BYTES + entries.iter().map(size).sum::<usize>();
         if bytes > MAX_BYTES || !(next.is_empty() || next > after) {
@@ -126,7 +139,7 @@ pub(super) async fn ask(gateway: &Gateway, list: Option<List>) -> Result<v1::Acc
     let request = |mut api: Api| {
         let list = list.clone();
         async move {
-            match api.get_access(v1::GetAccessRequest { list, rules: 0 }).await {
+            match api.get_access(v1::GetAccessRequest { list, rules: rules::NEWEST }).await {
                 Err(status) if status.code() == tonic::Code::Unimplemented => {
                     Ok(tonic::Response::new(v1::Access::default()))
                 }
@@ -152,6 +165,19 @@ pub(super) fn entries_in(page: v1::Access) -> Result<Vec<Entry>, ClientError> {
     clients.chain(operators).chain(proposals).map(entry).collect()
 }
 
+fn applications_in(page: v1::Access) -> Result<Vec<Entry>, ClientError> {
+    let entry = |name: String| {
+        let mut id = [0; 32];
+        id.get_mut(..name.len()).ok_or_else(unreadable)?.copy_from_slice(name.as_bytes());
+        Ok(Entry { id, name, data: Vec::new() })
+    };
+    page.applications.into_iter().map(entry).collect()
+}
+
+fn role_entry(role: &v1::AccessRole) -> Entry {
+    Entry { id: [0; 32], name: role.name.clone(), data: prost::Message::encode_to_vec(role) }
+}
+
 /// Builds a list from the genesis, for a gateway that is too old to serve lists. Such a gateway
 /// knows only versions 1 and 2 of the ledger's rules. Under those versions, clients and operators
 /// never change, so the genesis is still up to date.
@@ -163,6 +189,8 @@ pub(super) fn of_genesis(genesis: &Genesis, (kind, name): (Kind, &str)) -> Vec<E
             named.map(|named| entry(named, Vec::new())).collect()
         }
         Kind::Operators => genesis.operators.iter().map(|named| entry(named, named.key.0.to_vec())).collect(),
-        Kind::FormerClients | Kind::Proposals => Vec::new(),
+        Kind::FormerClients | Kind::Proposals | Kind::Applications | Kind::Roles | Kind::Holders => {
+            Vec::new()
+        }
     }
 }

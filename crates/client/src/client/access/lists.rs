@@ -1,4 +1,4 @@
-//! The settings, and the lists of clients, operators and proposals.
+//! The settings, and the lists of clients, operators, proposals, applications and holders of roles.
 //!
 //! A proof shows that an entry is true, but not that a list is complete. So the client collects a
 //! list from f + 1 gateways that have reached the newest block, of which one is honest, and keeps
@@ -7,10 +7,13 @@
 
 use super::Access;
 use super::claims::{self, Entry, Kind, is_unknown};
+use super::proven::own_key;
 use super::survey::{agreed, faults, survey, unreadable};
+use crate::checks::{MAX_KEYS, check_role_name};
 use crate::error::ClientError;
 use crate::read::ListHeights;
 use quorate_api::v1;
+use quorate_types::roles::{Budget, DEFAULT, PendingChanges, RoleKey, RoleNames, RoleRecord};
 use quorate_types::{
     Genesis, KeyRecord, OperatorRecord, PendingAccess, PublicKey, RegistryMode, StateKey, TransactionId,
     ViewTimeouts, raise, rules,
@@ -22,7 +25,7 @@ const STEP: usize = 256;
 /// The client ignores the rest of a gateway's list once proofs have refuted more entries than this.
 /// An honest list can have false entries too, because one proposal can change 1,024 keys between the
 /// list and the proof.
-const MAX_REFUTED: usize = 2_048;
+pub(super) const MAX_REFUTED: usize = 2_048;
 
 /// Who may send transactions and read the ledger, and how many operators must approve a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +42,8 @@ pub struct AccessSettings {
     pub approvals: u16,
     /// How long members wait for the primary before they start a view change.
     pub view_timeouts: ViewTimeouts,
+    /// The budget of the role `default`, which every client has at least.
+    pub default_budget: Budget,
 }
 
 /// A current or former key of a client.
@@ -76,6 +81,16 @@ pub struct AccessProposal {
     pub pending: PendingAccess,
 }
 
+/// A proposal of any kind of change that is still awaiting approvals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChangeProposal {
+    /// The proposal's id. An operator names this id to approve the proposal.
+    pub id: TransactionId,
+    /// The changes, and who has approved them.
+    pub pending: PendingChanges,
+}
+
 impl Access<'_> {
     /// The settings of the ledger.
     ///
@@ -86,24 +101,28 @@ impl Access<'_> {
             Ok(height) => height,
             Err(error) => return self.agreed_settings().await?.ok_or(error),
         };
+        let default = RoleKey::Role(DEFAULT).to_bytes();
         let keys = [
             StateKey::RulesVersion(raise::LEDGER),
             StateKey::Registry,
             StateKey::Approvals,
             StateKey::ViewTimeouts,
+            own_key(&default),
         ];
         let read = self.leaves(&keys, height).await?;
         let trust = self.client.trust();
         let genesis = trust.genesis();
-        let registry = |leaf: &[u8]| RegistryMode::from_byte(*leaf.first()?);
         Ok(AccessSettings {
             height: read.height,
             rules: read.version(0)?,
-            registry: read.decoded(1, registry)?.unwrap_or(genesis.registry),
+            registry: read.registry(1, genesis)?,
             approvals: read.approvals(2, genesis)?,
             view_timeouts: read
                 .decoded(3, |leaf| ViewTimeouts::from_bytes(leaf).ok())?
                 .unwrap_or(genesis.parameters.view_timeouts()),
+            default_budget: read
+                .decoded(4, |leaf| RoleRecord::from_bytes(leaf).ok())?
+                .map_or(Budget::UNLIMITED, |record| record.budget),
         })
     }
 
@@ -191,16 +210,49 @@ impl Access<'_> {
     }
 
     /// Returns the pending proposals to change clients, operators or settings. For changes of
-    /// members, see [`Access::membership`].
+    /// members, see [`Access::membership`]. Omits the proposals that change applications, roles or
+    /// budgets: [`Access::change_proposals`] has those too.
     ///
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn proposals(&self) -> Result<Vec<AccessProposal>, ClientError> {
         let proposal = |Entry { id, data, .. }| {
-            let pending = PendingAccess::from_bytes(&data).map_err(|_| unreadable())?;
-            Ok(AccessProposal { id: TransactionId(id), pending })
+            Some(AccessProposal { id: TransactionId(id), pending: PendingAccess::from_bytes(&data).ok()? })
         };
-        self.list(Kind::Proposals, "").await?.map(proposal).collect()
+        Ok(self.list(Kind::Proposals, "").await?.filter_map(proposal).collect())
+    }
+
+    /// Like [`Access::proposals`], for every kind of change that this library knows.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::clients`].
+    pub async fn change_proposals(&self) -> Result<Vec<ChangeProposal>, ClientError> {
+        let proposal = |Entry { id, data, .. }| {
+            Some(ChangeProposal { id: TransactionId(id), pending: PendingChanges::from_bytes(&data).ok()? })
+        };
+        Ok(self.list(Kind::Proposals, "").await?.filter_map(proposal).collect())
+    }
+
+    /// Returns the names of the ledger's applications: that of the genesis, and then those that
+    /// operators have added, each verified by a proof.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::clients`].
+    pub async fn applications(&self) -> Result<Vec<String>, ClientError> {
+        let first = self.client.trust().genesis().app.clone();
+        let added = self.list(Kind::Applications, "").await?.map(|entry| entry.name);
+        Ok(std::iter::once(first.clone()).chain(added.filter(|name| *name != first)).collect())
+    }
+
+    /// Returns the first keys of the clients and operators that have `role`, sorted. The client
+    /// proves the entries that fewer than f + 1 gateways report. The list of `default` is empty,
+    /// because every key has that role without being given it.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::clients`], and if no role can have this name.
+    pub async fn holders(&self, role: &str) -> Result<Vec<ClientKey>, ClientError> {
+        check_role_name(role)?;
+        self.list(Kind::Holders, role).await?.map(client_key).collect()
     }
 
     /// Returns the entries of a list, sorted by id. An empty `name` matches all entries.
@@ -220,6 +272,7 @@ impl Access<'_> {
         let is_long = name.is_empty() && matches!(kind, Kind::Clients | Kind::FormerClients);
         let witnesses = match floor {
             _ if is_long => weak.min(claims.gateways),
+            Ok(_) if kind == Kind::Holders => weak,
             Ok(_) => usize::MAX,
             Err(error) if claims.gateways < weak => return Err(error),
             Err(_) => weak,
@@ -262,8 +315,9 @@ impl Access<'_> {
             for id in &ids {
                 found.remove(id);
             }
-            let proven = self.entries(kind, ids.into_iter().collect(), height).await?;
-            let wanted = proven.into_iter().filter(|entry| name.is_empty() || entry.name == name);
+            let proven = self.entries((kind, name), ids.into_iter().collect(), height).await?;
+            let is_named = |entry: &Entry| name.is_empty() || kind == Kind::Holders || entry.name == name;
+            let wanted = proven.into_iter().filter(is_named);
             found.extend(wanted.map(|entry| (entry.id, entry)));
             for (_, by) in some.iter().filter(|(entry, _)| found.get(&entry.id) != Some(entry)) {
                 by.iter().for_each(|at| refuted[*at] += 1);
@@ -272,22 +326,38 @@ impl Access<'_> {
     }
 
     /// Reads the entries that the list `kind` really has for `ids`.
-    async fn entries(&self, kind: Kind, ids: Vec<[u8; 32]>, height: u64) -> Result<Vec<Entry>, ClientError> {
+    async fn entries(
+        &self,
+        (kind, role): (Kind, &str),
+        ids: Vec<[u8; 32]>,
+        height: u64,
+    ) -> Result<Vec<Entry>, ClientError> {
+        let text = |leaf: &[u8]| String::from_utf8_lossy(leaf).into_owned();
+        let application = |id: &[u8; 32]| text(id).trim_end_matches('\0').to_owned();
+        let encoded = |keys: &[StateKey<'_>]| keys.iter().map(StateKey::to_bytes).collect::<Vec<_>>();
         let leaves_of = |id: &[u8; 32]| match (kind, PublicKey(*id)) {
             (Kind::Clients | Kind::FormerClients, key) => {
-                vec![StateKey::Client(key), StateKey::KeyRecord(key)]
+                encoded(&[StateKey::Client(key), StateKey::KeyRecord(key)])
             }
-            (Kind::Operators, key) => vec![StateKey::Operator(key), StateKey::OperatorRecord(key)],
-            (Kind::Proposals, _) => vec![StateKey::AccessProposal(TransactionId(*id))],
+            (Kind::Operators, key) => encoded(&[StateKey::Operator(key), StateKey::OperatorRecord(key)]),
+            (Kind::Proposals, _) => encoded(&[StateKey::AccessProposal(TransactionId(*id))]),
+            (Kind::Applications, _) => vec![RoleKey::Application(&application(id)).to_bytes()],
+            (Kind::Holders, key) => encoded(&[
+                own_key(&RoleKey::Roles(key).to_bytes()),
+                StateKey::Client(key),
+                StateKey::Operator(key),
+                StateKey::KeyRecord(key),
+            ]),
+            (Kind::Roles, _) => unreachable!("roles have no ids"),
         };
+        let width = leaves_of(&[0; 32]).len();
         // The entries of proposals are large, so fewer of them fit into an answer.
-        let (width, at_once) = if kind == Kind::Proposals { (1, 8) } else { (2, 32) };
+        let at_once = if kind == Kind::Proposals { 8 } else { MAX_KEYS / width };
         let mut found = Vec::new();
         for some in ids.chunks(at_once) {
             let keys: Vec<_> = some.iter().flat_map(leaves_of).collect();
-            let read = self.leaves(&keys, height).await?;
+            let read = self.leaves(&Vec::from_iter(keys.iter().map(|key| own_key(key))), height).await?;
             for (&id, leaves) in some.iter().zip(read.values.chunks(width)) {
-                let text = |leaf: &[u8]| String::from_utf8_lossy(leaf).into_owned();
                 let (name, data) = match (kind, leaves) {
                     (Kind::Clients, [Some(name), record]) => (text(name), record.clone().unwrap_or_default()),
                     (Kind::FormerClients, [None, Some(record)]) => {
@@ -303,6 +373,15 @@ impl Access<'_> {
                             <= PendingAccess::without_changes(pending).map_err(|_| unreadable())?.until =>
                     {
                         (String::new(), pending.clone())
+                    }
+                    (Kind::Applications, [Some(_)]) => (application(&id), Vec::new()),
+                    (Kind::Holders, [Some(roles), client, operator, record])
+                        if RoleNames::in_leaf(roles).any(|held| held == role) =>
+                    {
+                        let record = record.clone().unwrap_or_default();
+                        let name = client.as_deref().or(operator.as_deref()).map(text);
+                        let name = name.or_else(|| Some(KeyRecord::from_bytes(&record).ok()?.name));
+                        (name.unwrap_or_default(), record)
                     }
                     _ => continue,
                 };
@@ -322,6 +401,7 @@ fn first_settings(genesis: &Genesis) -> AccessSettings {
         registry: genesis.registry,
         approvals: genesis.approvals.max(1),
         view_timeouts: genesis.parameters.view_timeouts(),
+        default_budget: Budget::UNLIMITED,
     }
 }
 
@@ -335,6 +415,7 @@ fn read_settings(found: &v1::Access) -> Result<AccessSettings, ClientError> {
             first_ms: found.view_timeout_ms,
             longest_ms: found.view_timeout_max_ms,
         },
+        default_budget: found.default_budget.map_or(Budget::UNLIMITED, Budget),
     })
 }
 

@@ -8,7 +8,9 @@ use crate::gateways::{Api, Gateway};
 use crate::read::Freshness;
 use quorate_api::{proven_state_from, v1};
 use quorate_proof::{KeyRights, ProvenState};
-use quorate_types::{Epoch, Genesis, LedgerTime, MemberSet, NamedKey, PublicKey, StateKey, rules};
+use quorate_types::{
+    Epoch, Genesis, LedgerTime, MemberSet, NamedKey, PublicKey, RegistryMode, StateKey, rules,
+};
 use std::time::Duration;
 
 /// How long the client waits for a quorum of members to report their heights.
@@ -32,6 +34,11 @@ pub struct Newest {
     /// acknowledged change (X1). Otherwise, all gateways that answered may be behind, or pretend to
     /// be.
     pub is_current: bool,
+}
+
+/// The state key of the ledger's own namespace that is `encoded`, such as a `RoleKey`.
+pub(super) fn own_key(encoded: &[u8]) -> StateKey<'_> {
+    StateKey::Of("", &encoded[1..])
 }
 
 /// Leaves of the state after one block, in the order of the request.
@@ -58,6 +65,11 @@ impl Leaves {
         Ok(self.decoded(at, |leaf| leaf.try_into().ok())?.map_or(rules::FIRST, u32::from_be_bytes))
     }
 
+    /// Decodes [`StateKey::Registry`].
+    pub(super) fn registry(&self, at: usize, genesis: &Genesis) -> Result<RegistryMode, ClientError> {
+        Ok(self.decoded(at, |leaf| RegistryMode::from_byte(*leaf.first()?))?.unwrap_or(genesis.registry))
+    }
+
     /// Decodes [`StateKey::Approvals`].
     pub(super) fn approvals(&self, at: usize, genesis: &Genesis) -> Result<u16, ClientError> {
         Ok(self
@@ -67,13 +79,13 @@ impl Leaves {
 
     /// The state before block 1. Nobody signs it, but it follows from the genesis.
     fn of_genesis(genesis: &Genesis, keys: &[StateKey<'_>]) -> Self {
-        let name = |all: &[NamedKey], key: &PublicKey| {
-            all.iter().find(|named| named.key == *key).map(|named| named.name.clone().into_bytes())
+        let name = |all: &[NamedKey], key: &[u8]| {
+            all.iter().find(|named| named.key.0 == *key).map(|named| named.name.clone().into_bytes())
         };
-        let leaf = |key: &StateKey<'_>| match key {
-            StateKey::Client(key) => name(&genesis.clients, key),
-            StateKey::Operator(key) => name(&genesis.operators, key),
-            StateKey::MemberSet(Epoch::ZERO) => Some(MemberSet::of_genesis(genesis).to_bytes()),
+        let leaf = |key: &StateKey<'_>| match key.to_bytes().split_first_chunk()? {
+            (&StateKey::CLIENTS, key) => name(&genesis.clients, key),
+            (&StateKey::OPERATORS, key) => name(&genesis.operators, key),
+            _ if *key == StateKey::MemberSet(Epoch::ZERO) => Some(MemberSet::of_genesis(genesis).to_bytes()),
             _ => None,
         };
         Self { height: 0, time: genesis.created, epoch: Epoch::ZERO, values: keys.iter().map(leaf).collect() }

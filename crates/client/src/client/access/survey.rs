@@ -5,7 +5,6 @@ use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Pool, READ_TIMEOUT, straggler_wait};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Code;
@@ -25,15 +24,9 @@ pub(super) async fn ask_one<T, F>(gateway: &Gateway, request: impl Fn(Api) -> F)
 where
     F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 {
-    let code = &AtomicI32::default();
-    let noted = |api| {
-        code.store(Code::Ok.into(), Ordering::Relaxed);
-        let answer = request(api);
-        async move { answer.await.inspect_err(|status| code.store(status.code().into(), Ordering::Relaxed)) }
-    };
-    gateway.ask(READ_TIMEOUT, noted).await.map_err(|why| {
+    gateway.ask_with_code(READ_TIMEOUT, request).await.map_err(|(code, why)| {
         let why = format!("{}: {why}", gateway.url);
-        match Code::from(code.load(Ordering::Relaxed)) {
+        match code {
             Code::FailedPrecondition => ClientError::TooOld(why),
             Code::Unauthenticated => ClientError::MayNotRead(why),
             _ => ClientError::Unreachable(why),

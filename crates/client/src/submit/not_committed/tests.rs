@@ -104,3 +104,22 @@ fn a_long_key_does_not_fill_the_log() {
     let text = failed(FailReason::CasMismatch, cas).to_string();
     assert!(text.len() < 250 && text.contains('…'), "{text}");
 }
+
+#[test]
+fn a_denial_names_the_operation_and_its_right_or_the_budget() {
+    let failed = |reason, operation, operations| {
+        let output = quorate_types::OperationOutput::list_to_bytes(&[]);
+        outcome(operations, TransactionResult::Failed { reason, operation, output })
+    };
+    let put = |key: &[u8]| Operation::Put { key: key.to_vec(), value: Vec::new() };
+    let denied = failed(FailReason::Application, 1, vec![put(b"a"), put(b"b\n")]).committed().unwrap_err();
+    let why = r#"lack the right to write the key "b\x0a", which operation 1 needs (Q0417); ask an operator"#;
+    assert!(denied.to_string().contains(why), "{denied}");
+
+    let limited = |index, operations| failed(FailReason::LimitExceeded, index, operations).denial();
+    assert_eq!(limited(0, vec![put(b"a")]), Some(Denial::OverBudget));
+    assert_eq!(limited(0, Vec::new()), Some(Denial::OverBudget));
+    assert_eq!(limited(0, vec![Operation::Get { key: b"a".to_vec() }]), Some(Denial::OverBudgetOrLimit));
+    assert_eq!(limited(0, vec![put(&[7; 2_000])]), None, "the key is too long");
+    assert_eq!(limited(1, vec![put(b"a"), put(b"b")]), None);
+}

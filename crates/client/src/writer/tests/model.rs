@@ -54,6 +54,8 @@ pub(super) struct State {
     /// The fates of the next submissions.
     pub(super) script: VecDeque<Fate>,
     pub(super) time: u64,
+    /// Whether the ledger fails every transaction without running it.
+    pub(super) is_over_budget: bool,
     /// How far the client's clock is ahead.
     pub(super) skew: i64,
     next_number: u64,
@@ -270,6 +272,10 @@ impl State {
             operation: position.try_into().unwrap(),
             output: Vec::new(),
         };
+        if self.is_over_budget {
+            let output = OperationOutput::list_to_bytes(&[]);
+            return TransactionResult::Failed { reason: FailReason::LimitExceeded, operation: 0, output };
+        }
         if self.rarely("malformed") {
             return failed(FailReason::Malformed, 0);
         }
