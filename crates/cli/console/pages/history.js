@@ -1,6 +1,6 @@
 // The proven history of a key or a topic, newest first. A search may take long, so it goes a step at a time.
 
-import { MissingRightError, hex } from "../sdk/index.js";
+import { ReadDeniedError, hex } from "../sdk/index.js";
 import { value } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, notice, table, verified } from "../ui/parts.js";
@@ -58,7 +58,7 @@ export function historyCard(search, unit, sender) {
   }
 
   return () =>
-    task.error instanceof MissingRightError && writes.length === 0
+    task.error instanceof ReadDeniedError && writes.length === 0
       ? forbidden("the history, which lies in whole blocks", task.error)
       : card(
           "History",

@@ -1,12 +1,12 @@
 // What clients may do: the ledger's applications and its roles, and one role with its holders.
 
-import { budgetText, permissionList } from "../proof/roles.js";
+import { permissionList, roleBudget } from "../proof/roles.js";
 import { fromUtf8, hex } from "../sdk/index.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, fields, heading, icon, linkButton, reported, table, verified } from "../ui/parts.js";
 import { address, decoded, to } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
-import { count, shortKey } from "../ui/words.js";
+import { shortKey } from "../ui/words.js";
 import { currentOrProven, outOfDate, subjectView } from "./subjects.js";
 
 /** @typedef {import("./frame.js").Visit} Visit */
@@ -20,17 +20,18 @@ const MAX_NAME = 255;
 const DEFAULT = "default";
 
 /** @param {import("../sdk/index.js").Role} role */
-function roleCard({ name, budget, permissions, otherGrants }) {
-  const shown = { permissions: permissions.slice(0, MAX_LISTED), otherGrants: otherGrants.slice(0, MAX_LISTED) };
-  const more = permissions.length + otherGrants.length - shown.permissions.length - shown.otherGrants.length;
-  const open = linkButton(to.role(name), more > 0 ? count(more, "more permission") : "Open", icon("next"));
-  return card(
-    name,
-    [verified(), name === DEFAULT && h("span.tag", null, "Every key")],
-    permissionList(shown, "This role allows nothing."),
-    h("footer", null, `Budget: ${budgetText(budget)}.`, h("div.end", null, open)),
+const roleCard = (role) =>
+  card(
+    role.name,
+    [verified(), role.name === DEFAULT && h("span.tag", null, "Every key")],
+    permissionList(role, "This role allows nothing.", MAX_LISTED),
+    h(
+      "footer",
+      null,
+      `Budget: ${roleBudget(role)}.`,
+      h("div.end", null, linkButton(to.role(role.name), "Open", icon("next"))),
+    ),
   );
-}
 
 /** @param {Visit} visit @returns {Page} */
 export function rolesPage({ live: { ledger }, query, signal }) {
@@ -118,7 +119,7 @@ export function rolePage(visit) {
     what: "role",
     read: (options) => visit.live.ledger.role(name, options),
     title: () => ["Role ", name.slice(0, MAX_NAME)],
-    body: (role) => [permissionList(role, "This role allows nothing."), fields([["Budget", budgetText(role.budget)]])],
+    body: (role) => [permissionList(role, "This role allows nothing."), fields([["Budget", roleBudget(role)]])],
     beside: holders,
   });
   return { title: "Role", section: "Roles", view };

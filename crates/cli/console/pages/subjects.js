@@ -4,7 +4,7 @@ import { Members } from "../live/members.js";
 import { allowanceFields, permissionList } from "../proof/roles.js";
 import { senderView } from "../proof/sender.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "../proof/state.js";
-import { MissingRightError, parsePublicKey } from "../sdk/index.js";
+import { ReadDeniedError, parsePublicKey } from "../sdk/index.js";
 import { label, name, wholeValue } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, heading, link, notice, saveButton, seal, verified } from "../ui/parts.js";
@@ -29,7 +29,7 @@ export async function currentOrProven(read, signal) {
   try {
     return { found: await read({ ...options, guarantee: "current" }), whyNotCurrent: null };
   } catch (whyNotCurrent) {
-    if (whyNotCurrent instanceof MissingRightError) throw whyNotCurrent;
+    if (whyNotCurrent instanceof ReadDeniedError) throw whyNotCurrent;
     return { found: await read({ ...options, guarantee: "proven" }), whyNotCurrent };
   }
 }

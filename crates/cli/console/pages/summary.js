@@ -1,7 +1,7 @@
 // One line about a block, for lists of blocks.
 
 import { oneLine } from "../proof/operations.js";
-import { MissingRightError } from "../sdk/index.js";
+import { ReadDeniedError } from "../sdk/index.js";
 import { h } from "../ui/dom.js";
 import { count } from "../ui/words.js";
 
@@ -17,14 +17,14 @@ export function counted({ header: { transactionCount } }) {
 /**
  * Names the first operation of a small block. If that is not to be had soon, counts its transactions.
  * @param {import("../sdk/index.js").Ledger} ledger @param {import("../live/chain.js").Certified} block @param {AbortSignal} signal
- * @param {(error: MissingRightError) => void} [onForbidden]
+ * @param {(error: ReadDeniedError) => void} [onForbidden]
  */
 export async function summaryOf(ledger, block, signal, onForbidden) {
   const { height, transactionCount } = block.header;
   if (transactionCount === 0 || transactionCount > MAX_TRANSACTIONS || block.blockBytes > MAX_BYTES)
     return counted(block);
   const whole = await ledger.block(height, { signal, timeoutMs: TIMEOUT_MS }).catch((error) => {
-    if (error instanceof MissingRightError) onForbidden?.(error);
+    if (error instanceof ReadDeniedError) onForbidden?.(error);
   });
   if (!whole) return counted(block);
   const failed = whole.transactions.filter(({ result }) => result.kind !== "committed").length;

@@ -1,7 +1,7 @@
 // One transaction: its outcome, its operations and the proof of both.
 
 import { provenView } from "../proof/proven.js";
-import { MissingRightError, fromHex, verifyProof } from "../sdk/index.js";
+import { ReadDeniedError, fromHex, verifyProof } from "../sdk/index.js";
 import { redraw } from "../ui/dom.js";
 import { button, heading, saveButton } from "../ui/parts.js";
 import { Task } from "../ui/task.js";
@@ -17,7 +17,7 @@ export function transactionPage({ live, subject, signal }) {
   const task = new Task(async () => {
     if (!/^[0-9a-f]{64}$/i.test(subject)) throw new Error("a transaction’s id has 64 hex digits");
     const outcome = await ledger.outcome(fromHex(subject.toLowerCase()), { signal });
-    if (outcome.kind === "unknown" && outcome.isMissingRight) throw new MissingRightError(outcome.why);
+    if (outcome.kind === "unknown" && outcome.isReadDenied) throw new ReadDeniedError(outcome.why);
     if (outcome.kind !== "committed" && outcome.kind !== "failed") return null;
     // The page draws what the file proves that the user would save.
     const text = outcome.receipt.toFile();

@@ -11,12 +11,15 @@ import { budgetText, permissionDeeds } from "./roles.js";
 /** @typedef {ReturnType<typeof import("../sdk/index.js").decodeMembersPayload>} Payload */
 /** @typedef {Extract<Payload, { kind: "proposeAccess" }>["changes"][number]} Change */
 
-/** @param {string} verb @param {string} what @param {Uint8Array} key @returns {Deed} */
+/** @param {string} verb @param {Deed["subject"]} what @param {Uint8Array} key @returns {Deed} */
 const aboutKey = (verb, what, key) => ({
   verb,
   subject: [what, " ", h("code", null, shortKey(key))],
   href: to.client(key),
 });
+
+/** Bold, so that a name cannot pass for the rest of the sentence. @param {string} role */
+const theRole = (role) => ["the role ", h("b", null, role)];
 
 /** @param {Exclude<Change, { kind: "addGrant" | "removeGrant" }>} change @returns {Deed} */
 function accessDeed(change) {
@@ -56,13 +59,13 @@ function accessDeed(change) {
     case "addApplication":
       return { verb: "add", subject: `the application ${change.name}` };
     case "giveRole":
-      return aboutKey("give", `the role ${change.role} to`, change.key);
+      return aboutKey("give", [theRole(change.role), " to"], change.key);
     case "takeRole":
-      return aboutKey("take", `the role ${change.role} from`, change.key);
+      return aboutKey("take", [theRole(change.role), " from"], change.key);
     case "setBudget":
       return {
         verb: "set",
-        subject: `the budget of the role ${change.role} to ${budgetText(change.budget)}`,
+        subject: ["the budget of ", theRole(change.role), ` to ${budgetText(change.budget)}`],
         href: to.role(change.role),
       };
   }
@@ -83,9 +86,9 @@ export function accessDeeds(changes) {
     const [{ kind, role }, next] = [change, changes.at(index + 1)];
     if (next?.kind === kind && next.role === role) continue;
     const [verb, whom] =
-      kind === "addGrant" ? ["allow", `the role ${role} to`] : ["revoke", `from the role ${role} the right to`];
+      kind === "addGrant" ? ["allow", [theRole(role), " to"]] : ["revoke", ["from ", theRole(role), " the right to"]];
     for (const right of permissionDeeds(permissionsOf(grants))) {
-      deeds.push({ verb, subject: [`${whom} ${right.verb} `, right.subject], href: to.role(role) });
+      deeds.push({ verb, subject: [whom, ` ${right.verb} `, right.subject], href: to.role(role) });
     }
     grants = [];
   }

@@ -16,6 +16,8 @@ import { governanceDeeds } from "./governance.js";
 export const MAX_SHOWN = 20;
 /** A failed transaction can name a far longer key. None exists, and its address would take long to write. */
 const MAX_KEY_BYTES = 1024;
+/** By payload. Any client can send 1,024 grants, which take too long to put into words at every redraw. @type {WeakMap<Uint8Array, Deed[]>} */
+const governance = new WeakMap();
 
 /** @param {Output | undefined} output @returns {Child} */
 function found(output) {
@@ -83,7 +85,8 @@ export function deedsOf(executed, limit) {
   try {
     if (app === "kv") return keyValueDeeds(executed, limit);
     if (app === "members") {
-      const deeds = governanceDeeds(decodeMembersPayload(payload));
+      const deeds = governance.get(payload) ?? governanceDeeds(decodeMembersPayload(payload));
+      governance.set(payload, deeds);
       return { deeds: deeds.slice(0, limit), total: deeds.length };
     }
   } catch (error) {

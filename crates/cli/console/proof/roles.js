@@ -16,8 +16,12 @@ const MAX_PERMISSIONS = 256;
 /** @param {bigint | null} budget */
 export const budgetText = (budget) => (budget === null ? "no limit" : `${size(budget)} a day`);
 
+/** The holders of a role without a budget have that of their other roles. @param {Role} role */
+export const roleBudget = ({ name, budget }) =>
+  budget === 0n && name !== "default" ? "none of its own" : budgetText(budget);
+
 /** @param {string} name */
-export const roleLink = (name) => link(to.role(name), name);
+const roleLink = (name) => link(to.role(name), name);
 
 /** @param {string | null} app */
 const inApp = (app) => h("span.soft", null, app === null ? "all applications" : ["in ", app]);
@@ -40,13 +44,13 @@ export function permissionDeeds({ permissions, otherGrants }) {
 }
 
 /** @param {Stated} stated @param {string} none */
-export function permissionList(stated, none) {
-  const deeds = permissionDeeds(stated);
+export function permissionList({ permissions, otherGrants }, none, limit = MAX_PERMISSIONS) {
+  const deeds = permissionDeeds({ permissions: permissions.slice(0, limit), otherGrants: otherGrants.slice(0, limit) });
   if (deeds.length === 0) return empty(none);
-  const more = deeds.length - MAX_PERMISSIONS;
+  const more = permissions.length + otherGrants.length - limit;
   return [
-    deedList(deeds.slice(0, MAX_PERMISSIONS)),
-    more > 0 && h("p.aside-note", null, `And ${number(more)} more. The page of each role has all of its own.`),
+    deedList(deeds.slice(0, limit)),
+    more > 0 && h("p.aside-note", null, `And ${number(more)} more. A role’s own page has all its permissions.`),
   ];
 }
 

@@ -1,6 +1,6 @@
 // Work whose result a page shows: under way, failed with its cause, or done.
 
-import { MissingRightError } from "../sdk/index.js";
+import { ReadDeniedError } from "../sdk/index.js";
 import { h, redraw } from "./dom.js";
 import { button, notice } from "./parts.js";
 import { sentence } from "./words.js";
@@ -61,7 +61,7 @@ export class Task {
   show(what, view) {
     if (this.#done) return view(this.#done.value);
     if (this.isBusy) return h("p.empty.busy", { role: "status" }, `Reading ${what}…`);
-    if (this.error instanceof MissingRightError) return forbidden(what, this.error);
+    if (this.error instanceof ReadDeniedError) return forbidden(what, this.error);
     return notice(
       "fault",
       `Cannot show ${what}.`,

@@ -27,8 +27,8 @@ export class RemovedError extends ClientError {
 }
 
 /** The gateways of a private ledger refuse a read, because the key's roles do not allow it. */
-export class MissingRightError extends ClientError {
-  name = "MissingRightError";
+export class ReadDeniedError extends ClientError {
+  name = "ReadDeniedError";
 }
 
 /** A text is not a valid genesis. */

@@ -6,9 +6,9 @@ export {
   InputError,
   KeyFileError,
   LayoutError,
-  MissingRightError,
   ProofError,
   QuorateError,
+  ReadDeniedError,
   RemovedError,
   TooOldError,
 } from "./errors.js";

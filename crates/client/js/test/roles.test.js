@@ -1,7 +1,7 @@
 // Roles and budgets on a private ledger whose role `default` allows nothing. The tests share it, and run in order.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { InputError, MissingRightError, generateKey, hex, loadKey, op, publicKeyText, utf8 } from "../src/node.js";
+import { InputError, ReadDeniedError, generateKey, hex, loadKey, op, publicKeyText, utf8 } from "../src/node.js";
 import { refusal } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
 import { EVERYTHING, addHolder, change, operatorOf, under } from "./support/roles.js";
@@ -86,7 +86,7 @@ test("a narrow reader reads its range with every guarantee, and is told what els
   assert.deepEqual((await acme.keys("acme/").toArray()).map(text), ["acme/price"]);
   assert.equal((await acme.headers({ from: own.height, limit: 1 })).headers.length, 1);
   assert.equal((await acme.outcome(own.txid)).kind, "committed");
-  assert.equal((await acme.outcome(secret.txid)).isMissingRight, true);
+  assert.equal((await acme.outcome(secret.txid)).isReadDenied, true);
   for (const read of [
     () => acme.value("other/secret"),
     () => acme.value("other/secret", { guarantee: "local" }),
@@ -95,7 +95,7 @@ test("a narrow reader reads its range with every guarantee, and is told what els
     () => acme.block(own.height),
     () => take(acme.history("acme/price"), 1),
   ]) {
-    const isNamed = (error) => error instanceof MissingRightError && /roles lack the right to read/.test(error.message);
+    const isNamed = (error) => error instanceof ReadDeniedError && /roles lack the right to read/.test(error.message);
     await assert.rejects(read, isNamed, String(read));
   }
   for (const stream of [acme.blocks(1), acme.watch("acme/"), acme.watch("acme/", { from: own.height })]) {

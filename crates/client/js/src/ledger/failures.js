@@ -1,5 +1,5 @@
 // Conclusions from the failures of several gateways, of which some may be down or lie.
-import { ClientError, MissingRightError, ProofError, RemovedError, TooOldError } from "../errors.js";
+import { ClientError, ProofError, ReadDeniedError, RemovedError, TooOldError } from "../errors.js";
 import { NoAnswerError } from "../wire/grpc.js";
 
 /** @typedef {NoAnswerError | ProofError} Failure */
@@ -39,7 +39,7 @@ export function saysRemoved(error) {
  * Whether a gateway has refused a read that the key's roles do not allow (A14).
  * @param {Error} error
  */
-export function saysMissingRight(error) {
+export function saysReadDenied(error) {
   return hasStatus(error, "UNAUTHENTICATED") && error.message.includes("roles lack the right to");
 }
 
@@ -69,8 +69,8 @@ export function conclusion(failures, gateways, faults) {
   if (isAgreed(failures.filter(saysRemoved).length, gateways, faults)) {
     return new RemovedError(`no gateway has the block any more (Q0509): ${why}`);
   }
-  if (isAgreed(failures.filter(saysMissingRight).length, gateways, faults)) {
-    return new MissingRightError(`the gateways refuse the read: ${why}`);
+  if (isAgreed(failures.filter(saysReadDenied).length, gateways, faults)) {
+    return new ReadDeniedError(`the gateways refuse the read: ${why}`);
   }
   if (count("FAILED_PRECONDITION") || isAgreed(count("NOT_FOUND"), gateways, faults)) {
     return new TooOldError(`no gateway has a block that is new enough: ${why}`);

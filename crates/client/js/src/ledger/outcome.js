@@ -56,8 +56,8 @@ import { BUDGET_EXHAUSTED, decodeOutputs, deniedBy, describeFailure, failedOpera
  */
 /** @typedef {Committed | Failed | Superseded | Expired | Rejected | Refused | Unknown} Outcome */
 /**
- * No gateway has sent a receipt for the id. With `isMissingRight`, they say that the key may not read it.
- * @typedef {Omit<Unknown, "signed"> & { signed: null, isMissingRight: boolean }} NotFound
+ * No gateway has sent a receipt for the id. With `isReadDenied`, they say that the key may not read it.
+ * @typedef {Omit<Unknown, "signed"> & { signed: null, isReadDenied: boolean }} NotFound
  */
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
@@ -176,8 +176,8 @@ export function unknown(signed, why) {
 }
 
 /** @param {Uint8Array} txid @param {string} why @returns {NotFound} */
-export function notFound(txid, why, isMissingRight = false) {
-  return printable({ kind: "unknown", txid, code: "Q0504", why, signed: null, isMissingRight });
+export function notFound(txid, why, isReadDenied = false) {
+  return printable({ kind: "unknown", txid, code: "Q0504", why, signed: null, isReadDenied });
 }
 
 /** A transaction did not commit, or it is not known yet whether it did. */

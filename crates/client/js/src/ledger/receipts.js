@@ -3,7 +3,7 @@ import { InputError, ProofError, meaning } from "../errors.js";
 import { equal, fromHex, isBytes } from "../format/bytes.js";
 import { Receipt } from "../proof/receipt.js";
 import { sleep } from "../wire/waiting.js";
-import { isAgreed, saysMissingRight, summary } from "./failures.js";
+import { isAgreed, saysReadDenied, summary } from "./failures.js";
 import { race } from "./hedging.js";
 import { executed, notFound, superseded } from "./outcome.js";
 
@@ -100,6 +100,6 @@ export async function findOutcome(core, txid, waitMs, signal) {
   }
   const result = await race(core, ask, signal, { hedgeMs: 0, waitMs });
   if ("found" in result) return result.found;
-  const isMissingRight = isAgreed(result.failures.filter(saysMissingRight).length, core.gateways.length, core.faults);
-  return notFound(txid, summary(result.failures), isMissingRight);
+  const isReadDenied = isAgreed(result.failures.filter(saysReadDenied).length, core.gateways.length, core.faults);
+  return notFound(txid, summary(result.failures), isReadDenied);
 }
