@@ -18,6 +18,7 @@ pub(crate) mod recording;
 pub(crate) mod reopened;
 pub(crate) mod reopening;
 mod requests;
+mod roles;
 mod rules;
 mod saved_files;
 mod tls;

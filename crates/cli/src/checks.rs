@@ -5,11 +5,11 @@ use crate::failure::{Failure, Result};
 use quorate_client::Client;
 use quorate_types::operation::APP;
 
-/// Fails if the ledger's application is not `kv`. Only `kv` has keys, topics and locks.
-pub(crate) fn has_keys(client: &Client) -> Result {
+/// Fails unless the ledger has the application `kv`, which alone has keys, topics and locks.
+pub(crate) async fn has_keys(client: &Client) -> Result {
     let trust = client.trust();
     let app = &trust.genesis().app;
-    if app == APP {
+    if app == APP || client.access().applications().await?.iter().any(|added| added == APP) {
         return Ok(());
     }
     Err(Failure::input(
@@ -17,7 +17,8 @@ pub(crate) fn has_keys(client: &Client) -> Result {
         format!("its application is {app}, not {APP}"),
     )
     .fix("send the application a payload: quorate tx submit --payload TEXT")
-    .fix("read its state: quorate app get KEY"))
+    .fix("read its state: quorate app get KEY")
+    .fix("or let the operators add kv: quorate app add kv"))
 }
 
 /// Fails if `name` is empty. `what` is the noun to use in the error message, such as "key".

@@ -193,6 +193,11 @@ impl Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
+        if let ClientError::MayNotRead(why) | ClientError::Unreachable(why) = &error
+            && let Some(failure) = crate::denial::of_read(why)
+        {
+            return failure;
+        }
         let failure = Self::new(error.code());
         match error {
             ClientError::Key(error) => Self::from(error).recoded(failure.code),

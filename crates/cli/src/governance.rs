@@ -3,7 +3,8 @@
 //! - `recent` decides how new a proven state must be before a command signs something that depends
 //!   on it.
 //! - `council` proposes a change of access rights, and says who else must approve it.
-//! - `words` describes such changes, and the rights of a key. `seats` describes members.
+//! - `words` describes such changes, and the rights of a key. `seats` describes members, and
+//!   `roles` applications, roles and budgets.
 //! - `proposal` finds a proposal of any kind. `voters` counts its approvals, `details` compares it
 //!   with the state, and `fate` says how it ended.
 //! - `wait` waits until a change is in force.
@@ -15,6 +16,7 @@ pub(crate) mod fate;
 pub(crate) mod proposal;
 pub(crate) mod raising;
 pub(crate) mod recent;
+pub(crate) mod roles;
 pub(crate) mod seats;
 pub(crate) mod voters;
 pub(crate) mod wait;
@@ -29,7 +31,8 @@ use council::Council;
 use proposal::Proposal;
 use quorate_client::{Client, ClientError, KeyRights, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{AccessChange, ErrorCode, PublicKey, Refusal, TransactionId};
+use quorate_types::roles::RoleRefusal;
+use quorate_types::{AccessChange, ErrorCode, PublicKey, Refusal, RegistryMode, TransactionId};
 use serde_json::{Value, json};
 use voters::Voters;
 
@@ -54,7 +57,25 @@ pub(crate) async fn submit_call(
         let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id);
         return Err(advice(refusal).iter().copied().fold(failure, Failure::fix));
     }
+    if let Outcome::Failed(done) = &outcome
+        && let Some(refusal) = done.role_refusal()
+    {
+        let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id);
+        return Err(failure.fix(role_advice(refusal)));
+    }
     committed(outcome)
+}
+
+fn role_advice(refusal: RoleRefusal) -> &'static str {
+    match refusal {
+        RoleRefusal::NotBuiltIn | RoleRefusal::ApplicationExists | RoleRefusal::NoSuchApplication => {
+            "list the applications: quorate app list"
+        }
+        RoleRefusal::TooManyRoles | RoleRefusal::RoleNotHeld => {
+            "see the client's roles: quorate client show CLIENT"
+        }
+        _ => "see the roles and their grants: quorate role list",
+    }
 }
 
 /// What to do about `refusal`, where the general advice to look at the lists would not help.
@@ -91,9 +112,17 @@ pub(crate) async fn settle(context: &Context, client: &Client, height: u64) {
 
 /// Formats a key's rights as text, followed by a line that names the block whose state proves them.
 pub(crate) fn rights_text(rights: &KeyRights) -> String {
+    rights_text_with(rights, None)
+}
+
+/// Like [`rights_text`], with the lines that describe the key's `roles`, if these matter.
+pub(crate) fn rights_text_with(rights: &KeyRights, roles: Option<Vec<String>>) -> String {
+    let roles =
+        roles.filter(|_| rights.may_send() || rights.registry == RegistryMode::Private && rights.may_read());
+    let roles = roles.map(|lines| format!(" as its roles allow\n{}", lines.join("\n"))).unwrap_or_default();
     let name = rights.name().map_or_else(String::new, |name| format!("{}  ", word(name)));
     format!(
-        "{name}{}  {}  {}\n  proven by the state after block {}, {}",
+        "{name}{}  {}  {}{roles}\n  proven by the state after block {}, {}",
         public_key_to_text(&rights.key),
         words::of_key(rights).text,
         words::rights(rights),

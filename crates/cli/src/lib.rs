@@ -32,12 +32,14 @@
 
 mod archive;
 mod args;
+mod budget;
 mod checks;
 mod clock;
 mod colour;
 mod commands;
 mod console;
 mod context;
+mod denial;
 mod dev_ledger;
 mod diagnosis;
 mod escape;

@@ -3,6 +3,7 @@
 use crate::checks::{has_keys, named};
 use crate::clock::wall_ms;
 use crate::context::Context;
+use crate::denial;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -58,7 +59,7 @@ pub(crate) struct Committed {
 /// names a file. Fails unless the outcome is `Committed`.
 pub(crate) async fn write(context: &Context, write: &Write, operations: Operations) -> Result<Committed> {
     let client = context.client(Some(write.valid_for)).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     write_with(context, &client, write, operations).await
 }
 
@@ -168,6 +169,9 @@ pub(crate) async fn with_progress<T>(
 /// Returns the proven outcome if the transaction committed. Turns every other outcome into a
 /// failure.
 pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
+    if let Some(failure) = denial::of(&outcome) {
+        return Err(failure);
+    }
     let code = outcome.code();
     match outcome {
         Outcome::Committed(done) => Ok(*done),

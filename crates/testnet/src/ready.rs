@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Waits until an empty transaction commits on the testnet and has a verified receipt. Returns the
-/// client that submitted the transaction.
+/// client that submitted the transaction. It has the operator's key if the client key has no budget left.
 ///
 /// # Errors
 /// If nothing commits within `limit`, or if the files in `dir` cannot be read.
@@ -19,13 +19,13 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     let testnet = Testnet::load(dir)?;
     let deadline = Instant::now() + limit;
     let trust = TrustRoot::read_file(dir.join("genesis.toml")).map_err(ClientError::from)?;
-    let mut why = String::new();
+    let (mut why, mut key) = (String::new(), "keys/client.pem");
     loop {
         let builder = testnet
             .with_tls(dir, Client::builder())?
             .endpoints(testnet.gateways(dir))
             .genesis(trust.clone())
-            .key_file(dir.join("keys/client.pem"))?
+            .key_file(dir.join(key))?
             .timeout(deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
         match builder.connect().await {
             Ok(client) => match client.execute(&Operations::default()).await? {
@@ -33,6 +33,10 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
                 // enough: a failed transaction is also recorded in a block, which proves that the
                 // testnet can commit.
                 Outcome::Committed(_) | Outcome::Failed(_) => return Ok(client),
+                // An operator always has a budget (A15).
+                refused if refused.denial().is_some() => {
+                    (why, key) = (refused.to_string(), "keys/operator.pem");
+                }
                 Outcome::Unknown { why: last, .. } => why = last,
                 other => why = other.code().map_or_else(String::new, |code| code.text().what.to_owned()),
             },

@@ -58,7 +58,7 @@ error_codes! {
     BadKey = "Q0301", exit 8, "a key cannot be used", "it is missing, is not an Ed25519 key in the expected form, or is so weak that its signatures prove nothing", "name a key file that quorate key new created, or a public key that quorate key show FILE prints";
     NotAMember = "Q0302", exit 8, "this key belongs to no member of the ledger", "vote.pem or transport.pem is not the key of a member, neither in the genesis nor in the current epoch", "use the key files of a member, or the right genesis; to see the members: quorate member list";
     WrongLedger = "Q0303", exit 8, "this is another ledger", "the ledger id differs from that of the genesis in use", "use the genesis of the ledger that you want";
-    MayNotRead = "Q0304", exit 8, "only registered clients may read this ledger", "the ledger is private, and the request named no registered key", "pass a registered key: --key FILE; for plain HTTP, create a token: quorate key token";
+    MayNotRead = "Q0304", exit 8, "only registered clients may read this ledger", "the ledger is private, and the request named no registered key, or the key's roles lack the right to read this", "pass a registered key: --key FILE; for plain HTTP, create a token: quorate key token; to see a key's roles: quorate client show KEY";
     // Q04: transactions that the ledger refuses
     BadSignature = "Q0401", exit 5, "the signature is not valid", "the signature does not match the transaction and its sender's key", "sign the transaction's bytes with the sender's key";
     Unregistered = "Q0402", exit 8, "the sender is not registered", "this ledger accepts transactions only from registered clients and operators; this key may have been removed, frozen or replaced", "use the key of a registered client: --key FILE, or QUORATE_KEY; to see what a key may do: quorate client show KEY";
@@ -74,14 +74,14 @@ error_codes! {
     CasMismatch = "Q0412", exit 4, "compare-and-set did not match", "the ledger holds another value", "read the new value and decide again";
     KeyExists = "Q0413", exit 4, "the key already exists", "put-if-absent needs a key that has no value", "read the value, or use put";
     MalformedOperations = "Q0414", exit 5, "the operations are malformed", "the payload is not a list of at most 1,024 operations that the ledger's rules know", "see docs/reference/formats.md; an operation may need newer rules: quorate rules show";
-    LimitExceeded = "Q0415", exit 5, "an operation exceeds a limit", "a key, name or output is too long, or a duration is too short or too long", "see 'Transactions' in docs/reference/limits.md";
+    LimitExceeded = "Q0415", exit 5, "an operation exceeds a limit", "a key, name or output is too long, a duration is too short or too long, or the sender has exhausted its budget", "see 'Transactions' in docs/reference/limits.md; to see a budget and its use: quorate client show KEY";
     Superseded = "Q0416", exit 5, "another transaction took its number", "a different transaction with the same sender, session and number was executed", "see the receipt of the other transaction";
-    ApplicationFailed = "Q0417", exit 5, "the application refused the transaction", "one of the application's own rules forbids it; the output has the reason", "see the application's documentation";
+    ApplicationFailed = "Q0417", exit 5, "the application refused the transaction", "the sender's roles lack a right, or one of the application's own rules forbids it; the output has the reason", "see the application's documentation; to see the sender's roles: quorate client show KEY";
     LeaseHeld = "Q0418", exit 4, "another client has the lease", "its lease has not ended", "wait until the lease ends or is released; to see its holder: quorate lease show";
     LeaseLost = "Q0419", exit 4, "the lease has ended", "it expired, was released, or now belongs to another client", "acquire it again, then repeat the work that depends on it";
     // Q05: availability
     NoQuorum = "Q0501", exit 7, "no quorum answers", "too few replicas are reachable to commit anything", "start the missing replicas; to find them: quorate status";
-    Busy = "Q0502", exit 75, "the replica is busy", "its queue is full, for this sender or for all senders", "send the same transaction again after the given time";
+    Busy = "Q0502", exit 75, "the replica is busy", "its queue is full, for this sender or for all senders, or the sender has exhausted its budget", "send the same transaction again after the given time; to see a budget and its use: quorate client show KEY";
     NotReady = "Q0503", exit 7, "the replica is not ready", "it is starting or catching up, or it is a learner, which does not vote", "use another replica, or wait";
     Unknown = "Q0504", exit 75, "the outcome is not known yet", "no proof of the outcome arrived before the deadline", "it is safe to send the same transaction again; to learn the outcome: quorate tx status TXID --wait";
     Unreachable = "Q0505", exit 7, "no replica can be reached", "no endpoint accepted a connection", "check the endpoints and that the nodes run";
@@ -97,7 +97,7 @@ error_codes! {
     ReplayDiffers = "Q0604", exit 6, "the replay differs from the recording", "the same inputs gave a different result, because of another program version, a changed file or a bug", "replay with the version that made the recording; if this is that version, send the recording to the developers";
     ProofUnreadable = "Q0605", exit 6, "the file does not have the form of a proof", "the file is not a proof, or it was damaged in transit", "get the file again from its sender, or write it again: quorate tx status TXID --receipt FILE";
     // Q07: members
-    ChangeRefused = "Q0701", exit 4, "the ledger refuses the change", "the change conflicts with the current members, clients or operators; the message says how", "to list them: quorate member list, quorate client list, quorate operator list";
+    ChangeRefused = "Q0701", exit 4, "the ledger refuses the change", "the change conflicts with the current members, clients, operators, applications or roles; the message says how", "to list them: quorate member list, quorate client list, quorate operator list, quorate app list, quorate role list";
     RulesNotRaised = "Q0702", exit 4, "the rules were not raised", "every member must run a program that knows the new version, and enough operators must approve", "nothing has changed, so try again; to see what is missing: quorate rules show";
     // Q08: data directories
     NotInitialised = "Q0801", exit 9, "the data directory is not initialised", "quorate node run never creates a data directory: the old one may be lost, and without its log the member could contradict its earlier votes", "for a new member: quorate node init; after a disk loss: quorate node recover";

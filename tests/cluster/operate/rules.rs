@@ -4,6 +4,8 @@
 use crate::support::harness::{Net, Place, all_equal, until};
 use serde_json::Value;
 
+const NEWEST: u64 = quorate_types::rules::NEWEST as u64;
+
 /// For each replica, the active version of the ledger's rules and the newest version that the
 /// replica's binary supports.
 fn versions(net: &Net<'_>) -> Vec<(u64, u64)> {
@@ -23,7 +25,7 @@ fn meta(net: &Net<'_>, node: usize) -> String {
 fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
     let place = Place::beside_others(80);
     let net = place.testnet(&[]);
-    assert_eq!(versions(&net), [(3, 3); 4]);
+    assert_eq!(versions(&net), [(NEWEST, NEWEST); 4]);
     assert!((0..4).all(|node| meta(&net, node).contains("[[rules]]")));
 }
 
@@ -34,13 +36,13 @@ fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
 fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     let place = Place::beside_others(81);
     let net = place.testnet_with_first_rules(&["--checkpoint-every", "64"]);
-    assert_eq!(versions(&net), [(1, 3); 4]);
+    assert_eq!(versions(&net), [(1, NEWEST); 4]);
     assert!((0..4).all(|node| !meta(&net, node).contains("[[rules]]")));
     net.succeed(&["testnet", "kill", "3"]);
     let refused = net.fail(&["rules", "raise"], 4);
     assert_eq!(refused["code"], "Q0702");
     assert!(refused["what"].as_str().unwrap().contains("node3"), "{refused}");
-    assert_eq!(versions(&net)[..3], [(1, 3); 3]);
+    assert_eq!(versions(&net)[..3], [(1, NEWEST); 3]);
     // Node0 has declared itself ready for the new rules, and its data directory records the
     // declaration. Node3 made no declaration, so it can still go back to an older program.
     assert!(meta(&net, 0).contains("[[rules]]") && !meta(&net, 3).contains("[[rules]]"));
@@ -53,7 +55,7 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     net.succeed(&["kv", "put", "after", "1"]);
     net.succeed(&["testnet", "restart", "1"]);
     until("all replicas have the same blocks", || all_equal(&net));
-    assert_eq!(versions(&net), [(2, 3); 4]);
+    assert_eq!(versions(&net), [(2, NEWEST); 4]);
     // Node2 loses its data directory. It learns the active rules from the state that it fetches.
     net.succeed(&["testnet", "kill", "2"]);
     std::fs::remove_dir_all(net.dir().join("node2/data")).unwrap();
@@ -86,7 +88,7 @@ fn approvals_of_several_operators_are_put_together() {
     assert!(refused["what"].as_str().unwrap().contains("different raises"), "{refused}");
     net.fail(&["rules", "raise", "keys/client.pem"], 1);
     approve(&["first.txt", "--key", "keys/operator2.pem"], "second.txt");
-    assert_eq!(versions(&net), [(1, 3); 4]);
+    assert_eq!(versions(&net), [(1, NEWEST); 4]);
     net.succeed(&["rules", "raise", "first.txt", "second.txt", "--key", "keys/client.pem"]);
-    assert_eq!(versions(&net), [(3, 3); 4]);
+    assert_eq!(versions(&net), [(NEWEST, NEWEST); 4]);
 }

@@ -101,6 +101,14 @@ fn every_command_runs_against_a_live_testnet() {
         ("member list", ""),
         ("client add", "shop new.pem"),
         ("client list", ""),
+        ("role allow", "till write till/*"),
+        ("role give", "till shop operator"),
+        ("role budget", "till 1MiB"),
+        ("role list", ""),
+        ("role show", "till"),
+        ("role take", "till shop"),
+        ("role revoke", "till all"),
+        ("app list", ""),
         ("client freeze", "shop"),
         ("client unfreeze", "new.pem"),
         ("key new", "--out next.pem"),
@@ -166,6 +174,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(["rules propose", "rules raise", "node downgrade"].map(str::to_owned));
     // The tests of `quorate-examples` cover `app get`.
     run.insert("app get".to_owned());
+    // A ledger of `kv` can add nothing, which roles.rs checks.
+    run.insert("app add".to_owned());
     // The tests in start/console.rs cover `console`, and check its document.
     run.insert("console".to_owned());
     // The tests in locks.rs cover leases.
@@ -231,6 +241,13 @@ fn documents_match_their_schemas() {
         vec!["client", "add", "shop", "shop.pem"],
         vec!["client", "add", "shop", "shop.pem"],
         vec!["client", "list"],
+        vec!["role", "allow", "till", "read", "till/*"],
+        vec!["role", "give", "till", "shop"],
+        vec!["role", "budget", "default", "1GiB"],
+        vec!["role", "list"],
+        vec!["role", "show", "till"],
+        vec!["role", "show", "default"],
+        vec!["app", "list"],
         vec!["key", "new", "--out", "next.pem"],
         vec!["client", "rotate", "--to", "next.pem", "--key", "shop.pem"],
         vec!["client", "show", "shop", "--receipt", "rights.json"],

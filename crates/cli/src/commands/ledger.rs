@@ -46,8 +46,8 @@ pub(crate) enum Command {
                             a key, this command must fetch and check all blocks back to that write. If \
                             that takes too long, limit the search with --down-to.")]
     History(History),
-    /// Read the state of an application other than `kv`
-    #[command(subcommand)]
+    /// List and add applications, and read the state of one other than `kv`
+    #[command(subcommand, alias = "apps")]
     App(App),
     /// Run a command while holding an exclusive lock
     #[command(
@@ -94,7 +94,7 @@ impl Command {
         match self {
             Self::Kv(Kv::Get(get)) => get.key_use(),
             Self::History(_)
-            | Self::App(_)
+            | Self::App(App::Get { .. } | App::List)
             | Self::Kv(Kv::History { .. } | Kv::List { .. } | Kv::Watch { .. })
             | Self::Topic(
                 Topic::History { .. } | Topic::List { .. } | Topic::Read { .. } | Topic::Watch { .. },

@@ -11,6 +11,7 @@ mod node;
 mod proposal;
 pub(super) mod reopen;
 mod reopened_stores;
+mod role;
 mod rules;
 mod status;
 mod tls;
@@ -52,6 +53,9 @@ pub(crate) enum Command {
     /// Show and change the operators, who approve changes
     #[command(subcommand, alias = "operators")]
     Operator(Operators),
+    /// Show and change what clients may read and write, and how much they may add
+    #[command(subcommand, alias = "roles")]
+    Role(role::Command),
     /// Show, approve and withdraw proposed changes of every kind
     #[command(subcommand, alias = "proposals")]
     Proposal(proposal::Command),
@@ -103,6 +107,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     node::DOCUMENTS,
     member::DOCUMENTS,
     access::DOCUMENTS,
+    role::DOCUMENTS,
     proposal::DOCUMENTS,
     rules::DOCUMENTS,
     backup::DOCUMENTS,
@@ -122,6 +127,7 @@ impl Command {
             | Self::Member(member::Command::List | member::Command::Request { .. })
             | Self::Client(Access::List { .. } | Access::Show { .. })
             | Self::Operator(Operators::List)
+            | Self::Role(role::Command::List | role::Command::Show { .. })
             | Self::Proposal(proposal::Command::List | proposal::Command::Show { .. })
             | Self::Rules(rules::Command::Show { .. }) => KeyUse::Reads,
             _ => KeyUse::Signs,
@@ -148,6 +154,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Member(command) => online(member::run(context, command)),
         Command::Client(command) => online(access::run(context, command)),
         Command::Operator(command) => online(access::run_operators(context, command)),
+        Command::Role(command) => online(role::run(context, command)),
         Command::Proposal(command) => online(proposal::run(context, command)),
         Command::Rules(command) => online(rules::run(context, command)),
         Command::Backup(backup::Command::Create { out, file }) => {

@@ -2,6 +2,8 @@
 //! the change, and finding out who else must approve it.
 
 use super::proposal::{Matter, Proposal};
+use super::roles::outlook::Outlook;
+use super::roles::{Step, steps};
 use super::voters::Voters;
 use super::{Stage, as_operator, recent, settle, submit_call, verb, wait, what_next, words};
 use crate::context::Context;
@@ -9,6 +11,7 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use quorate_client::{Access, AccessSettings, Client, OperatorKey, ProvenOutcome};
 use quorate_crypto::{Signer, public_key_to_text};
+use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
 use serde_json::{Value, json};
 
@@ -42,13 +45,41 @@ pub(crate) fn need_rules(active: u32) -> Result {
         .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
 }
 
+/// Like [`need_rules`], for applications, roles and budgets.
+fn need_role_rules(active: u32) -> Result {
+    if has_roles(active) {
+        return Ok(());
+    }
+    let first = (active..).find(|version| has_roles(*version)).unwrap_or(0);
+    Err(Failure::new(ErrorCode::ChangeRefused)
+        .what("the applications, roles and budgets of this ledger cannot change yet")
+        .why(format!(
+            "the ledger follows version {active} of its rules, and such changes need version {first}"
+        ))
+        .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
+}
+
+/// Whether this version of the rules has applications, roles and budgets.
+pub(crate) fn has_roles(version: u32) -> bool {
+    version >= rules::FIRST && rules::rules(version).is_none_or(|rules| rules.roles.is_some())
+}
+
 impl Council {
     /// Connects with an operator's key, and checks that this operator can propose changes.
     pub(crate) async fn meet(context: &Context) -> Result<Self> {
+        Self::meet_if(context, need_rules).await
+    }
+
+    /// Like [`Council::meet`], for changes of applications, roles and budgets.
+    pub(crate) async fn meet_on_roles(context: &Context) -> Result<Self> {
+        Self::meet_if(context, need_role_rules).await
+    }
+
+    async fn meet_if(context: &Context, check_rules: fn(u32) -> Result) -> Result<Self> {
         let context = as_operator(context);
         let client = context.client(None).await?;
         let council = Self::of(&context, client.clone(), recent::newest(&client).await?).await?;
-        need_rules(council.settings.rules)?;
+        check_rules(council.settings.rules)?;
         check_operator(&council.operators, &context.own_key()?.public_key())?;
         Ok(council)
     }
@@ -64,10 +95,8 @@ impl Council {
         self.client.access().since(self.settings.height)
     }
 
-    /// Describes `changes` for those who propose or approve them.
-    pub(crate) async fn words(&self, changes: &[AccessChange]) -> Result<String> {
-        let names = KeyNames::proven(&self.client.trust(), self.access(), words::keys_in(changes)).await?;
-        Ok(words::changes(changes, &names, &self.operators))
+    async fn names_in(&self, changes: &[LedgerChange]) -> Result<KeyNames> {
+        KeyNames::proven(&self.client.trust(), self.access(), words::keys_in(changes)).await
     }
 
     /// Proposes one change, and prints the outcome.
@@ -76,12 +105,32 @@ impl Council {
     }
 
     pub(crate) async fn decide_all(&self, changes: Vec<AccessChange>) -> Result {
-        self.decide_with(changes, json!({})).await
+        self.decide_with(changes.into_iter().map(Into::into).collect(), json!({})).await
+    }
+
+    /// Proposes `changes` of applications, roles or budgets, unless the ledger would refuse them. Warns
+    /// if they do less than they seem to.
+    pub(crate) async fn decide_on_roles(&self, changes: Vec<LedgerChange>) -> Result {
+        let (steps, names) = (steps(&changes), self.names_in(&changes).await?);
+        let findings = Outlook::read(&self.client, &self.settings, &steps).await?.findings(&steps, &names);
+        let mut warnings = Vec::new();
+        for (step, finding) in steps.iter().zip(findings) {
+            if let Some(obstacle) = finding.obstacle {
+                return Err(Failure::new(ErrorCode::ChangeRefused).why(obstacle).fix(match step {
+                    Step::AddApplication(_) | Step::Allow(..) => "list the applications: quorate app list",
+                    _ => "see a role, and who has it: quorate role show ROLE",
+                }));
+            }
+            let new: Vec<_> = finding.warnings.into_iter().filter(|one| !warnings.contains(one)).collect();
+            warnings.extend(new);
+        }
+        warnings.iter().for_each(|warning| self.context.output.note(format!("warning: {warning}")));
+        self.decide_with(changes, json!({ "warnings": warnings })).await
     }
 
     /// Proposes `changes`, and prints the outcome. `more` holds extra fields for the JSON output.
-    pub(crate) async fn decide_with(&self, changes: Vec<AccessChange>, more: Value) -> Result {
-        let words = self.words(&changes).await?;
+    pub(crate) async fn decide_with(&self, changes: Vec<LedgerChange>, more: Value) -> Result {
+        let words = words::changes(&changes, &self.names_in(&changes).await?, &self.operators);
         let waiting = self.waiting().await?;
         if let Some((id, _)) = waiting.iter().find(|(_, waiting)| *waiting == changes) {
             return Err(proposed_already(format!("this change is proposed already: {words}"), *id));
@@ -94,12 +143,12 @@ impl Council {
     /// Returns the proposals that still need approvals. Leaves out those that wait although they have
     /// enough, so that these can be proposed again. If the ledger requires only one approval, every
     /// proposal takes effect at once, so the list is empty.
-    pub(crate) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<AccessChange>)>> {
+    pub(crate) async fn waiting(&self) -> Result<Vec<(TransactionId, Vec<LedgerChange>)>> {
         if self.settings.approvals <= 1 {
             return Ok(Vec::new());
         }
         let voters = Voters::new(self.settings.approvals, self.operators.clone(), KeyNames::default());
-        let found = self.access().proposals().await?.into_iter().map(Proposal::from);
+        let found = self.access().change_proposals().await?.into_iter().map(Proposal::from);
         let waiting = found.filter(|found| !voters.is_stuck(found) && !found.has_expired(&self.client));
         let changes = |found: Proposal| match found.matter {
             Matter::Access(changes) => Some((found.id, changes)),
@@ -108,12 +157,14 @@ impl Council {
         Ok(waiting.filter_map(changes).collect())
     }
 
-    pub(crate) async fn propose(&self, changes: Vec<AccessChange>) -> Result<ProvenOutcome> {
-        submit_call(&self.context, self.client.access().propose(changes)).await
+    pub(crate) async fn propose(&self, changes: Vec<LedgerChange>) -> Result<ProvenOutcome> {
+        submit_call(&self.context, self.client.access().propose_changes(changes)).await
     }
 
-    fn removes_own_key(&self, changes: &[AccessChange]) -> bool {
-        self.client.public_key().is_some_and(|own| changes.contains(&AccessChange::RemoveOperator(own)))
+    fn removes_own_key(&self, changes: &[LedgerChange]) -> bool {
+        self.client
+            .public_key()
+            .is_some_and(|own| changes.contains(&AccessChange::RemoveOperator(own).into()))
     }
 
     /// Approves `proposal`, and prints the outcome.
@@ -227,6 +278,8 @@ mod tests {
         let refused = need_rules(2).unwrap_err();
         assert!(refused.sentence().contains("follows version 2 of its rules"), "{}", refused.sentence());
         assert!(need_rules(3).is_ok() && need_rules(4).is_ok());
+        assert!(need_role_rules(3).unwrap_err().sentence().ends_with("such changes need version 4"));
+        assert!(need_role_rules(4).is_ok());
     }
 
     #[test]

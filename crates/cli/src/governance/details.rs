@@ -3,6 +3,8 @@
 
 use super::proposal::{Matter, Proposal, prove};
 use super::raising::standing::summary;
+use super::roles::outlook::Outlook;
+use super::roles::{Step, steps};
 use super::seats::Seating;
 use super::voters::Voters;
 use super::{seats, words};
@@ -12,6 +14,7 @@ use crate::names::{word, words as list};
 use quorate_client::raises::RaisePlan;
 use quorate_client::{AccessSettings, Client, KeyRights};
 use quorate_crypto::public_key_to_text;
+use quorate_types::roles::LedgerChange;
 use quorate_types::{
     AccessChange, Change, Lease, MemberSet, NamedKey, PublicKey, Quorums, RaiseTarget, Refusal, Seat,
     StateKey, raise,
@@ -65,7 +68,7 @@ pub(crate) async fn of(
         Matter::Members(change) => keys.extend(change.add.iter().flat_map(|one| [one.vote, one.transport])),
         Matter::Access(changes) => {
             keys.extend(words::keys_in(changes));
-            for change in changes {
+            for change in words::of_access(changes) {
                 match change {
                     AccessChange::AddClient(new) | AccessChange::AddOperator { operator: new, .. } => {
                         keys.insert(new.key);
@@ -92,7 +95,14 @@ pub(crate) async fn of(
     let facts = Facts { voters, settings, members, rights, leases, is_before: is_pending };
     Ok(match &proposal.matter {
         Matter::Members(change) => vec![facts.members(Seating::new(client, &facts.members), change)],
-        Matter::Access(changes) => facts.access(changes),
+        Matter::Access(changes) => {
+            let steps = steps(changes);
+            let mut outlook = None;
+            if steps.iter().any(|step| !matches!(step, Step::Access(_))) {
+                outlook = Some(Outlook::read(client, &facts.settings, &steps).await?);
+            }
+            facts.access(changes, &steps, outlook.as_ref())
+        }
         Matter::Raise(_) => Vec::new(),
     })
 }
@@ -209,13 +219,28 @@ impl Facts<'_> {
         Detail { text: lines.join("\n  "), document, holds, obstacle }
     }
 
-    fn access(&self, changes: &[AccessChange]) -> Vec<Detail> {
+    /// `steps` state `changes`. `outlook` is needed if any of them concerns applications or roles.
+    fn access(&self, changes: &[LedgerChange], steps: &[Step<'_>], outlook: Option<&Outlook>) -> Vec<Detail> {
+        let Voters { names, operators, .. } = self.voters;
+        let mut findings =
+            outlook.map(|outlook| outlook.findings(steps, names)).unwrap_or_default().into_iter();
         let (mut persons, mut need) = (self.voters.persons(), self.voters.need);
         let (mut details, mut added, mut last_on_operators) = (Vec::new(), BTreeSet::new(), None);
-        for (at, change) in changes.iter().enumerate() {
-            let mut detail = self.one(change, changes);
+        for (at, step) in steps.iter().enumerate() {
+            let mut detail = match (step, outlook.zip(findings.next())) {
+                (Step::Access(change), _) => self.one(change),
+                (_, Some((outlook, finding))) => outlook.detail(step, finding, names, self.is_before),
+                (_, None) => unreachable!("the outlook has a finding for each step"),
+            };
+            let text = words::one_of(step, changes, names, operators);
+            detail.document["text"] = text.as_str().into();
+            detail.text.insert_str(0, &text);
+            let Step::Access(change) = step else {
+                details.push(detail);
+                continue;
+            };
             // The state does not know a key that an earlier change of this proposal adds.
-            if words::keys_in(std::slice::from_ref(change)).any(|key| added.contains(&key)) {
+            if words::key_in(change).is_some_and(|key| added.contains(&key)) {
                 detail.obstacle = None;
             }
             match change {
@@ -246,10 +271,9 @@ impl Facts<'_> {
         details
     }
 
-    /// Describes `change`, which is one of `all`.
-    fn one(&self, change: &AccessChange, all: &[AccessChange]) -> Detail {
-        let text = words::one_of(change, all, &self.voters.names, &self.voters.operators);
-        let mut detail = match change {
+    /// Describes `change` below its first line.
+    fn one(&self, change: &AccessChange) -> Detail {
+        match change {
             AccessChange::AddClient(new) => self.new_key("add-client", new),
             AccessChange::AddOperator { operator, spare_of } => {
                 let mut detail = self.new_key("add-operator", operator);
@@ -291,9 +315,7 @@ impl Facts<'_> {
                 self.address(member, peer.as_ref(), api.as_ref())
             }
             AccessChange::EndLease(name) => self.lease(name),
-        };
-        detail.document["text"] = text.as_str().into();
-        Detail { text: text + &detail.text, ..detail }
+        }
     }
 
     fn key_document(&self, action: &str, key: &PublicKey) -> Value {

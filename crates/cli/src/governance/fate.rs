@@ -128,7 +128,9 @@ pub(crate) async fn of_id(
     let done = match client.outcome(id, Duration::ZERO).await? {
         Outcome::Committed(done) => done,
         Outcome::Failed(done) => {
-            let reason = done.refusal().map_or_else(String::new, |refusal| format!(": {refusal}"));
+            let reason = done.refusal().map(|refusal| format!(": {refusal}"));
+            let reason =
+                reason.or(done.role_refusal().map(|refusal| format!(": {refusal}"))).unwrap_or_default();
             return Err(
                 missing.why(format!("this transaction failed in block {}{reason}", done.verified.height))
             );

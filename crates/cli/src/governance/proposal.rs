@@ -7,10 +7,10 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use quorate_client::raises::{RaisePlan, RaiseProposal};
-use quorate_client::{Access, AccessProposal, Client, Freshness, OperatorKey, ProvenOutcome, ProvenRead};
+use quorate_client::{Access, ChangeProposal, Client, Freshness, OperatorKey, ProvenOutcome, ProvenRead};
+use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{
-    AccessChange, AccessRequest, Change, ErrorCode, Governance, LedgerTime, Pending, PendingAccess,
-    PublicKey, StateKey, TransactionId, governance, rules,
+    Change, ErrorCode, Governance, LedgerTime, Pending, PublicKey, StateKey, TransactionId, governance, rules,
 };
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(400);
 /// What a proposal would change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Matter {
-    /// Clients, operators, settings or addresses.
-    Access(Vec<AccessChange>),
+    /// Clients, operators, settings, addresses, applications or roles.
+    Access(Vec<LedgerChange>),
     /// The members, their keys, and f.
     Members(Change),
     /// The version of the rules. The nodes hold such a proposal beside the state.
@@ -52,8 +52,8 @@ impl Proposal {
         Self { id, matter: Matter::Members(change), proposer, approvals, until }
     }
 
-    pub(crate) fn of_access(id: TransactionId, pending: PendingAccess) -> Self {
-        let PendingAccess { changes, proposer, until, approvals } = pending;
+    pub(crate) fn of_access(id: TransactionId, pending: PendingChanges) -> Self {
+        let PendingChanges { changes, proposer, until, approvals } = pending;
         Self { id, matter: Matter::Access(changes), proposer, approvals, until }
     }
 
@@ -66,8 +66,8 @@ impl Proposal {
     pub(crate) fn made_by(done: &ProvenOutcome) -> Option<Self> {
         let sent = Some(&done.receipt.transaction.transaction).filter(|sent| sent.app == governance::APP)?;
         let matter =
-            match (AccessRequest::from_payload(&sent.payload), Governance::from_payload(&sent.payload)) {
-                (Ok(AccessRequest::Propose { changes }), _) => Matter::Access(changes),
+            match (LedgerChange::from_payload(&sent.payload), Governance::from_payload(&sent.payload)) {
+                (Ok(changes), _) => Matter::Access(changes),
                 (_, Ok(Governance::Propose { change, .. })) => Matter::Members(change),
                 _ => return None,
             };
@@ -115,15 +115,15 @@ impl Proposal {
     }
 }
 
-impl From<AccessProposal> for Proposal {
-    fn from(found: AccessProposal) -> Self {
+impl From<ChangeProposal> for Proposal {
+    fn from(found: ChangeProposal) -> Self {
         Self::of_access(found.id, found.pending)
     }
 }
 
 /// Returns the proposals of every kind that wait for approvals, the oldest first.
 pub(crate) async fn pending(context: &Context, client: &Client, access: Access<'_>) -> Result<Vec<Proposal>> {
-    let (of_access, known) = tokio::try_join!(access.proposals(), access.membership())?;
+    let (of_access, known) = tokio::try_join!(access.change_proposals(), access.membership())?;
     let of_members = known.proposals.into_iter().map(|(id, pending)| Proposal::of_members(id, pending));
     let mut all: Vec<Proposal> = of_access.into_iter().map(Proposal::from).chain(of_members).collect();
     let raises = Raises::if_any(context, client).await?;
@@ -156,7 +156,7 @@ pub(crate) async fn look(client: &Client, id: TransactionId, height: u64) -> Res
     }
     let read = prove(client, &[StateKey::AccessProposal(id), StateKey::Proposal(id)], height).await?;
     let stored = match (read.leaf(0), read.leaf(1)) {
-        (Some(leaf), _) => PendingAccess::from_bytes(leaf).map(|found| Some(Proposal::of_access(id, found))),
+        (Some(leaf), _) => PendingChanges::from_bytes(leaf).map(|found| Some(Proposal::of_access(id, found))),
         (_, Some(leaf)) => Pending::from_bytes(leaf).map(|found| Some(Proposal::of_members(id, found))),
         (None, None) => Ok(None),
     };

@@ -1,11 +1,13 @@
 //! Formats access changes and access rights as readable text.
 
+use super::roles::{Step, budget_words, steps};
 use crate::escape::shown;
 use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
 use quorate_client::{ClientKey, KeyRights, OperatorKey};
 use quorate_crypto::public_key_to_text;
+use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
 
 /// The text output counts a run of more than this many new clients, and does not name them.
@@ -14,15 +16,30 @@ const MAX_TOLD: usize = 3;
 
 /// Returns the public keys that appear in `changes` without their owner's name. The caller looks up
 /// these names in order to print them.
-pub(crate) fn keys_in(changes: &[AccessChange]) -> impl Iterator<Item = PublicKey> {
+pub(crate) fn keys_in(changes: &[LedgerChange]) -> impl Iterator<Item = PublicKey> {
     changes.iter().filter_map(|change| match change {
+        LedgerChange::Access(change) => key_in(change),
+        LedgerChange::GiveRole { client, .. } | LedgerChange::TakeRole { client, .. } => Some(*client),
+        _ => None,
+    })
+}
+
+pub(super) fn key_in(change: &AccessChange) -> Option<PublicKey> {
+    match change {
         AccessChange::RemoveClient(key)
         | AccessChange::FreezeClient(key)
         | AccessChange::UnfreezeClient(key)
         | AccessChange::RemoveOperator(key)
         | AccessChange::AddOperator { spare_of: Some(key), .. } => Some(*key),
         _ => None,
-    })
+    }
+}
+
+/// The changes of clients, operators and settings among `changes`.
+pub(crate) fn of_access(changes: &[LedgerChange]) -> impl Iterator<Item = &AccessChange> {
+    changes
+        .iter()
+        .filter_map(|change| if let LedgerChange::Access(change) = change { Some(change) } else { None })
 }
 
 fn named(NamedKey { name, key }: &NamedKey) -> String {
@@ -82,24 +99,32 @@ fn change(change: &AccessChange, names: &KeyNames) -> String {
 /// Returns the keys that the owner of the operator key `key` still has after the changes `all`.
 pub(crate) fn remaining<'o>(
     key: &PublicKey,
-    all: &[AccessChange],
+    all: &[LedgerChange],
     operators: &'o [OperatorKey],
 ) -> Vec<&'o OperatorKey> {
     let person = operators.iter().find(|operator| operator.key == *key).map(|operator| operator.person);
     let owned = operators.iter().filter(|operator| Some(operator.person) == person);
-    owned.filter(|operator| !all.contains(&AccessChange::RemoveOperator(operator.key))).collect()
+    owned.filter(|operator| !all.contains(&AccessChange::RemoveOperator(operator.key).into())).collect()
 }
 
 /// Describes `one` of the changes `all`. If it removes a key of one of `operators`, names the keys
 /// that this person keeps.
 pub(crate) fn one_of(
-    one: &AccessChange,
-    all: &[AccessChange],
+    one: &Step<'_>,
+    all: &[LedgerChange],
     names: &KeyNames,
     operators: &[OperatorKey],
 ) -> String {
-    let text = change(one, names);
-    let AccessChange::RemoveOperator(key) = one else { return text };
+    let text = match one {
+        Step::Access(one) => change(one, names),
+        Step::AddApplication(name) => format!("the ledger gains the application {}", word(name)),
+        Step::Allow(role, right) => format!("role {} may {}", word(role), right.text()),
+        Step::Revoke(role, right) => format!("role {} loses its grant to {}", word(role), right.text()),
+        Step::Give(role, key) => format!("{} gets the role {}", known(key, names), word(role)),
+        Step::Take(role, key) => format!("{} loses the role {}", known(key, names), word(role)),
+        Step::SetBudget(role, budget) => budget_words(role, *budget),
+    };
+    let Step::Access(AccessChange::RemoveOperator(key)) = one else { return text };
     let kept = remaining(key, all, operators).into_iter();
     let kept: Vec<String> =
         kept.map(|other| named(&NamedKey { name: other.name.clone(), key: other.key })).collect();
@@ -111,18 +136,21 @@ pub(crate) fn one_of(
 }
 
 /// Splits `all` into runs of new clients, and single other changes.
-fn runs(all: &[AccessChange]) -> impl Iterator<Item = &[AccessChange]> {
-    all.chunk_by(|one, next| matches!((one, next), (AccessChange::AddClient(_), AccessChange::AddClient(_))))
+fn runs<'s, 'c>(all: &'s [Step<'c>]) -> impl Iterator<Item = &'s [Step<'c>]> {
+    all.chunk_by(|one, next| {
+        [one, next].iter().all(|step| matches!(step, Step::Access(AccessChange::AddClient(_))))
+    })
 }
 
 /// Whether [`changes`] leaves out the names of some new clients.
-pub(crate) fn is_abbreviated(all: &[AccessChange]) -> bool {
-    runs(all).any(|run| run.len() > MAX_TOLD)
+pub(crate) fn is_abbreviated(all: &[LedgerChange]) -> bool {
+    runs(&steps(all)).any(|run| run.len() > MAX_TOLD)
 }
 
 /// Describes every change of one proposal. Only a long run of new clients is abbreviated.
-pub(crate) fn changes(all: &[AccessChange], names: &KeyNames, operators: &[OperatorKey]) -> String {
-    let told = runs(all).flat_map(|run| match run.len() > MAX_TOLD {
+pub(crate) fn changes(all: &[LedgerChange], names: &KeyNames, operators: &[OperatorKey]) -> String {
+    let steps = steps(all);
+    let told = runs(&steps).flat_map(|run| match run.len() > MAX_TOLD {
         true => vec![format!("{} clients may write", run.len())],
         false => run.iter().map(|one| one_of(one, all, names, operators)).collect(),
     });

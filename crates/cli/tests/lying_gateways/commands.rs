@@ -5,6 +5,7 @@ use crate::lies::{INVENTED, Plot, lies};
 use crate::{Liar, Lie, forge};
 use quorate_api::v1;
 use quorate_client::{Client, Transaction, public_key_from_text};
+use quorate_types::rules::NEWEST;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -16,11 +17,11 @@ use tokio::runtime::Runtime;
 
 /// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
 /// `dev` and `testnet` sign, but only through the nodes that they have started.
-const OTHERS: &str = "app get, backup, block, client list, client show, completions, console, debug, \
+const OTHERS: &str = "app get, app list, backup, block, client list, client show, completions, console, debug, \
     dev, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
     node check, node downgrade, node init, node run, node set-aside, node status, receipt, reopen, \
-    rules show, schema, status, testnet, tls, topic history, topic list, topic read, topic watch, tx show, \
-    verify, version, why";
+    role list, role show, rules show, schema, status, testnet, tls, topic history, topic list, topic read, \
+    topic watch, tx show, verify, version, why";
 const FIRST: &str = "--key net/keys/operator.pem";
 const SECOND: &str = "--key net/keys/operator2.pem";
 const CLIENT: &str = "--key net/keys/client.pem";
@@ -214,6 +215,7 @@ fn every_command_that_signs_does_right_beside_a_liar() {
     rules(&net);
     writes(&net);
     clients(&net);
+    roles(&net);
     operators(&net);
     settings(&net);
     proposals(&net);
@@ -241,11 +243,11 @@ fn rules(net: &Net) {
     };
     assert_eq!(raise(format!("rules raise {} {SECOND}", text(&approved["approval"]))), 2);
     let proposed = net.json(&format!("rules propose {FIRST}"));
-    assert_eq!((&proposed["version"], &proposed["approvals"]), (&json!(3), &json!(1)), "{proposed}");
+    assert_eq!((&proposed["version"], &proposed["approvals"]), (&json!(NEWEST), &json!(1)), "{proposed}");
     let id = text(&proposed["proposal"]);
     let shown = net.json(&format!("proposal show {id}"));
     assert_eq!((&shown["state"], &shown["until_ms"]), (&json!("pending"), &proposed["until_ms"]), "{shown}");
-    assert_eq!(raise(format!("rules raise {SECOND}")), 3);
+    assert_eq!(raise(format!("rules raise {SECOND}")), NEWEST);
 }
 
 fn writes(net: &Net) {
@@ -321,6 +323,33 @@ fn clients(net: &Net) {
     net.said("client rotate --to next.pem --key shop.pem");
     net.agree("client remove shop");
     assert_eq!([net.state_of(&next), net.state_of(&bank)], ["removed", "active"]);
+}
+
+/// The liar hides a grant of each role, and invents a role and an application.
+fn roles(net: &Net) {
+    net.agree("role allow till write a*");
+    assert_eq!(net.agree("role allow till read b*"), "role till may read b* in kv");
+    assert_eq!(net.agree("role budget till 1MiB"), "role till has a budget of 1MiB per day");
+    let bank = net.local("key show bank.pem");
+    assert_eq!(net.agree("role give till bank"), format!("bank ({bank}) gets the role till"));
+    for (line, field) in [
+        ("role list", "roles"),
+        ("role show till", "grants"),
+        ("role show till", "holders"),
+        ("client show bank", "roles"),
+        ("app list", "applications"),
+    ] {
+        assert_eq!(net.json(line)[field], net.truth(line)[field], "{line}");
+    }
+    // With the liar's word alone, the command would leave a grant behind.
+    assert!(!net.through(&net.lone_liar, &format!("role revoke till all {FIRST}")).status.success());
+    net.agree("role revoke till all");
+    assert_eq!(net.truth("role show till")["grants"], json!([]));
+    net.agree("role take till bank");
+    let line = format!("app add kv {FIRST}");
+    let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
+    assert!(refused.contains("already has the application kv"), "{refused}");
+    net.tested.borrow_mut().push(line);
 }
 
 fn operators(net: &Net) {

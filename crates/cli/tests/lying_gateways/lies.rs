@@ -71,10 +71,17 @@ fn access(found: &mut v1::Access, plot: &Plot) {
     for operator in found.operators.iter_mut().filter(|operator| operator.name == "ann") {
         operator.key.clone_from(&plot.other_operator);
     }
+    found.applications = vec![INVENTED.to_owned()];
+    for role in &mut found.roles {
+        role.grants.pop();
+    }
+    if let Some(role) = found.roles.last().cloned() {
+        found.roles.push(v1::AccessRole { name: INVENTED.to_owned(), ..role });
+    }
     found.proposals.retain(|_| !plot.hides_proposals);
     for proposal in &mut found.proposals {
         let client = NamedKey { name: INVENTED.to_owned(), key: PublicKey([9; 32]) };
-        let pending = PendingAccess::from_bytes(&proposal.pending).unwrap();
+        let pending = PendingAccess::without_changes(&proposal.pending).unwrap();
         proposal.pending =
             PendingAccess { changes: vec![AccessChange::AddClient(client)], ..pending }.to_bytes();
     }

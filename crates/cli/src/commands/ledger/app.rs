@@ -1,13 +1,18 @@
-//! `quorate app`: reads the state of an application other than `kv`.
+//! `quorate app`: lists and adds applications, and reads the state of one other than `kv`.
 
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
+use crate::governance::council::Council;
+use crate::governance::recent;
+use crate::governance::wait::Wait;
+use crate::names::{self, word};
 use crate::output::{bytes, time};
 use crate::schema::Document;
 use clap::Subcommand;
 use quorate_client::ErrorCode;
+use quorate_types::roles::LedgerChange;
 use quorate_types::{StateKey, operation};
 use serde_json::json;
 use std::ffi::OsString;
@@ -35,10 +40,48 @@ pub(crate) enum App {
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
     },
+    /// Add a built-in application to the ledger, for good
+    ///
+    /// A ledger whose genesis names another application can thus gain keys, topics and locks. You
+    /// sign as an operator.
+    #[command(after_help = "Example:\n  quorate app add kv --key operator.pem")]
+    Add {
+        /// Name of a built-in application: kv
+        name: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// List the ledger's applications
+    List,
 }
 
 pub(crate) async fn run(context: &Context, command: App) -> Result {
-    let App::Get { name, hex, receipt } = command;
+    match command {
+        App::Get { name, hex, receipt } => get(context, name, hex, receipt).await,
+        App::Add { name, wait } => {
+            names::check_new(&name)?;
+            let council = Council::meet_on_roles(&wait.onto(context)).await?;
+            council.decide_on_roles(vec![LedgerChange::AddApplication(name)]).await
+        }
+        App::List => list(context).await,
+    }
+}
+
+async fn list(context: &Context) -> Result {
+    let client = context.client(None).await?;
+    let access = recent::newest(&client).await?;
+    let (settings, names) = tokio::try_join!(access.settings(), access.applications())?;
+    let trust = client.trust();
+    let origin = |name: &String| if *name == trust.genesis().app { "genesis" } else { "added" };
+    let entries: Vec<_> = names.iter().map(|name| json!({ "name": name, "origin": origin(name) })).collect();
+    let document =
+        json!({ "schema": "quorate.app.list.v1", "height": settings.height, "applications": entries });
+    let rows: Vec<_> = names.iter().map(|name| vec![word(name), origin(name).to_owned()]).collect();
+    context.output.table(&document, &["NAME", "ORIGIN"], &rows);
+    Ok(())
+}
+
+async fn get(context: &Context, name: OsString, hex: bool, receipt: Option<PathBuf>) -> Result {
     let key = name.into_vec();
     let key = if hex {
         hex::decode(&key).map_err(|error| {
@@ -82,8 +125,11 @@ pub(crate) async fn run(context: &Context, command: App) -> Result {
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "app.get",
-    &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
-    &[("block_time", "time"), ("signers", "integer")],
-)];
+pub(super) const DOCUMENTS: &[Document] = &[
+    (
+        "app.get",
+        &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
+        &[("block_time", "time"), ("signers", "integer")],
+    ),
+    ("app.list", &[("height", "integer"), ("applications", "objects")], &[]),
+];

@@ -81,9 +81,9 @@ async fn set_read_keys(client: &Client, size: usize) -> Result {
 }
 
 /// Fails if `options` would make the ledger refuse every transaction.
-fn fits(client: &Client, options: &Bench) -> Result {
+async fn fits(client: &Client, options: &Bench) -> Result {
     if options.payload.is_none() {
-        has_keys(client).map_err(|failure| {
+        has_keys(client).await.map_err(|failure| {
             failure.only_fix("measure the application: quorate tx bench --payload TEXT")
         })?;
     }
@@ -115,7 +115,7 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
             .fix("leave out --keys or --writer"));
     }
     let client = context.client(None).await?;
-    fits(&client, options)?;
+    fits(&client, options).await?;
     let limits = statuses(&client).await.first().and_then(|status| status.limits).unwrap_or_default();
     let floor = if options.floor { Some(floor::measure(options.keys)?) } else { None };
     let loads = loads(context, &client, options)?;

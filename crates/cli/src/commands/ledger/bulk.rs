@@ -118,7 +118,7 @@ async fn run(context: &Context, job: Job, valid_for: Option<Duration>) -> Result
         return report.finish(context, None).await;
     };
     let client = context.client(Some(valid_for)).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     feed::write(context, &client, job, &mut report).await?;
     report.finish(context, Some(&client)).await
 }

@@ -129,7 +129,7 @@ impl Source {
 
 pub(crate) async fn run(context: &Context, asked: History) -> Result {
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let (subject, mut source) = source(&client, &asked)?;
     if let Some(directory) = &asked.range.receipts {
         std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, &error))?;

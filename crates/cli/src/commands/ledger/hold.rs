@@ -7,6 +7,7 @@ use crate::checks::has_keys;
 use crate::clock::{millis, wall_ms};
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
+use crate::denial;
 use crate::escape::shown;
 use crate::failure::{Failure, Result, tls_fix};
 use crate::governance::wait::Wait;
@@ -136,7 +137,7 @@ pub(crate) async fn run(context: &Context, hold: &Hold, restart: bool) -> Result
 async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
     process::check(&hold.command)?;
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let about = format!("{}, process {}", host(), std::process::id());
     let mut signals = catch_signals()?;
     let mut restarts = Restarts::default();
@@ -203,6 +204,11 @@ fn host() -> String {
 }
 
 fn failure(error: LeaseError) -> Failure {
+    if let LeaseError::Undecided(outcome) = &error
+        && let Some(failure) = denial::of(outcome)
+    {
+        return failure;
+    }
     match error {
         LeaseError::Client(error) => error.into(),
         LeaseError::Duration { .. } => Failure::input("--ttl is too short or too long", error.to_string())
@@ -350,6 +356,13 @@ async fn acquire(
                 }
                 candidate.wait(lease, left).await;
             }
+            // The key may not read the lease, so it cannot watch it either.
+            Err(error) if error.code() == ErrorCode::LeaseHeld && !hold.no_wait => {
+                if noted.replace(0).is_none() {
+                    note(context, format!("waiting  {} is held by another process", hold.name));
+                }
+                tokio::time::sleep(RETRY_PAUSE.max(hold.ttl / RENEWALS)).await;
+            }
             Err(error) => {
                 let failure = failure(error);
                 if hold.no_wait || !LeaseError::is_temporary_code(failure.code) {
@@ -446,7 +459,7 @@ async fn run_command(
 /// Runs `quorate lease show`, which prints who holds the lock `name`.
 pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) -> Result {
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let key = StateKey::Lease(name.as_bytes());
     let read = client.read_current(&[key]).await?;
     if let Some(path) = receipt {

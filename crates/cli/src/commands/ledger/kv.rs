@@ -226,7 +226,7 @@ async fn list(
     keys_only: bool,
 ) -> Result {
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let page = |last: Option<&v1::KvEntry>, limit| {
         let after = last.map(|last| last.key.clone()).or_else(|| after.clone());
         KvScan { prefix: prefix.clone(), after, limit, without_values: keys_only }

@@ -31,7 +31,7 @@ pub(crate) struct Asked {
 
 pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Asked) -> Result {
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let (prefix, after) = (prefix.into_vec(), after.map(OsString::into_vec));
     let page = |last: Option<&v1::KvEntry>, limit| {
         let after = last.map(|last| last.key.clone()).or_else(|| after.clone());

@@ -133,7 +133,7 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
         }
         Topic::Read { topic, from, consistency, limit, raw } => {
             let client = context.client(None).await?;
-            has_keys(&client)?;
+            has_keys(&client).await?;
             let read = Read { context, client, topic: topic.into_vec(), from, limit, raw };
             let done = match consistency.as_str() {
                 "proven" => read.proven(Guarantee::Proven).await,
@@ -159,7 +159,7 @@ async fn follow(context: &Context, topic: &[u8], watch: Watch, raw: bool) -> Res
         block.appended().into_iter().filter(|appended| appended.topic == topic).collect()
     };
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     blocks(context, &client, watch, of_topic, |block, entry, names| {
         let mut document = json!({
             "schema": "quorate.topic.watch.v1", "topic": bytes(topic), "index": entry.place,
@@ -198,7 +198,7 @@ async fn first_topics(pager: &mut Pager, asked: TopicPage) -> Result<LocalRead> 
 
 async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit: Option<u32>) -> Result {
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     // To a node, an empty `after` means the start of the list.
     let skips_empty = after.as_ref().is_some_and(Vec::is_empty);
     let after = after.unwrap_or_default();

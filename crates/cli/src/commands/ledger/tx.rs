@@ -123,7 +123,7 @@ async fn submit(context: &Context, content: Content, raw: bool, dry_run: bool, w
             client.sign_payload(&trust.genesis().app, payload)?
         }
         Content::Operations(operations) => {
-            has_keys(&client)?;
+            has_keys(&client).await?;
             client.sign(&operations)?
         }
     };

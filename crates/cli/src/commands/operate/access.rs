@@ -2,7 +2,7 @@
 
 mod add;
 mod file;
-mod keys;
+pub(super) mod keys;
 mod show;
 mod taken_names;
 
@@ -97,12 +97,12 @@ pub(crate) enum Access {
         #[arg(long)]
         former: bool,
     },
-    /// Show the access rights of a key. For a removed client, show which block removed it. The
-    /// answer has a proof signed by a quorum of members
+    /// Show the access rights of a key, with its roles, its budget and its use. For a removed client,
+    /// show which block removed it. The answer has a proof signed by a quorum of members
     Show {
-        /// Name or key of the client, or a file with the key
+        /// Name or key of the client or operator, or a file with the key
         client: String,
-        /// Write the proof to this file; `receipt verify` checks it
+        /// Write the proof of the registration to this file; `receipt verify` checks it
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
     },
@@ -276,7 +276,7 @@ async fn remove_operator(context: &Context, operator: &str, all_keys: bool) -> R
         return council.decide_all(keys.into_iter().map(AccessChange::RemoveOperator).collect()).await;
     }
     let key = keys::operator(context, &council.operators, operator)?;
-    let changes = vec![AccessChange::RemoveOperator(key)];
+    let changes = vec![AccessChange::RemoveOperator(key).into()];
     let remaining = words::remaining(&key, &changes, &council.operators);
     let remaining: Vec<String> = remaining.iter().map(|other| public_key_to_text(&other.key)).collect();
     council.decide_with(changes, json!({ "remaining_keys": remaining })).await?;
@@ -382,6 +382,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("remaining_keys?", "strings"),
             ("kind?", "string"),
             ("changes?", "objects"),
+            ("warnings?", "strings"),
         ],
     ),
     (
@@ -390,7 +391,11 @@ pub(super) const DOCUMENTS: &[Document] = &[
         &[("snapshot", "boolean"), ("first_height", "integer"), ("last_height", "integer")],
     ),
     ("client.rotate", &[("key", "string"), ("height", "integer"), ("replaced", "string")], &[]),
-    ("client.show", RIGHTS, &[("signers", "integers")]),
+    (
+        "client.show",
+        RIGHTS,
+        &[("signers", "integers"), ("roles?", "objects"), ("budget?", "any"), ("used?", "any")],
+    ),
     (
         "operator.list",
         &[

@@ -56,7 +56,13 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
                 .fix("quorate why"));
         }
         commit = Some(commit_empty(client, no_quorum.as_deref()).await?);
-        agreement = compare_blocks(&survey).await?;
+        agreement = match compare_blocks(&survey).await {
+            Err(failure) if failure.code == ErrorCode::MayNotRead => {
+                context.output.note(format!("the replicas' blocks are not compared: {}", failure.headline()));
+                None
+            }
+            agreement => agreement?,
+        };
     }
     let healthy = ready || deep;
     let members = client.trust().members().count();
@@ -157,6 +163,7 @@ async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit
 fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     let code = outcome.code().unwrap_or(ErrorCode::Unknown);
     let busy = ErrorCode::Busy.text().what;
+    let is_denied = outcome.denial().is_some();
     let is_busy =
         matches!(&outcome, Outcome::Unknown { why, .. } if why.contains(busy)) || code == ErrorCode::Busy;
     // The transaction did not commit, so `committed` returns an error that explains why. Build the
@@ -166,6 +173,7 @@ fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
         (ErrorCode::Unregistered, _) => {
             failure.what("the health is unknown: the ledger accepts no transaction from this key")
         }
+        (_, None) if is_denied => failure.what("the health is unknown: this key has exhausted its budget"),
         (_, None) if is_busy => failure
             .what("the health is unknown: the gateways turn this key's transactions away for now")
             .only_fix("try again later, or with a key that sends fewer transactions"),

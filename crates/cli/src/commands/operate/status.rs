@@ -8,13 +8,18 @@ use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, cause_of, tone_of};
 use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Result, unreachable_fix};
+use crate::governance::council::has_roles;
 use crate::governance::raising::reports::not_raised;
 use crate::names::words;
+use crate::options::KeyUse;
 use crate::schema::Document;
 use quorate_client::v1;
 use quorate_node::certificate_warning;
+use quorate_types::roles::Budget;
+use quorate_types::{RegistryMode, raise};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The warning for a ledger whose changes need the approval of every operator. If one operator
 /// loses a key, no change can ever be approved again.
@@ -23,12 +28,49 @@ const NO_SPARE_KEY: &str = "warning: every operator must approve each change, so
                             quorate operator add NAME KEY --spare-of OPERATOR; or require fewer approvals: \
                             quorate operator approvals NUMBER";
 
+const NO_BUDGET: &str = "warning: any client can fill the disks of all members, because the role default has \
+                         an unlimited budget; limit it: quorate role budget default SIZE";
+/// How long the command may take to find out whether [`NO_BUDGET`] applies.
+const BUDGET_LIMIT: Duration = Duration::from_secs(2);
+
 /// Prints the state of every queried replica, and returns the exit code. The code is 0 if the
 /// ledger would still have a quorum after one more replica fails. It is 10 if the ledger has a
 /// quorum but no replica to spare. It is 7 if there is no quorum, or if replicas disagree on a
 /// block's result. For a pair, the codes stand for in step, alone, and stopped.
 pub(crate) async fn run(context: &Context) -> Result<u8> {
-    Ok(show(context, &Survey::take_or_no_quorum(context).await?))
+    let survey = Survey::take_or_no_quorum(context).await?;
+    let exit = show(context, &survey);
+    if exit != NO_QUORUM_EXIT && !context.output.quiet && lacks_budgets(context, &survey).await {
+        context.output.note(NO_BUDGET);
+    }
+    Ok(exit)
+}
+
+/// Whether the ledger has several operators, and could limit its clients but does not. Returns `false`
+/// if no gateway says so in time, as when the ledger is private and there is no key to read with.
+async fn lacks_budgets(context: &Context, survey: &Survey) -> bool {
+    let Some(newest) = survey.statuses().max_by_key(|status| status.executed) else { return false };
+    let is_raised =
+        newest.rules.iter().any(|rules| rules.application == raise::LEDGER && has_roles(rules.active));
+    if !is_raised || newest.registry == RegistryMode::Open.name() {
+        return false;
+    }
+    let height = survey.statuses().map(|status| status.certified).min().unwrap_or(0).max(1);
+    let asked = async {
+        let mut client = survey.client.clone();
+        if newest.registry == RegistryMode::Private.name() {
+            let mut reader = Some(context.clone()).filter(Context::has_key)?;
+            (reader.global.key_use, reader.output.quiet) = (KeyUse::Reads, true);
+            client = reader.client(None).await.ok()?;
+        }
+        let access = client.access().since(height);
+        tokio::try_join!(access.settings(), access.operators()).ok()
+    };
+    let Ok(Some((settings, operators))) = tokio::time::timeout(BUDGET_LIMIT, asked).await else {
+        return false;
+    };
+    settings.default_budget == Budget::UNLIMITED
+        && operators.iter().any(|one| one.person != operators[0].person)
 }
 
 /// Prints `survey`, and returns the exit code.

@@ -17,7 +17,7 @@ fn voters(need: u16) -> Voters {
 fn approved_by(keys: &[u8]) -> Proposal {
     Proposal {
         id: ID,
-        matter: Matter::Access(vec![AccessChange::SetApprovals(1)]),
+        matter: Matter::Access(vec![AccessChange::SetApprovals(1).into()]),
         proposer: key(1),
         approvals: keys.iter().copied().map(key).collect(),
         until: LedgerTime(0),

@@ -3,8 +3,8 @@ use quorate_types::Seq;
 
 const KEY: PublicKey = PublicKey([1; 32]);
 
-fn client(name: &str) -> AccessChange {
-    AccessChange::AddClient(NamedKey { name: name.to_owned(), key: KEY })
+fn client(name: &str) -> LedgerChange {
+    AccessChange::AddClient(NamedKey { name: name.to_owned(), key: KEY }).into()
 }
 
 /// Operators read a change's description before they approve it. A crafted client name must not
@@ -25,17 +25,17 @@ fn a_name_cannot_pass_for_another_change() {
 #[test]
 fn only_a_run_of_new_clients_is_abbreviated() {
     let all = vec![client("shop"); 1_000];
-    let told = |all: &[AccessChange]| changes(all, &KeyNames::default(), &[]);
+    let told = |all: &[LedgerChange]| changes(all, &KeyNames::default(), &[]);
     assert_eq!(told(&all), "1000 clients may write");
-    let mixed = [&all[..4], &[AccessChange::SetApprovals(1)], &all[..5]].concat();
+    let mixed = [&all[..4], &[AccessChange::SetApprovals(1).into()], &all[..5]].concat();
     assert_eq!(
         told(&mixed),
         "4 clients may write; one operator must approve each change; 5 clients may write"
     );
-    let short = [&all[..3], &[AccessChange::SetApprovals(1)]].concat();
+    let short = [&all[..3], &[AccessChange::SetApprovals(1).into()]].concat();
     assert!(told(&short).ends_with("may write; one operator must approve each change"));
     assert!(is_abbreviated(&mixed) && !is_abbreviated(&short));
-    assert_eq!(told(&vec![AccessChange::FreezeClient(KEY); 9]).matches("is frozen").count(), 9);
+    assert_eq!(told(&vec![AccessChange::FreezeClient(KEY).into(); 9]).matches("is frozen").count(), 9);
 }
 
 #[test]

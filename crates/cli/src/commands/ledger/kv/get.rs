@@ -72,7 +72,7 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
         context.output.note("warning: a local read has no proof, so --receipt writes none");
     }
     let client = context.client((asked.key_use() == KeyUse::Signs).then_some(how.valid_for)).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let keys = [StateKey::Kv(name)];
     let read = match consistency {
         Some("local") => return get_local(context, &client, name).await,

@@ -46,7 +46,7 @@ pub(super) async fn follow(
     form: Form<'_>,
 ) -> Result {
     let client = context.client(None).await?;
-    has_keys(&client)?;
+    has_keys(&client).await?;
     let from = first_height(&client, watch).await?;
     let mut changes = client.kv().watch(name.unwrap_or(prefix), from);
     let gap = or_way(&client, after_outages(context, async || changes.expiry_gap().await).await).await?;

@@ -12,6 +12,7 @@ use crate::lookalikes::look;
 use crate::names::word;
 use quorate_client::{Access, ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
+use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, TransactionId, rules};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,8 +90,7 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
     let (mut last, mut proposals) = (None, Vec::new());
     let mut done_before = skipped;
     for some in &chunks {
-        let changes: Vec<AccessChange> = some.iter().cloned().map(AccessChange::AddClient).collect();
-        let done = council.propose(changes).await.map_err(|failure| match done_before > skipped {
+        let done = council.propose(additions(some)).await.map_err(|failure| match done_before > skipped {
             true => unfinished(failure, done_before, total),
             false => failure,
         })?;
@@ -100,13 +100,16 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
     }
     let done = last.expect("there is at least one chunk");
     let text = if proposals.len() == 1 {
-        let changes: Vec<AccessChange> = new.iter().cloned().map(AccessChange::AddClient).collect();
-        words::changes(&changes, &KeyNames::default(), &[])
+        words::changes(&additions(new), &KeyNames::default(), &[])
     } else {
         more["proposals"] = proposals.iter().map(TransactionId::to_string).collect();
         format!("{} clients may write", new.len())
     };
     council.report(&proposals, &done, &text, more).await
+}
+
+fn additions(clients: &[NamedKey]) -> Vec<LedgerChange> {
+    clients.iter().map(|client| AccessChange::AddClient(client.clone()).into()).collect()
 }
 
 /// Extends `failure` to say that only `done` of the `total` clients were added or proposed.
@@ -231,7 +234,7 @@ async fn known(
     let access = council.access();
     let mut known = BTreeMap::new();
     for (id, changes) in waiting {
-        let added = changes.iter().filter_map(|change| match change {
+        let added = words::of_access(changes).filter_map(|change| match change {
             AccessChange::AddClient(client) => Some((client.key, Known::Proposed(*id))),
             _ => None,
         });

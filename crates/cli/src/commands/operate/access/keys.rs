@@ -53,6 +53,26 @@ pub(super) async fn client(context: &Context, access: Access<'_>, text: &str) ->
     }
 }
 
+/// Resolves `text` to the key of a client or an operator. A name that both have is refused.
+pub(in crate::commands::operate) async fn client_or_operator(
+    context: &Context,
+    access: Access<'_>,
+    operators: &[OperatorKey],
+    text: &str,
+) -> Result<PublicKey> {
+    if operators.iter().all(|operator| operator.name != text) {
+        return client(context, access, text).await;
+    }
+    let key = operator(context, operators, text)?;
+    let clients = access.clients_named(text).await?;
+    match clients.is_empty() {
+        true => Ok(key),
+        false => {
+            Err(several("clients and operator", text, clients.iter().map(|client| client.key).chain([key])))
+        }
+    }
+}
+
 /// Returns the newest key in `keys` if they all belong to one client, and `None` if they do not.
 fn of_one_client(keys: &[(PublicKey, Option<KeyRecord>)]) -> Option<PublicKey> {
     let first =

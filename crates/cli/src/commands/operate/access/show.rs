@@ -2,18 +2,21 @@
 
 use super::keys;
 use crate::clock::wall_ms;
+use crate::commands::operate::role;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::council::has_roles;
 use crate::governance::proposal::{Matter, Proposal, pending};
+use crate::governance::roles::steps;
 use crate::governance::voters::Voters;
-use crate::governance::{recent, rights_document, rights_text, seats, words};
+use crate::governance::{recent, rights_document, rights_text_with, seats, words};
 use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
 use crate::output::time;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{ErrorCode, LedgerTime, RegistryMode};
+use quorate_types::{ErrorCode, LedgerTime, RegistryMode, raise};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -57,7 +60,16 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
 
 pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>) -> Result {
     let client = context.client(None).await?;
-    let key = keys::client(context, client.access(), name).await?;
+    let key = match keys::client(context, client.access(), name).await {
+        Err(failure) if failure.code == ErrorCode::BadInput => {
+            let operators = client.access().operators().await.unwrap_or_default();
+            match operators.iter().any(|operator| operator.name == name) {
+                true => keys::client_or_operator(context, client.access(), &operators, name).await?,
+                false => return Err(failure),
+            }
+        }
+        key => key?,
+    };
     let proof = client.access().proof(key).await?;
     let (rights, signers) = proof
         .verify(&client.trust())
@@ -67,7 +79,12 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
     }
     let mut document = rights_document("quorate.client.show.v1", &rights);
     document["signers"] = signers.iter().map(|signer| signer.get()).collect();
-    context.output.data(&document, || rights_text(&rights));
+    let access = client.access().since(rights.height.get());
+    let mut roles = None;
+    if has_roles(access.rules_version(raise::LEDGER).await?) {
+        roles = role::show::of_client(&access.client_rights(key).await?, &mut document);
+    }
+    context.output.data(&document, || rights_text_with(&rights, roles));
     Ok(())
 }
 
@@ -80,7 +97,7 @@ pub(super) async fn operators(context: &Context) -> Result {
     operators.sort_by_cached_key(|operator| look(&operator.name));
     let mut proposals = match proven {
         Some(access) => pending(context, &client, access).await?,
-        None => access.proposals().await?.into_iter().map(Proposal::from).collect(),
+        None => access.change_proposals().await?.into_iter().map(Proposal::from).collect(),
     };
     let is_other = |proposal: &Proposal| !matches!(proposal.matter, Matter::Access(_));
     proposals.sort_by_key(is_other);
@@ -119,8 +136,8 @@ fn operator_document(operator: &OperatorKey, names: &KeyNames) -> Value {
 
 fn proposal_document(proposal: &Proposal, voters: &Voters) -> Value {
     let all = if let Matter::Access(all) = &proposal.matter { &all[..] } else { &[] };
-    let change = |one| words::one_of(one, all, &voters.names, &voters.operators);
-    voters.describe(proposal, json!({ "changes": all.iter().map(change).collect::<Vec<_>>() }))
+    let change = |one: &_| words::one_of(one, all, &voters.names, &voters.operators);
+    voters.describe(proposal, json!({ "changes": steps(all).iter().map(change).collect::<Vec<_>>() }))
 }
 
 fn text(

@@ -6,18 +6,20 @@ use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
+use crate::governance::words::of_access;
 use crate::key_names::KeyNames;
 use crate::lookalikes::{self, look};
 use crate::names::word;
 use quorate_client::{Access, ClientKey};
 use quorate_crypto::public_key_to_text;
+use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, TransactionId};
 use std::collections::{BTreeMap, BTreeSet};
 
 const INSIST: &str = "or choose another name, or insist: --allow-same-name";
 
 /// Pending proposals, each with its id.
-pub(super) type Waiting = [(TransactionId, Vec<AccessChange>)];
+pub(super) type Waiting = [(TransactionId, Vec<LedgerChange>)];
 
 /// Somebody who has a name, or would get it by a pending proposal.
 struct Holder<'n> {
@@ -80,7 +82,7 @@ pub(super) fn check_clients(
     let registered =
         clients.iter().map(|client| Holder { name: &client.name, key: client.key, proposal: None });
     let proposed = waiting.iter().flat_map(|(id, changes)| {
-        changes.iter().filter_map(|change| match change {
+        of_access(changes).filter_map(|change| match change {
             AccessChange::AddClient(NamedKey { name, key }) => {
                 Some(Holder { name, key: *key, proposal: Some(*id) })
             }
@@ -120,7 +122,7 @@ pub(super) async fn check_operator(council: &Council, new: &NamedKey, spare_of: 
     }
     let waiting = council.waiting().await?;
     for (id, changes) in &waiting {
-        for change in changes {
+        for change in of_access(changes) {
             if let AccessChange::AddOperator { operator: NamedKey { name, key }, spare_of } = change {
                 let person = person_of(spare_of.unwrap_or(*key));
                 holders.push((Holder { name, key: *key, proposal: Some(*id) }, person));

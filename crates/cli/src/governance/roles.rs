@@ -1,0 +1,142 @@
+//! Changes of applications, roles and budgets, as people state them (A10 to A12).
+//!
+//! `read RANGE` is three grants, and so three changes. A [`Step`] is one again. `outlook` says what
+//! steps would do to the proven state.
+
+pub(crate) mod outlook;
+
+use crate::budget;
+use crate::escape::shell_word;
+use crate::names::word;
+use quorate_types::roles::{Budget, Grant, KeyRange, LedgerChange, Permission, Verb};
+use quorate_types::{AccessChange, PublicKey};
+use serde_json::{Value, json};
+
+/// Grants that people see as one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Right {
+    /// `None` for a single grant that the command line cannot state.
+    pub(crate) permission: Option<Permission>,
+    /// Never empty.
+    pub(crate) grants: Vec<Grant>,
+}
+
+impl Right {
+    /// Groups `grants`, and leaves none out.
+    pub(crate) fn all_of(grants: &[Grant]) -> Vec<Self> {
+        let (permissions, others) = Permission::of(grants);
+        let others = others.into_iter().map(|grant| Self { permission: None, grants: vec![grant] });
+        permissions.into_iter().filter_map(Self::stated).chain(others).collect()
+    }
+
+    /// `None` if the parts of `permission` do not fit together.
+    pub(crate) fn stated(permission: Permission) -> Option<Self> {
+        Some(Self { grants: permission.grants()?, permission: Some(permission) })
+    }
+
+    pub(crate) fn verb(&self) -> Option<Verb> {
+        self.permission.as_ref().map(|permission| permission.verb)
+    }
+
+    /// Completes the sentence "the role may ...".
+    pub(crate) fn text(&self) -> String {
+        let Grant { app, range, rights } = &self.grants[0];
+        let whole = app
+            .as_deref()
+            .map_or_else(|| "all applications".to_owned(), |app| format!("all of {}", word(app)));
+        let app = app.as_deref().map_or_else(|| whole.clone(), word);
+        match &self.permission {
+            Some(Permission { verb: Verb::Call, .. }) => format!("call {app}"),
+            Some(Permission { verb: Verb::Write, range: None, .. }) => format!("read and write {whole}"),
+            Some(Permission { verb, range: None, .. }) => format!("{verb} {whole}"),
+            Some(Permission { verb: Verb::Append, range: Some(range), .. }) => {
+                format!("append to {range} in {app}")
+            }
+            Some(Permission { verb, range: Some(range), .. }) => format!("{verb} {range} in {app}"),
+            None => {
+                let verbs = [("read", rights.reads()), ("write", rights.writes())];
+                let verbs: Vec<_> = verbs.iter().filter(|(_, has)| *has).map(|(verb, _)| *verb).collect();
+                format!("{} the state keys {range} in {app}", verbs.join(" and "))
+            }
+        }
+    }
+
+    /// `verb` is null if the command line cannot state the right. `range` then consists of state keys.
+    pub(crate) fn document(&self) -> Value {
+        let grant = &self.grants[0];
+        let range = self.permission.as_ref().map_or(Some(&grant.range), |stated| stated.range.as_ref());
+        json!({
+            "verb": self.verb().map(Verb::name), "application": grant.app,
+            "range": range.map(KeyRange::to_string), "read": grant.rights.reads(),
+            "write": grant.rights.writes(), "text": self.text(),
+        })
+    }
+}
+
+/// The arguments of `role allow` and `role revoke` that state `permission`.
+pub(crate) fn arguments(Permission { app, verb, range }: &Permission) -> String {
+    let range = range.as_ref().map(|range| shell_word(range.to_string().as_bytes()));
+    let app = match app.as_deref() {
+        None => Some("--all-apps".to_owned()),
+        Some(app) => Some(format!("--app {}", shell_word(app.as_bytes()))),
+    };
+    let words = match range {
+        Some(range) if range.starts_with('-') => [Some(verb.to_string()), app, Some(format!("-- {range}"))],
+        range => [Some(verb.to_string()), range, app],
+    };
+    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// One or several changes of a proposal, which people see as one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Step<'c> {
+    Access(&'c AccessChange),
+    AddApplication(&'c str),
+    Allow(&'c str, Right),
+    Revoke(&'c str, Right),
+    Give(&'c str, PublicKey),
+    Take(&'c str, PublicKey),
+    SetBudget(&'c str, Budget),
+}
+
+/// States `all` as steps. Only neighbouring changes that add grants to one role, or that remove them,
+/// are grouped, because their order does not matter.
+pub(crate) fn steps(all: &[LedgerChange]) -> Vec<Step<'_>> {
+    use LedgerChange::{AddGrant, RemoveGrant};
+    let runs = all.chunk_by(|one, next| match (one, next) {
+        (AddGrant { role, .. }, AddGrant { role: next, .. })
+        | (RemoveGrant { role, .. }, RemoveGrant { role: next, .. }) => role == next,
+        _ => false,
+    });
+    let mut steps = Vec::new();
+    for run in runs {
+        let grants = run.iter().filter_map(|change| match change {
+            AddGrant { grant, .. } | RemoveGrant { grant, .. } => Some(grant.clone()),
+            _ => None,
+        });
+        let rights = Right::all_of(&grants.collect::<Vec<_>>()).into_iter();
+        match &run[0] {
+            LedgerChange::Access(change) => steps.push(Step::Access(change)),
+            LedgerChange::AddApplication(name) => steps.push(Step::AddApplication(name)),
+            AddGrant { role, .. } => steps.extend(rights.map(|right| Step::Allow(role, right))),
+            RemoveGrant { role, .. } => steps.extend(rights.map(|right| Step::Revoke(role, right))),
+            LedgerChange::GiveRole { role, client } => steps.push(Step::Give(role, *client)),
+            LedgerChange::TakeRole { role, client } => steps.push(Step::Take(role, *client)),
+            LedgerChange::SetBudget { role, budget } => steps.push(Step::SetBudget(role, *budget)),
+            _ => unreachable!("every kind of change that this program decodes is described here"),
+        }
+    }
+    steps
+}
+
+/// Says what a role's new `budget` means.
+pub(super) fn budget_words(role: &str, budget: Budget) -> String {
+    match budget {
+        Budget::UNLIMITED => format!("role {} has an unlimited budget", word(role)),
+        Budget(0) => format!("role {} has no budget", word(role)),
+        _ => format!("role {} has a budget of {}", word(role), budget::per_day(budget)),
+    }
+}
+
+#[cfg(test)]
+mod tests;
