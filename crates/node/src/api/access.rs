@@ -47,7 +47,8 @@ fn list_name(list: &List) -> &'static str {
     }
 }
 
-fn access(state: &State, asked: &v1::GetAccessRequest, now: LedgerTime) -> v1::Access {
+/// Answers `asked` from `state`. Budgets are drained until `now`.
+pub(crate) fn access(state: &State, asked: &v1::GetAccessRequest, now: LedgerTime) -> v1::Access {
     let timeouts = state.view_timeouts();
     let mut access = v1::Access {
         height: state.height().get(),
@@ -199,4 +200,4 @@ fn spare_keys(mut keys: Vec<u32>, needed: usize) -> u32 {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -1,4 +1,11 @@
-//! Authorizes requests to a private ledger, which only registered keys may read.
+//! Authorizes requests to a private ledger, which only registered keys may read, and only as far as
+//! their roles allow (A14).
+
+mod need;
+mod routes;
+
+pub(crate) use need::Need;
+pub(crate) use routes::{Demand, is_public};
 
 use crate::api::access_log;
 use crate::api::delivery::BLOCK_STREAMS;
@@ -14,126 +21,180 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use http_body::{Body as _, Frame};
 use http_body_util::StreamBody;
+use quorate_ledger::State as LedgerState;
 use quorate_proof::AccessToken;
+use quorate_types::roles::{DEFAULT, Grant};
 use quorate_types::{ErrorCode, KeyRecord, PublicKey, RegistryMode, StateKey};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-/// Routes that need no access token. The routes that submit transactions tell an unregistered sender
-/// only that it is not registered. However, they return the receipt of a registered sender's
-/// transaction to anyone who resends its signed bytes.
-const PUBLIC_ROUTES: [&str; 13] = [
-    "/livez",
-    "/readyz",
-    "/metrics",
-    "/v1/status",
-    "/v1/openapi.json",
-    "/v1/tx",
-    "/quorate.v1.Ledger/SubmitStream",
-    "/quorate.v1.Ledger/SubmitAndWait",
-    "/quorate.v1.Ledger/GetMark",
-    "/quorate.v1.Ledger/GetStatus",
-    "/quorate.v1.Ledger/GetHandovers",
-    "/quorate.v1.Ledger/GetMembers",
-    "/quorate.v1.Ledger/GetReady",
-];
 /// How often a node checks that the client of a waiting call or a stream may still read the ledger.
 const REGISTRY_CHECK: Duration = Duration::from_millis(500);
-/// Path prefixes of further routes that need no access token: the gRPC services for health and
-/// reflection, and the explanations of error codes.
-const PUBLIC_BEGINNINGS: [&str; 2] = ["/grpc.", "/v1/errors/"];
 
-/// The key of a valid access token, and when that token expires.
-type Reader = (PublicKey, u64);
+/// Why a caller may not read.
+#[derive(Clone, Debug)]
+pub(crate) enum Denied {
+    /// The caller has no valid token of a registered key.
+    Token(String),
+    /// The caller's roles lack a right.
+    Right(Need),
+}
 
-/// Forwards `request` to `next` if the route is public or the caller has read access. Refuses any
-/// other request, and gives the reason. A call can take long, and the client chooses how long. So
-/// the right is checked again while the call waits, and before its answer leaves.
-pub(crate) async fn check(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
-    let path = request.uri().path();
-    if is_public(path) {
-        return next.run(request).await;
-    }
-    let (is_stream, is_grpc) = (BLOCK_STREAMS.contains(&path), is_grpc(request.headers()));
-    let (token, mut reader) = (request.headers().get(header::AUTHORIZATION).cloned(), None);
-    let mut may_read = || {
-        // The token is verified once, as soon as the ledger is private.
-        if reader.is_none() && is_private(&shared) {
-            let (key, _) = *reader.insert(verify(&shared, token.as_ref())?);
-            access_log::reader(key, || access_log::name_of(&shared.state.read(), &key));
-            return Ok(());
+impl Denied {
+    fn why(&self) -> String {
+        match self {
+            Self::Token(why) => why.clone(),
+            Self::Right(need) => need.refusal(),
         }
-        lost_right(&shared, reader).map_or(Ok(()), |why| Err(why.to_owned()))
+    }
+}
+
+impl From<Denied> for tonic::Status {
+    fn from(denied: Denied) -> Self {
+        Self::unauthenticated(format!("{}: {}", ErrorCode::MayNotRead.text().what, denied.why()))
+    }
+}
+
+impl From<Denied> for Problem {
+    fn from(denied: Denied) -> Self {
+        match denied {
+            Denied::Token(why) => Self::unauthenticated(why),
+            Denied::Right(need) => Self::lacks_right(need.refusal()),
+        }
+    }
+}
+
+/// The caller of a route that is not public. Handlers find it among the request's extensions.
+#[derive(Clone)]
+pub(crate) struct Reader(Arc<Call>);
+
+struct Call {
+    shared: Arc<Shared>,
+    /// The key of the caller's valid token, and when that token expires. Unset as long as the ledger
+    /// is not private.
+    token: OnceLock<(PublicKey, u64)>,
+    /// The rights that the call needs. `None` until its handler has named them.
+    needs: Mutex<Option<Vec<Need>>>,
+}
+
+impl Reader {
+    /// Names all rights that the call needs. They are checked now, while the call waits, and before
+    /// its answer leaves.
+    pub(crate) fn needs(&self, needs: impl IntoIterator<Item = Need>) -> Result<(), Denied> {
+        *lock(&self.0.needs) = Some(needs.into_iter().collect());
+        self.check()
+    }
+
+    /// Whether the caller may read everything.
+    pub(crate) fn reads_everything(&self) -> bool {
+        let state = self.0.shared.state.read();
+        !is_private(&state) || self.0.token.get().is_some_and(|(key, _)| state.reads_everything(key))
+    }
+
+    /// Like [`Reader::check`], but first verifies the header `token` if that is due. The token is
+    /// verified once, as soon as the ledger is private.
+    fn admit(&self, token: Option<&HeaderValue>) -> Result<(), Denied> {
+        let shared = &self.0.shared;
+        if self.0.token.get().is_none() && is_private(&shared.state.read()) {
+            let verified = verify(shared, token).map_err(Denied::Token)?;
+            let (key, _) = *self.0.token.get_or_init(|| verified);
+            access_log::reader(key, || access_log::name_of(&shared.state.read(), &key));
+        }
+        self.check()
+    }
+
+    /// Checks the caller's rights in the latest executed state.
+    fn check(&self) -> Result<(), Denied> {
+        let state = self.0.shared.state.read();
+        let why = match self.0.token.get() {
+            _ if !is_private(&state) => return Ok(()),
+            None => "the ledger has become private; ask again with an access token",
+            Some((key, _)) if !state.is_registered(key) => "the ledger has removed or frozen this key",
+            Some((_, until_ms)) if wall_millis() >= *until_ms => {
+                "the access token has expired; ask again with a new one"
+            }
+            Some((key, _)) => {
+                let needs = lock(&self.0.needs);
+                let lacked = needs.iter().flatten().find(|need| !need.is_met(&state, key));
+                return lacked.map_or(Ok(()), |need| Err(Denied::Right(need.clone())));
+            }
+        };
+        Err(Denied::Token(why.to_owned()))
+    }
+}
+
+/// Forwards `request` to `next` if the route is public or the caller has the rights for it. Refuses
+/// any other request, and gives the reason. A call can take long, and the client chooses how long. So
+/// the rights are checked again while the call waits, and before its answer leaves.
+pub(crate) async fn check(State(shared): State<Arc<Shared>>, mut request: Request, next: Next) -> Response {
+    let path = request.uri().path();
+    let needs = match Demand::of(path) {
+        Demand::Nothing => return next.run(request).await,
+        Demand::Registration => Some(Vec::new()),
+        Demand::WhatIsAsked => None,
+        Demand::Everything => Some(vec![Need::Everything]),
     };
+    let (is_stream, is_grpc) = (BLOCK_STREAMS.contains(&path), is_grpc(request.headers()));
+    let token = request.headers().get(header::AUTHORIZATION).cloned();
+    let reader = Reader(Arc::new(Call { shared, token: OnceLock::new(), needs: Mutex::new(needs) }));
+    request.extensions_mut().insert(reader.clone());
     let answered = async {
-        may_read()?;
+        reader.admit(token.as_ref())?;
         let mut answer = pin!(next.run(request));
         loop {
             let response = tokio::time::timeout(REGISTRY_CHECK, &mut answer).await;
-            may_read()?;
+            if response.as_ref().is_ok_and(is_success) {
+                lock(&reader.0.needs).get_or_insert_with(|| vec![Need::Everything]);
+            }
+            reader.admit(token.as_ref())?;
             if let Ok(response) = response {
-                return Ok::<_, String>(response);
+                return Ok::<_, Denied>(response);
             }
         }
     };
     match answered.await {
         // An error needs no watching, because it ends by itself.
         Ok(response) if is_stream && response.status().is_success() && !response.body().is_end_stream() => {
-            response.map(|body| end_when(body, move || lost_right(&shared, reader), is_grpc))
+            response.map(|body| end_when(body, move || reader.check().err(), is_grpc))
         }
         Ok(response) => response,
-        Err(why) => {
-            access_log::refused(&why);
-            if is_grpc { refusal(&why).into_http() } else { Problem::unauthenticated(why).into_response() }
+        Err(denied) => {
+            access_log::refused(&denied.why());
+            match is_grpc {
+                true => tonic::Status::from(denied).into_http(),
+                false => Problem::from(denied).into_response(),
+            }
         }
     }
 }
 
-/// Whether `path` is public. A public path reveals nothing of the ledger's content, so it needs no
-/// access token.
-pub(crate) fn is_public(path: &str) -> bool {
-    PUBLIC_ROUTES.contains(&path) || PUBLIC_BEGINNINGS.iter().any(|beginning| path.starts_with(beginning))
+/// gRPC has its status in the headers only if the call has failed at once.
+fn is_success(response: &Response) -> bool {
+    response.status().is_success() && !response.headers().contains_key("grpc-status")
 }
 
-fn refusal(why: &str) -> tonic::Status {
-    tonic::Status::unauthenticated(format!("{}: {why}", ErrorCode::MayNotRead.text().what))
+fn is_private(state: &LedgerState) -> bool {
+    state.registry_mode() == RegistryMode::Private
 }
 
-fn is_private(shared: &Shared) -> bool {
-    shared.state.read().registry_mode() == RegistryMode::Private
-}
-
-/// Says why a client may not read any more, or returns `None` if it may. `reader` is `None` if the
-/// client needed no token so far.
-fn lost_right(shared: &Shared, reader: Option<Reader>) -> Option<&'static str> {
-    let state = shared.state.read();
-    match reader {
-        _ if state.registry_mode() != RegistryMode::Private => None,
-        None => Some("the ledger has become private; ask again with an access token"),
-        Some((key, _)) if !state.is_registered(&key) => Some("the ledger has removed or frozen this key"),
-        Some((_, until_ms)) => {
-            (wall_millis() >= until_ms).then_some("the access token has expired; ask again with a new one")
-        }
-    }
+/// Whether some registered keys may lack the right to read a part of the ledger.
+pub(crate) fn follows_roles(state: &LedgerState) -> bool {
+    is_private(state) && !state.role(DEFAULT).grants.iter().any(|grant| grant.covers(&Grant::READ_EVERYTHING))
 }
 
 /// The body of a stream, which a task can end while the client is not reading.
 struct Watched {
     /// The body, or why it was ended. `Err(None)` once the client has been told.
-    body: Result<Body, Option<&'static str>>,
+    body: Result<Body, Option<Denied>>,
     reader: Option<Waker>,
 }
 
 /// Wraps `body` so that the stream ends once `lost` gives a reason. For a gRPC client, the reason is
 /// sent in the response's trailers. `lost` is asked before each message. A task asks it too, and
 /// drops `body` with all that it holds, because nobody polls a stream whose client does not read.
-fn end_when(
-    body: Body,
-    lost: impl Fn() -> Option<&'static str> + Clone + Send + 'static,
-    is_grpc: bool,
-) -> Body {
+fn end_when(body: Body, lost: impl Fn() -> Option<Denied> + Clone + Send + 'static, is_grpc: bool) -> Body {
     let watched = Arc::new(Mutex::new(Watched { body: Ok(body), reader: None }));
     let (weak, is_lost) = (Arc::downgrade(&watched), lost.clone());
     tokio::spawn(async move {
@@ -163,17 +224,17 @@ fn end_when(
         }
         let why = watched.body.as_mut().err().and_then(Option::take).filter(|_| is_grpc);
         let mut trailers = HeaderMap::new();
-        let is_told = why.is_some_and(|why| refusal(why).add_header(&mut trailers).is_ok());
+        let is_told = why.is_some_and(|why| tonic::Status::from(why).add_header(&mut trailers).is_ok());
         Poll::Ready(is_told.then(|| Ok(Frame::trailers(trailers))))
     });
     Body::new(StreamBody::new(frames))
 }
 
-/// Verifies the header `token` of a request.
+/// Verifies the header `token` of a request. Returns its key, and when it expires.
 ///
 /// # Errors
 /// If the request is not authorized to read. The error message gives the reason.
-fn verify(shared: &Shared, token: Option<&HeaderValue>) -> Result<Reader, String> {
+fn verify(shared: &Shared, token: Option<&HeaderValue>) -> Result<(PublicKey, u64), String> {
     let value = token.ok_or("the request has no access token")?;
     let value = value.to_str().map_err(|_| "the access token is not text")?;
     let token = AccessToken::from_header(value).map_err(|error| error.to_string())?;

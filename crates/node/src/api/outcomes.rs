@@ -1,6 +1,7 @@
 //! Outcomes of transactions, with the receipts that prove them.
 
 use crate::api::access_log;
+use crate::api::auth::{Need, Reader};
 use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use crate::pipeline::channel::lock;
@@ -41,7 +42,18 @@ pub(crate) fn answered(txid: TransactionId, answer: &Answer) -> v1::Outcome {
 }
 
 impl Service {
-    pub(crate) async fn get_outcome(&self, request: v1::GetOutcomeRequest) -> Result<v1::Outcome, Status> {
+    /// Only the outcome tells who sent the transaction, so the reader's rights are checked last.
+    pub(crate) async fn get_outcome(
+        &self,
+        reader: &Reader,
+        request: v1::GetOutcomeRequest,
+    ) -> Result<v1::Outcome, Status> {
+        let outcome = self.find_outcome(request).await?;
+        reader.needs(Need::of_outcome(&outcome))?;
+        Ok(outcome)
+    }
+
+    async fn find_outcome(&self, request: v1::GetOutcomeRequest) -> Result<v1::Outcome, Status> {
         let id = request.txid[..].try_into().map(TransactionId);
         let id = id.map_err(|_| Status::invalid_argument("txid must have 32 bytes"))?;
         access_log::reads(|| json!({ "transaction": id.to_string() }));

@@ -86,6 +86,8 @@ impl Pace {
                 self.max_bytes_in_flight = (self.max_bytes_in_flight + bytes).min(limits::POOL_BYTES);
             }
             Answer::Superseded(_) => self.extend_pause(USELESS_PAUSE),
+            // The pool has room, but each further attempt would cost a check of its signature.
+            Answer::Refused(refusal) if refusal.over_budget => self.extend_pause(USELESS_PAUSE),
             Answer::Refused(refusal) => match refusal.code {
                 ErrorCode::Busy => {
                     self.max_bytes_in_flight = (self.max_bytes_in_flight / 2).max(INITIAL_IN_FLIGHT_BYTES);

@@ -1,6 +1,7 @@
 //! Reads entries of the state for clients, with proofs that a quorum has signed that state (X5).
 
 use crate::api::access_log;
+use crate::api::auth::{Need, Reader};
 use crate::api::service::{Service, with_blocks};
 use crate::pipeline::channel::lock;
 use quorate_api::{proven_state_to, v1};
@@ -25,11 +26,16 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 impl Service {
     /// Returns the values that the requested keys have after the last executed block, with a proof.
     /// The proof needs a certificate that covers the block, so the call waits for one.
-    pub(crate) async fn prove_state(&self, asked: v1::ProveStateRequest) -> Result<v1::ProvenState, Status> {
+    pub(crate) async fn prove_state(
+        &self,
+        reader: &Reader,
+        asked: v1::ProveStateRequest,
+    ) -> Result<v1::ProvenState, Status> {
         if asked.keys.is_empty() || asked.keys.len() > MAX_KEYS {
             return Err(Status::invalid_argument(format!("ask for 1 to {MAX_KEYS} keys")));
         }
         access_log::reads(|| asked.keys.iter().map(|key| access_log::state_key(key)).collect());
+        reader.needs(asked.keys.iter().cloned().map(Need::Key))?;
         let wait = Duration::from_millis(asked.wait_ms.into()).min(MAX_WAIT);
         let new_enough = async {
             while !self.is_new_enough(&asked) {

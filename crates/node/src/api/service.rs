@@ -3,6 +3,7 @@
 //! The answer to a write, or to a read with a proof, carries signatures of the members. A client
 //! can verify such an answer itself, so it need not trust this node.
 
+use crate::api::auth::{Need, Reader};
 use crate::api::certificate::RenewedTls;
 use crate::api::delivery::Encoded;
 use crate::api::members::Readiness;
@@ -42,6 +43,10 @@ pub(crate) struct Service {
 
 fn stopping(_: Closed) -> Status {
     Status::unavailable("this node is stopping")
+}
+
+fn reader_of<T>(request: &Request<T>) -> Reader {
+    request.extensions().get().cloned().expect("every call that is not public must have a reader")
 }
 
 /// Runs `work` on the block store. If the store is damaged or closed, returns a gRPC error.
@@ -120,13 +125,14 @@ impl Ledger for Service {
         &self,
         request: Request<v1::GetOutcomeRequest>,
     ) -> Result<Response<v1::Outcome>, Status> {
-        Self::get_outcome(self, request.into_inner()).await.map(Response::new)
+        Self::get_outcome(self, &reader_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn read_local(
         &self,
         request: Request<v1::ReadLocalRequest>,
     ) -> Result<Response<v1::ReadLocalResponse>, Status> {
+        reader_of(&request).needs(request.get_ref().query.as_ref().and_then(Need::of_query))?;
         Self::read_local(self, request.into_inner()).await.map(Response::new)
     }
 
@@ -134,6 +140,7 @@ impl Ledger for Service {
         &self,
         request: Request<v1::ReadListRequest>,
     ) -> Result<Response<v1::ListPage>, Status> {
+        reader_of(&request).needs(request.get_ref().list.as_ref().map(Need::of_list))?;
         self.slowly(|service| service.list_page(request.into_inner())).await.map(Response::new)
     }
 
@@ -141,7 +148,7 @@ impl Ledger for Service {
         &self,
         request: Request<v1::ProveStateRequest>,
     ) -> Result<Response<v1::ProvenState>, Status> {
-        Self::prove_state(self, request.into_inner()).await.map(Response::new)
+        Self::prove_state(self, &reader_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn get_mark(&self, request: Request<v1::GetMarkRequest>) -> Result<Response<v1::Mark>, Status> {
@@ -178,8 +185,8 @@ impl Ledger for Service {
         Ok(Response::new(self.status(&self.shared.published())))
     }
 
-    async fn get_waits(&self, _request: Request<v1::GetWaitsRequest>) -> Result<Response<v1::Waits>, Status> {
-        self.waits().await.map(Response::new)
+    async fn get_waits(&self, request: Request<v1::GetWaitsRequest>) -> Result<Response<v1::Waits>, Status> {
+        self.waits(&reader_of(&request)).await.map(Response::new)
     }
 
     async fn get_activity(

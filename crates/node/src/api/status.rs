@@ -2,6 +2,7 @@
 //! this node's status, and say what the node is waiting for.
 
 use crate::api::access::spare_operator_keys;
+use crate::api::auth::Reader;
 use crate::api::health::{SEALED, why_not_ready};
 use crate::api::service::Service;
 use crate::diagnostics::metrics::process_usage;
@@ -125,11 +126,14 @@ impl Service {
     }
 
     /// Answers the API call `GetWaits`, which asks what this replica is waiting for.
-    pub(crate) async fn waits(&self) -> Result<v1::Waits, Status> {
+    pub(crate) async fn waits(&self, reader: &Reader) -> Result<v1::Waits, Status> {
         let explanation = self.explanation().await?;
-        // Only readers get this answer, so it may have the message of a panic.
-        let application_panic = self.shared.application_panic();
-        Ok(waits_to(v1::Status { application_panic, ..self.status(&self.shared.published()) }, explanation))
+        let mut status = self.status(&self.shared.published());
+        // The message of a panic can quote any data.
+        if reader.reads_everything() {
+            status.application_panic = self.shared.application_panic();
+        }
+        Ok(waits_to(status, explanation))
     }
 
     fn limits(&self) -> v1::Limits {

@@ -3,6 +3,7 @@
 mod queue;
 
 use crate::api::access_log;
+use crate::api::auth::{self, Need};
 use crate::api::budget;
 use crate::api::outcomes::{answered, refused, unknown};
 use crate::api::pace::Pace;
@@ -16,7 +17,9 @@ use quorate_api::{receipt_to, transaction_from, v1};
 use quorate_crypto::{HashedTransaction, transaction_id};
 use quorate_engine::{Answer, Event};
 use quorate_storage::index::number_key;
-use quorate_types::{ErrorCode, LedgerTime, NumberState, TransactionId, TransactionNonce, limits};
+use quorate_types::{
+    ErrorCode, LedgerTime, NumberState, Operations, TransactionId, TransactionNonce, limits, operation,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -101,10 +104,18 @@ impl Service {
         }
     }
 
-    /// Turns the core's `answer` into an outcome for the client. The core knows only recent blocks.
-    /// So before passing on a refusal, this function checks whether a transaction in an older block
-    /// has already used the same session and number.
+    /// Turns the core's `answer` into an outcome for the client.
     async fn settle(&self, submitted: Submitted, answer: &Answer) -> v1::Outcome {
+        let outcome = self.outcome_of(submitted, answer).await;
+        if reveals_later(&outcome, submitted.valid_until) && auth::follows_roles(&self.shared.state.read()) {
+            return refused(submitted.id, ErrorCode::NumberUsed, 0);
+        }
+        outcome
+    }
+
+    /// The core knows only recent blocks. So before passing on a refusal, this function checks whether
+    /// a transaction in an older block has already used the same session and number.
+    async fn outcome_of(&self, submitted: Submitted, answer: &Answer) -> v1::Outcome {
         let (id, sender) = (submitted.id, submitted.nonce.sender);
         let Answer::Refused(refusal) = answer else { return answered(id, answer) };
         if refusal.code == ErrorCode::Unregistered {
@@ -114,7 +125,8 @@ impl Service {
         // The lookup below reveals which transaction used this number of the session. Only the
         // owner of the sender's key may learn that. So skip the lookup if the signature is
         // unverified (`Busy`) or invalid (`BadSignature`): anybody could have sent such a
-        // transaction.
+        // transaction. A used number is refused as such before the budget counts, so `Busy` for an
+        // exhausted budget needs no lookup either.
         if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
             return answered(id, answer);
         }
@@ -248,6 +260,18 @@ impl Service {
             _ => unknown(id, "no certified block has the transaction yet"),
         }
     }
+}
+
+/// Whether `outcome` shows the content of a transaction that ran after the submitted one had expired,
+/// at `valid_until`. Others than the sender can know an old transaction: every client reads those for
+/// `members`, and a former auditor has read all. Its signature must not unlock later ones (A14).
+fn reveals_later(outcome: &v1::Outcome, valid_until: LedgerTime) -> bool {
+    let Some(v1::outcome::Result::Superseded(receipt)) = &outcome.result else { return false };
+    let cancels =
+        |tx: &v1::Transaction| tx.app == operation::APP && tx.payload == Operations(Vec::new()).to_payload();
+    receipt.header.as_ref().is_none_or(|header| header.time_ms > valid_until.0)
+        && Need::of_outcome(outcome).is_some()
+        && !receipt.tx.as_ref().is_some_and(cancels)
 }
 
 /// A call that waits for an answer. When the call is dropped, for example because the client

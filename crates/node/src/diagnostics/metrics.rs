@@ -90,6 +90,7 @@ pub struct Metrics {
     pool_requests: Gauge,
     pool_bytes: Gauge,
     refused: Family<ReasonLabel, Counter>,
+    over_budget: Counter,
     verify_batch: Histogram,
     verify_seconds: Histogram,
     sync_seconds: Family<FileLabel, Histogram>,
@@ -252,6 +253,11 @@ impl Metrics {
                 "mempool_rejected",
                 "transactions that this node refused because its queue for verifying signatures was full"
             ),
+            over_budget: counter(
+                r,
+                "mempool_over_budget",
+                "submissions that this node refused because the sender had exhausted its budget",
+            ),
             verify_batch: histogram(
                 r,
                 "crypto_verify_batch_size",
@@ -411,6 +417,11 @@ impl Metrics {
 
     pub fn refused(&self, reason: &'static str) {
         self.refused.get_or_create(&ReasonLabel { reason }).inc();
+    }
+
+    /// Counts a submission whose sender has exhausted its budget (A16).
+    pub fn over_budget(&self) {
+        self.over_budget.inc();
     }
 
     pub fn view_change(&self, reason: &'static str) {

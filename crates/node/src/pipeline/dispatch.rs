@@ -95,6 +95,9 @@ impl Dispatcher {
             }
             Action::Install(fetched) => post(&self.execution, ExecutionInput::Install(fetched)),
             Action::Answer { token, answer } => {
+                if matches!(answer, Answer::Refused(Refusal { over_budget: true, .. })) {
+                    self.shared.metrics.over_budget();
+                }
                 self.shared.waiters.answer(token, with_short_retry(answer, self.shared.started));
             }
         }

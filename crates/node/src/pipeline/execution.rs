@@ -165,7 +165,8 @@ fn read_blocks(shared: &Shared, to: ReplicaId, from: Seq) -> Option<Event> {
 /// so that the node can show it in its status.
 fn report_panics(shared: &Shared, block: &ExecutedBlock) {
     for ApplicationPanic { transaction, message } in &block.panics {
-        let (height, application) = (block.header.height, &shared.trust.genesis().app);
+        let Some((_, signed, _)) = block.transactions().find(|(id, ..)| id == transaction) else { continue };
+        let (height, application) = (block.header.height, &signed.transaction.app);
         tracing::error!(
             event = "application_panicked",
             application,

@@ -1,6 +1,11 @@
 use super::*;
+use quorate_ledger::tree::Tree;
 use quorate_ledger::{Machine, built_in_applications};
-use quorate_types::{Genesis, GenesisMember, LedgerTime, NamedKey};
+use quorate_types::roles::{Budget, DAY_MS, KeyRange, LedgerChange, Permission, RoleRecord, Usage, Verb};
+use quorate_types::{AccessChange, Genesis, GenesisMember, LedgerTime, NamedKey, TransactionId, raise};
+
+/// A client of [`with_roles`]. It has the role `acme`, which reads `acme/*`.
+pub(crate) const ACME: PublicKey = PublicKey([7; 32]);
 
 fn named(name: &str, number: u16) -> NamedKey {
     let mut key = [7; 32];
@@ -8,14 +13,109 @@ fn named(name: &str, number: u16) -> NamedKey {
     NamedKey { name: name.to_owned(), key: PublicKey(key) }
 }
 
-fn machine() -> Machine {
+fn genesis() -> Genesis {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([id + 10; 32]));
     let mut genesis = Genesis::new("test", LedgerTime(1_000), (1..5).map(member).collect());
     genesis.clients =
         (1_000..3_500).map(|number| named(if number % 500 == 0 { "shop" } else { "till" }, number)).collect();
     genesis.operators = [("ann", 1), ("bob", 2)].map(|(name, number)| named(name, number)).into();
     genesis.approvals = 2;
-    Machine::genesis(&genesis, built_in_applications()).unwrap()
+    genesis
+}
+
+fn machine() -> Machine {
+    Machine::genesis(&genesis(), built_in_applications()).unwrap()
+}
+
+type Leaf = (Vec<u8>, Vec<u8>);
+
+fn role(name: &str, budget: u64, grants: u16) -> Leaf {
+    (RoleKey::Role(name).to_bytes(), RoleRecord { budget: Budget(budget), grants }.to_bytes())
+}
+
+fn holds(client: PublicKey, names: &[&str]) -> Leaf {
+    (RoleKey::Roles(client).to_bytes(), RoleNames::leaf_of(names.iter().copied()))
+}
+
+/// A ledger whose role `default` allows nothing, and whose state also has `leaves`.
+pub(crate) fn with_roles(mut leaves: Vec<Leaf>) -> Machine {
+    let read =
+        Permission { app: Some("kv".into()), verb: Verb::Read, range: Some(KeyRange::prefix(b"acme/")) };
+    let grants = read.grants().unwrap();
+    leaves.extend(grants.iter().map(|grant| (RoleKey::Grant("acme", grant).to_bytes(), Vec::new())));
+    leaves.extend([role("default", 100, 0), role("acme", 8_000, 3), holds(ACME, &["acme"])]);
+    leaves.push((StateKey::RulesVersion(raise::LEDGER).to_bytes(), 4_u32.to_be_bytes().into()));
+    let tree =
+        Tree::default().changed(&leaves.into_iter().map(|(key, leaf)| (key, Some(leaf.into()))).collect());
+    Machine::genesis_in(&genesis(), built_in_applications(), &tree.unwrap()).unwrap()
+}
+
+/// All pages of the list that `list` makes of a page.
+fn pages(state: &State, mut page: v1::AccessPage, list: fn(v1::AccessPage) -> List) -> Vec<v1::Access> {
+    let mut pages = vec![listed(state, Some(&list(page.clone())))];
+    while let Some(last) = pages.last().filter(|last| !last.next.is_empty()) {
+        page.after = last.next.clone();
+        pages.push(listed(state, Some(&list(page.clone()))));
+    }
+    pages
+}
+
+#[test]
+fn roles_come_in_pages_and_by_name() {
+    let machine = with_roles(["b", "e", "ü"].map(|name| role(name, u64::MAX, 0)).into());
+    let all = pages(&machine.state(), v1::AccessPage { limit: 2, ..v1::AccessPage::default() }, List::Roles);
+    let names = |page: &v1::Access| Vec::from_iter(page.roles.iter().map(|role| &role.name[..])).join(" ");
+    assert_eq!(Vec::from_iter(all.iter().map(names)), ["acme b", "default e", "ü"]);
+    let shown = |role: &v1::AccessRole| (role.budget, role.grants.len());
+    assert_eq!(Vec::from_iter(all[0].roles.iter().map(shown)), [(Some(8_000), 3), (None, 0)]);
+    assert_eq!((all[0].default_budget, &all[0].applications[..]), (Some(100), &["kv".to_owned()][..]));
+    for (name, expected) in [("acme".to_owned(), (Some(8_000), 3)), ("x".repeat(100_000), (Some(0), 0))] {
+        let one = pages(&machine.state(), v1::AccessPage { name, ..v1::AccessPage::default() }, List::Roles);
+        assert_eq!(Vec::from_iter(one.iter().flat_map(|page| &page.roles).map(shown)), [expected]);
+    }
+}
+
+#[test]
+fn holders_come_in_pages_with_their_names() {
+    let roles = |number| if number % 2 == 0 { &["acme", "b"][..] } else { &["acme2"] };
+    let machine =
+        with_roles([2, 1_000, 1_001, 1_002].map(|number| holds(named("", number).key, roles(number))).into());
+    let page = v1::AccessPage { name: "b".to_owned(), limit: 2, after: Vec::new() };
+    let names = |page: &v1::Access| Vec::from_iter(page.clients.iter().map(|one| &one.name[..])).join(" ");
+    assert_eq!(
+        Vec::from_iter(pages(&machine.state(), page, List::Holders).iter().map(names)),
+        ["bob shop", "till"]
+    );
+}
+
+#[test]
+fn a_clients_use_drains_until_the_nodes_time() {
+    let mut usage = Usage { time: LedgerTime(1_000), sum: 0 };
+    usage.charge(6_000);
+    let machine = with_roles(vec![(RoleKey::Usage(ACME).to_bytes(), usage.to_bytes())]);
+    let asked = v1::GetAccessRequest { list: Some(List::RightsOf(ACME.0.into())), rules: 0 };
+    let rights = access(&machine.state(), &asked, LedgerTime(1_000 + DAY_MS / 2)).rights.unwrap();
+    assert_eq!(
+        (rights.roles.join(" "), rights.budget, rights.used),
+        ("default acme".into(), Some(8_000), 2_000)
+    );
+}
+
+#[test]
+fn a_caller_gets_only_the_proposals_that_it_can_decode() {
+    let (old, new) =
+        (LedgerChange::from(AccessChange::SetApprovals(1)), LedgerChange::AddApplication("kv".into()));
+    let proposal = |(id, changes)| {
+        let pending =
+            PendingChanges { proposer: ACME, until: LedgerTime(2_000), approvals: vec![ACME], changes };
+        (StateKey::AccessProposal(TransactionId([id; 32])).to_bytes(), pending.to_bytes())
+    };
+    let machine = with_roles([(1, vec![old.clone(), new]), (2, vec![old])].map(proposal).into());
+    for (rules, expected) in [(0, &[2][..]), (1, &[2]), (3, &[2]), (4, &[1, 2]), (u32::MAX, &[1, 2])] {
+        let asked = v1::GetAccessRequest { list: Some(List::Proposals(v1::AccessPage::default())), rules };
+        let found = access(&machine.state(), &asked, LedgerTime(0)).proposals;
+        assert_eq!(Vec::from_iter(found.iter().map(|proposal| proposal.id[0])), expected, "{rules}");
+    }
 }
 
 #[test]

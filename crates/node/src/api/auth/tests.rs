@@ -2,11 +2,15 @@ use super::*;
 use futures_util::StreamExt;
 use http_body_util::BodyExt;
 
+fn denied(why: &str) -> Option<Denied> {
+    Some(Denied::Token(why.to_owned()))
+}
+
 /// Simulates a streaming response that ends because the access token expires. Returns the HTTP
 /// trailers of the response.
 async fn trailers(is_grpc: bool) -> Option<HeaderMap> {
     let endless = Body::from_stream(stream::pending::<Result<&[u8], std::io::Error>>());
-    let body = end_when(endless, || Some("the access token has expired"), is_grpc);
+    let body = end_when(endless, || denied("the access token has expired"), is_grpc);
     body.collect().await.unwrap().trailers().cloned()
 }
 
@@ -35,12 +39,12 @@ async fn a_stream_that_ends_by_itself_keeps_its_own_end() {
 async fn a_stream_that_nobody_reads_gives_up_what_it_holds() {
     let (place, freed) = tokio::sync::oneshot::channel::<()>();
     let holding = stream::pending::<Result<&[u8], std::io::Error>>().inspect(move |_| _ = place.is_closed());
-    let _unread = end_when(Body::from_stream(holding), || Some("removed"), true);
+    let _unread = end_when(Body::from_stream(holding), || denied("removed"), true);
     assert!(freed.await.is_err());
 }
 
 #[tokio::test]
 async fn no_message_leaves_after_the_right_is_lost() {
     let body = Body::from_stream(stream::iter([Ok::<_, std::io::Error>("secret")]));
-    assert_eq!(end_when(body, || Some("removed"), false).collect().await.unwrap().to_bytes(), "");
+    assert_eq!(end_when(body, || denied("removed"), false).collect().await.unwrap().to_bytes(), "");
 }

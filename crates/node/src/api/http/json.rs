@@ -15,13 +15,15 @@ mod members;
 mod outputs;
 pub(crate) mod problem;
 mod proofs;
+mod roles;
 mod shapes;
 
+use crate::api::auth::Reader;
 use crate::api::service::Service;
-use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router};
 use escaped::Json;
 use input::{Expected, NoParameters, Wait};
 use problem::{Json as JsonBody, Path, Problem, Query};
@@ -61,6 +63,10 @@ pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Rout
         .routes(routes!(access::clients))
         .routes(routes!(access::client))
         .routes(routes!(access::operators))
+        .routes(routes!(roles::applications))
+        .routes(routes!(roles::list))
+        .routes(routes!(roles::role))
+        .routes(routes!(roles::rights))
         .routes(routes!(blocks::block))
         .routes(routes!(submit))
         .routes(routes!(outcome))
@@ -123,7 +129,7 @@ async fn error(Path(code): Path<String>, _: Query<NoParameters>) -> Result<Json<
         (status = 413, body = Problem, content_type = problem::TYPE, description = "the request is larger than any transaction"),
         (status = 415, body = Problem, content_type = problem::TYPE),
         (status = 422, body = Problem, content_type = problem::TYPE, description = "the ledger refuses the transaction"),
-        (status = 503, body = Problem, content_type = problem::TYPE, description = "this replica is busy or not ready"),
+        (status = 503, body = Problem, content_type = problem::TYPE, description = "this replica is busy or not ready, or the sender has exhausted its budget"),
         (status = 408, body = Problem, content_type = problem::TYPE, description = "no outcome within `wait_ms`, which is 10,000 by default with `expect=committed`: the transaction may still commit")
     )
 )]
@@ -162,12 +168,13 @@ async fn submit(
 )]
 async fn outcome(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(txid): Path<String>,
     Query(wait): Query<Wait>,
 ) -> Result<Response, Problem> {
     let txid = hex::decode(&txid).map_err(|_| Problem::input("a transaction id has 64 hex digits"))?;
     let request = v1::GetOutcomeRequest { txid, wait_ms: wait.wait_ms() };
-    let answer = service.get_outcome(request).await?;
+    let answer = service.get_outcome(&reader, request).await?;
     response(&service, answer, wait.expect).await
 }
 

@@ -11,7 +11,8 @@ use axum::response::{IntoResponse, Response};
 use std::borrow::Cow;
 
 /// The path prefixes that must be followed by a key or a name.
-const BEFORE_NAMES: [&str; 5] = ["/v1/kv/", "/v1/proof/", "/v1/topics/", "/v1/leases/", "/v1/app/"];
+const BEFORE_NAMES: [&str; 6] =
+    ["/v1/kv/", "/v1/proof/", "/v1/topics/", "/v1/leases/", "/v1/app/", "/v1/roles/"];
 
 /// Wraps `router` so that each request path is first rewritten to the form that the routes expect.
 pub(super) fn tidied(router: Router) -> Router {

@@ -79,3 +79,13 @@ fn busy_halves_the_bytes_in_flight_but_leaves_room_for_one_transaction() {
         pace.resume();
     }
 }
+
+#[test]
+fn an_exhausted_budget_pauses_for_each_attempt_and_keeps_the_bytes_in_flight() {
+    let (start, most) = (Instant::now(), 4 * INITIAL_IN_FLIGHT_BYTES);
+    let mut pace = Pace { max_bytes_in_flight: most, ..Pace::new() };
+    let over_budget = Answer::Refused(Refusal { over_budget: true, ..Refusal::new(ErrorCode::Busy, 1_000) });
+    (0..1_000).for_each(|_| pace.answered(&over_budget, 0));
+    assert!(pause(&pace, start) >= USELESS_PAUSE * 1_000);
+    assert_eq!(pace.max_bytes_in_flight, most);
+}

@@ -3,15 +3,19 @@
 use super::escaped::Json;
 use super::freshness::{Freshness, Read};
 use super::problem::{self, Path, Problem, Query};
+use super::roles::Grant;
 use super::shapes::Bytes;
+use crate::api::auth::Reader;
 use crate::api::service::Service;
+use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_ledger::State as LedgerState;
 use quorate_proof::{KeyProof, KeyRights};
-use quorate_types::{AccessChange, KeyRecord, NamedKey, PendingAccess, PublicKey, StateKey};
+use quorate_types::roles::{LedgerChange, PendingChanges};
+use quorate_types::{AccessChange, KeyRecord, NamedKey, PublicKey, StateKey, rules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use utoipa::{IntoParams, ToSchema};
@@ -20,7 +24,7 @@ use utoipa::{IntoParams, ToSchema};
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Page {
-    /// List only the entries after this public key, which is given in hex.
+    /// List only the entries after this public key or role's name, which is given in hex.
     #[serde(default)]
     #[param(pattern = "^([0-9a-fA-F]{2})*$")]
     after: String,
@@ -51,19 +55,19 @@ fn thousand() -> u32 {
 }
 
 impl Page {
-    fn read(&self) -> Result<v1::AccessPage, Problem> {
+    pub(super) fn read(&self) -> Result<v1::AccessPage, Problem> {
         let after =
             hex::decode(&self.after).map_err(|_| Problem::input("write `after` in hex, as in `next`"))?;
         Ok(v1::AccessPage { after, limit: self.limit, name: String::new() })
     }
 
-    fn freshness(&self) -> Freshness {
+    pub(super) fn freshness(&self) -> Freshness {
         Freshness(self.read, self.wait_ms)
     }
 
     /// Whether the state has moved between the list's first page and `found`, and the path of the
     /// next page.
-    fn after(&self, path: &str, found: &v1::Access) -> (bool, Option<String>) {
+    pub(super) fn after(&self, path: &str, found: &v1::Access) -> (bool, Option<String>) {
         let paging = self.freshness().page(self.first_height, found.height);
         let next = || paging.next(format!("{path}?limit={}&after={}", self.limit, hex::encode(&found.next)));
         (paging.has_moved, (!found.next.is_empty()).then(next))
@@ -168,14 +172,21 @@ pub(super) struct Rights {
 )]
 pub(super) async fn client(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(key): Path<String>,
     Query(asked): Query<Rights>,
 ) -> Result<Response, Problem> {
-    let key = hex::decode(&key).ok().and_then(|key| key.try_into().ok()).map(PublicKey);
-    let key = key.ok_or_else(|| Problem::input("a key has 64 hex digits: quorate -o json key show FILE"))?;
+    let key = public_key(&key)?;
     let keys = KeyRights::leaves_of(key).iter().map(StateKey::to_bytes).collect();
     let file = move |state, handovers| KeyProof { key, state, handovers }.to_json();
-    super::proofs::answer(&service, keys, asked.at_least, Freshness(asked.read, asked.wait_ms), file).await
+    super::proofs::answer(&service, &reader, keys, asked.at_least, Freshness(asked.read, asked.wait_ms), file)
+        .await
+}
+
+/// Decodes a public key in a path.
+pub(super) fn public_key(text: &str) -> Result<PublicKey, Problem> {
+    let key = hex::decode(text).ok().and_then(|key| key.try_into().ok()).map(PublicKey);
+    key.ok_or_else(|| Problem::input("a key has 64 hex digits: quorate -o json key show FILE"))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -189,8 +200,8 @@ pub(super) struct Operators {
     operators: Vec<Operator>,
     /// The path of the next page; null if there are no more operators.
     next: Option<String>,
-    /// The proposals that still need approvals. They change clients, operators or settings. Only
-    /// the first page lists proposals.
+    /// The proposals that still need approvals. They change clients, operators, settings,
+    /// applications or roles. Only the first page lists proposals.
     proposals: Vec<Proposal>,
 }
 
@@ -216,27 +227,55 @@ struct Proposal {
 }
 
 /// One proposed change. Fields that do not apply to its kind are null.
-#[derive(Serialize, ToSchema)]
+#[derive(Default, Serialize, ToSchema)]
 // A block's change of a key has the schema `Change`.
 #[schema(as = ProposedChange)]
 struct Change {
     /// One of: add-client, remove-client, freeze-client, unfreeze-client, add-operator,
-    /// remove-operator, approvals, registry, member-address, view-timeouts, end-lease.
+    /// remove-operator, approvals, registry, member-address, view-timeouts, end-lease,
+    /// add-application, add-grant, remove-grant, give-role, take-role, set-budget.
     kind: &'static str,
     key: Option<String>,
-    /// The name of whatever the change concerns: a new client, a new operator, a member or a lease.
+    /// The name of whatever the change concerns: a new client, a new operator, a member, a lease, an
+    /// application or a role.
     name: Option<Bytes>,
     /// The new value, if the change affects a setting or a member's addresses. If the change adds a
-    /// spare key for an operator, the field holds that operator's existing key.
+    /// spare key for an operator, the field holds that operator's existing key. A budget is a
+    /// number of bytes per day, or `unlimited`.
     value: Option<String>,
+    /// The grant that the change adds or removes. Other changes lack this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    grant: Option<Grant>,
+}
+
+impl From<LedgerChange> for Change {
+    fn from(change: LedgerChange) -> Self {
+        let named = |kind, name| Self { kind, name: Some(Bytes::Text(name)), ..Self::default() };
+        let granted = |kind, role, grant: Grant| Self { grant: Some(grant), ..named(kind, role) };
+        let held = |kind, role, key: PublicKey| Self { key: Some(hex::encode(key.0)), ..named(kind, role) };
+        match change {
+            LedgerChange::Access(change) => change.into(),
+            LedgerChange::AddApplication(name) => named("add-application", name),
+            LedgerChange::AddGrant { role, grant } => granted("add-grant", role, grant.into()),
+            LedgerChange::RemoveGrant { role, grant } => granted("remove-grant", role, grant.into()),
+            LedgerChange::GiveRole { role, client } => held("give-role", role, client),
+            LedgerChange::TakeRole { role, client } => held("take-role", role, client),
+            LedgerChange::SetBudget { role, budget } => {
+                let value = budget.limit().map_or_else(|| "unlimited".to_owned(), |bytes| bytes.to_string());
+                Self { value: Some(value), ..named("set-budget", role) }
+            }
+            _ => Self { kind: "unknown", ..Self::default() },
+        }
+    }
 }
 
 impl From<AccessChange> for Change {
     fn from(change: AccessChange) -> Self {
-        let of = |kind, key: PublicKey| Self { kind, key: Some(hex::encode(key.0)), name: None, value: None };
+        let of = |kind, key: PublicKey| Self { kind, key: Some(hex::encode(key.0)), ..Self::default() };
         let named =
             |kind, named: NamedKey| Self { name: Some(Bytes::Text(named.name)), ..of(kind, named.key) };
-        let set = |kind, value: String| Self { kind, key: None, name: None, value: Some(value) };
+        let set = |kind, value: String| Self { kind, value: Some(value), ..Self::default() };
         match change {
             AccessChange::AddClient(client) => named("add-client", client),
             AccessChange::RemoveClient(key) => of("remove-client", key),
@@ -257,7 +296,7 @@ impl From<AccessChange> for Change {
                 set("view-timeouts", format!("{first_ms}ms {longest_ms}ms"))
             }
             AccessChange::EndLease(name) => {
-                Self { kind: "end-lease", key: None, name: Some(name.into()), value: None }
+                Self { kind: "end-lease", name: Some(name.into()), ..Self::default() }
             }
         }
     }
@@ -270,7 +309,7 @@ pub(super) fn counted(state: &LedgerState, approvals: &[PublicKey]) -> usize {
 }
 
 fn proposal(service: &Service, wire: v1::Proposal) -> Option<Proposal> {
-    let pending = PendingAccess::from_bytes(&wire.pending).ok()?;
+    let pending = PendingChanges::from_bytes(&wire.pending).ok()?;
     Some(Proposal {
         id: hex::encode(wire.id),
         proposer: hex::encode(pending.proposer.0),
@@ -296,7 +335,7 @@ pub(super) async fn operators(
 }
 
 fn operator_page(service: &Service, page: &Page) -> Result<(u64, u64, Response), Problem> {
-    let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list), rules: 0 });
+    let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list), rules: rules::NEWEST });
     let found = ask(List::Operators(page.read()?))?;
     let (mut proposals, mut after, mut newest) =
         (Vec::new(), Vec::new(), (found.height, found.block_time_ms));

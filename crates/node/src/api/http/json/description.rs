@@ -1,7 +1,7 @@
 //! Completes the OpenAPI document with what the layers around the routes can answer.
 
 use super::problem;
-use crate::api::auth::is_public;
+use crate::api::auth::Demand;
 use crate::api::serving::PROBES;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder};
@@ -23,13 +23,17 @@ pub(super) fn add_refusals(description: &mut OpenApi) {
                 let why = "the node listens on a loopback address, and the request names another host";
                 responses.insert("403".to_owned(), refusal(why));
             }
-            if !is_public(path) {
-                let why = "the ledger is private, and the request has no valid access token";
-                responses.insert("401".to_owned(), refusal(why));
-                // The empty requirement makes the token optional.
-                let token = SecurityRequirement::new(TOKEN, Vec::<String>::new());
-                operation.security = Some(vec![SecurityRequirement::default(), token]);
-            }
+            let or = match Demand::of(path) {
+                Demand::Nothing => continue,
+                Demand::Registration => "",
+                Demand::WhatIsAsked => ", or the client's roles lack the right to read what it asks for",
+                Demand::Everything => ", or the client's roles lack the right to read all applications",
+            };
+            let why = format!("the ledger is private, and the request has no valid access token{or}");
+            responses.insert("401".to_owned(), refusal(&why));
+            // The empty requirement makes the token optional.
+            let token = SecurityRequirement::new(TOKEN, Vec::<String>::new());
+            operation.security = Some(vec![SecurityRequirement::default(), token]);
         }
     }
 }

@@ -7,10 +7,12 @@ use super::lists::{ListOf, page_after};
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Bytes;
 use crate::api::access_log;
+use crate::api::auth::{Need, Reader};
 use crate::api::lists::{self, LeasePage};
 use crate::api::reads::max_entries;
 use crate::api::service::Service;
 use crate::pipeline::shared::wall_millis;
+use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_ledger::Snapshot;
@@ -83,11 +85,13 @@ fn held(leaf: &[u8], now: LedgerTime) -> Option<Lease> {
 )]
 pub(super) async fn lease(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(name): Path<String>,
     Query(asked): Query<Written>,
 ) -> Result<Response, Problem> {
     let name = asked.encoding.read(name)?;
     access_log::reads(|| json!({ "lock": access_log::text(&name) }));
+    reader.needs([Need::key(StateKey::Lease(&name))])?;
     let read = Freshness(asked.read, asked.wait_ms).quickly(&service, |service, state| {
         let leaf = service.or_stop(state.get(&StateKey::Lease(&name)))?;
         let lease = leaf.and_then(|leaf| held(&leaf, now(state)));
@@ -105,10 +109,12 @@ pub(super) async fn lease(
 )]
 pub(super) async fn leases(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
     let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
     access_log::reads(|| json!({ "locks": access_log::text(&prefix) }));
+    reader.needs([Need::prefix(StateKey::Lease(&prefix))])?;
     let read = freshness.slowly(&service, move |service, state| {
         let page = lists::leases(state, &prefix, after.as_deref(), max_entries(asked.limit), now(state));
         let (LeasePage { held, next: last }, height) = (service.or_stop(page)?, state.height.get());

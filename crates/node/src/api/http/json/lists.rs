@@ -6,8 +6,10 @@ use super::input::{Encoding, Written, next_entries, next_page};
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::{ApplicationEntry, Entry, Listed, Topic, TopicEntries, Topics};
 use crate::api::access_log;
+use crate::api::auth::{Need, Reader};
 use crate::api::reads::{max_entries, topic_page};
 use crate::api::service::Service;
+use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1::read_local_request::TopicRead;
@@ -30,11 +32,13 @@ const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
 )]
 pub(super) async fn kv_get(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(key): Path<String>,
     Query(asked): Query<Written>,
 ) -> Result<Response, Problem> {
     let key = asked.encoding.read(key)?;
     access_log::reads(|| json!({ "key": access_log::text(&key) }));
+    reader.needs([Need::key(StateKey::Kv(&key))])?;
     let read = Freshness(asked.read, asked.wait_ms).quickly(&service, |service, state| {
         let stored = service.or_stop(state.kv_get(&key))?.ok_or(ErrorCode::NotFound)?;
         Ok(Json(Entry::from((key, stored))).into_response())
@@ -42,8 +46,7 @@ pub(super) async fn kv_get(
     read.await
 }
 
-/// The value of a key of the ledger's application, whichever that is. `quorate app get` reads the
-/// same.
+/// The value of a key of the application that the genesis names. `quorate app get` reads the same.
 #[utoipa::path(
     get,
     path = "/v1/app/{key}",
@@ -52,13 +55,15 @@ pub(super) async fn kv_get(
 )]
 pub(super) async fn app_get(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(key): Path<String>,
     Query(asked): Query<Written>,
 ) -> Result<Response, Problem> {
     let key = asked.encoding.read(key)?;
     access_log::reads(|| json!({ "key": access_log::text(&key) }));
+    let app = service.shared.trust.genesis().app.clone();
+    reader.needs([Need::key(key_of(&app, &key))])?;
     let read = Freshness(asked.read, asked.wait_ms).slowly(&service, |service, state| {
-        let app = service.shared.trust.genesis().app.clone();
         let value = if app == operation::APP {
             service.or_stop(state.kv_get(&key))?.map(|stored| stored.value)
         } else {
@@ -67,6 +72,11 @@ pub(super) async fn app_get(
         Ok(Json(ApplicationEntry { app, key: key.into(), value: value.map(Into::into) }).into_response())
     });
     read.await
+}
+
+/// Where the state has the key `key` of the application `app`.
+pub(super) fn key_of<'a>(app: &'a str, key: &'a [u8]) -> StateKey<'a> {
+    if app == operation::APP { StateKey::Kv(key) } else { StateKey::Of(app, key) }
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -141,10 +151,12 @@ fn hundred() -> u32 {
 )]
 pub(super) async fn kv_list(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
     let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
     access_log::reads(|| json!({ "keys": access_log::text(&prefix) }));
+    reader.needs([Need::prefix(StateKey::Kv(&prefix))])?;
     let read = freshness.slowly(&service, move |service, state| {
         let found =
             service.or_stop(entries_of_one_answer(state, &prefix, after, max_entries(asked.limit)))?;
@@ -188,10 +200,12 @@ fn entries_of_one_answer(
 )]
 pub(super) async fn topics(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
     let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
     access_log::reads(|| json!({ "topics": access_log::text(&prefix) }));
+    reader.needs([Need::prefix(StateKey::Topic(&prefix))])?;
     let read = freshness.slowly(&service, move |service, state| {
         let (topics, more) =
             service.or_stop(topic_page(state, &prefix, after.as_deref(), max_entries(asked.limit)))?;
@@ -253,6 +267,7 @@ pub(super) struct EntriesOf {
 )]
 pub(super) async fn topic(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(topic): Path<String>,
     Query(asked): Query<EntriesOf>,
 ) -> Result<Response, Problem> {
@@ -260,6 +275,7 @@ pub(super) async fn topic(
     let (freshness, read) =
         (Freshness(read, wait_ms), TopicRead { topic: encoding.read(topic)?, from, limit });
     access_log::reads(|| json!({ "topic": access_log::text(&read.topic) }));
+    reader.needs([Need::key(StateKey::Topic(&read.topic))])?;
     let answer = freshness.slowly(&service, move |service, state| {
         let length = service.or_stop(state.topic(&read.topic))?.ok_or(ErrorCode::NotFound)?.length;
         let entries = service.topic_entries(&read, max_entries(limit), (length, state.height));

@@ -2,8 +2,9 @@
 
 use super::leases::Lease;
 use super::shapes::Bytes;
+use quorate_types::roles::{OVER_BUDGET_OUTPUT, RoleRefusal};
 use quorate_types::{
-    ErrorCode, FailReason, OperationOutput, Refusal, TransactionResult, governance, operation,
+    ErrorCode, FailReason, OperationOutput, Operations, Refusal, TransactionResult, governance, operation,
 };
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -79,15 +80,21 @@ pub(super) struct Decoded {
 }
 
 impl Decoded {
-    /// Decodes the `result` of a transaction for the application `app`.
-    pub(super) fn of(app: &str, result: &TransactionResult) -> Self {
+    /// Decodes the `result` of a transaction that has sent `payload` to the application `app`.
+    pub(super) fn of(app: &str, payload: &[u8], result: &TransactionResult) -> Self {
         let (decoded, output) = match result {
             TransactionResult::Void { reason } => return Self::because("void", (*reason).into(), None),
             TransactionResult::Committed { output } => {
                 (Self { word: "committed", ..Self::default() }, output)
             }
             TransactionResult::Failed { reason, operation, output } => {
-                let told = (*reason == FailReason::Application).then(|| refusal(app, output)).flatten();
+                let told = match reason {
+                    FailReason::Application => {
+                        lacked_right(app, payload, *operation, output).or_else(|| refusal(app, output))
+                    }
+                    FailReason::LimitExceeded => exhausted_budget(app, *operation, output),
+                    _ => None,
+                };
                 let failed = Self::because("failed", (*reason).into(), told);
                 (Self { reason: Some(in_words(*reason)), operation: Some(*operation), ..failed }, output)
             }
@@ -110,8 +117,33 @@ impl Decoded {
 
 /// Why the application `app` has refused a transaction, if its `output` says so.
 fn refusal(app: &str, output: &[u8]) -> Option<String> {
-    let known = Refusal::from_code(*output.first()?).filter(|_| app == governance::APP);
-    Some(known.map_or_else(|| String::from_utf8_lossy(output).into_owned(), |known| known.to_string()))
+    let code = *output.first()?;
+    let known = Refusal::from_code(code).map(|known| known.to_string());
+    let known = known.or_else(|| Some(RoleRefusal::from_code(code)?.to_string()));
+    Some(
+        known
+            .filter(|_| app == governance::APP)
+            .unwrap_or_else(|| String::from_utf8_lossy(output).into_owned()),
+    )
+}
+
+/// A13: `kv` refuses an operation only for a missing right, and then returns the empty list.
+fn lacked_right(app: &str, payload: &[u8], index: u32, output: &[u8]) -> Option<String> {
+    if app != operation::APP || output != OperationOutput::list_to_bytes(&[]) {
+        return None;
+    }
+    let Operations(operations) = Operations::from_payload(payload).ok()?;
+    Some(format!("the sender's roles lack the right to {}", operations.get(index as usize)?.need()))
+}
+
+/// A15: in `kv`, an exhausted budget has the same result as a first operation that exceeds a limit.
+fn exhausted_budget(app: &str, index: u32, output: &[u8]) -> Option<String> {
+    let exhausted = String::from_utf8_lossy(OVER_BUDGET_OUTPUT);
+    if app == operation::APP {
+        (index == 0).then(|| format!("{}, or {exhausted}", ErrorCode::LimitExceeded.text().why))
+    } else {
+        (output == OVER_BUDGET_OUTPUT).then(|| exhausted.into_owned())
+    }
 }
 
 fn in_words(reason: FailReason) -> &'static str {
@@ -134,10 +166,10 @@ mod tests {
     fn another_application_returns_its_bytes() {
         let list = OperationOutput::list_to_bytes(&[OperationOutput::Appended { index: 255 }]);
         let result = TransactionResult::Committed { output: list.clone() };
-        let decoded = Decoded::of("tokens", &result);
+        let decoded = Decoded::of("tokens", &[], &result);
         assert!(decoded.outputs.is_empty());
         assert_eq!(decoded.output, Some(Bytes::Hex { hex: hex::encode(list) }));
-        let decoded = Decoded::of(operation::APP, &result);
+        let decoded = Decoded::of(operation::APP, &[], &result);
         assert_eq!((decoded.outputs.len(), decoded.output), (1, None));
     }
 
@@ -145,12 +177,28 @@ mod tests {
     fn a_refusal_is_explained_in_words() {
         let refused = |app, output: &[u8]| {
             let (reason, output) = (FailReason::Application, output.to_vec());
-            Decoded::of(app, &TransactionResult::Failed { reason, operation: 0, output })
+            Decoded::of(app, &[], &TransactionResult::Failed { reason, operation: 0, output })
         };
         let tokens = refused("tokens", b"too few tokens");
         assert!(tokens.why.unwrap().ends_with(": too few tokens"));
         assert_eq!(tokens.output, Some(Bytes::Text("too few tokens".to_owned())));
         let why = refused(governance::APP, &[Refusal::NotAnOperator.code()]).why.unwrap();
         assert!(why.ends_with(": the sender is not an operator"), "{why}");
+        let why = refused(governance::APP, &[RoleRefusal::RoleNotHeld.code()]).why.unwrap();
+        assert!(why.ends_with(": the client does not have this role"), "{why}");
+    }
+
+    #[test]
+    fn an_exhausted_budget_is_named_where_it_can_be_the_cause() {
+        let names_budget = |app, operation, output: &[u8]| {
+            let result = TransactionResult::Failed {
+                reason: FailReason::LimitExceeded,
+                operation,
+                output: output.to_vec(),
+            };
+            Decoded::of(app, &[], &result).why.unwrap().ends_with("exhausted its budget")
+        };
+        assert!(names_budget("tokens", 0, OVER_BUDGET_OUTPUT) && !names_budget("tokens", 0, &[]));
+        assert!(names_budget(operation::APP, 0, &[0; 4]) && !names_budget(operation::APP, 1, &[0; 4]));
     }
 }

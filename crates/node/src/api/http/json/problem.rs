@@ -7,6 +7,7 @@ use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use quorate_api::v1;
 use quorate_proof::AccessToken;
 use quorate_types::ErrorCode;
 use serde::Serialize;
@@ -29,6 +30,11 @@ pub(crate) struct Problem {
     fix: Option<&'static str>,
     /// When to try again, in milliseconds from now.
     retry_after_ms: Option<u32>,
+    /// True if the gateway is busy only because the sender has exhausted its budget. Other errors lack
+    /// this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    over_budget: Option<bool>,
     /// The answer that the request would have got without `expect`. Other errors lack this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -40,7 +46,17 @@ impl Problem {
         let title = status.canonical_reason().unwrap_or("error").to_owned();
         let (r#type, detail) = ("about:blank".to_owned(), detail.into());
         let status = status.as_u16();
-        Self { r#type, status, title, detail, code: None, fix: None, retry_after_ms: None, outcome: None }
+        Self {
+            r#type,
+            status,
+            title,
+            detail,
+            code: None,
+            fix: None,
+            retry_after_ms: None,
+            over_budget: None,
+            outcome: None,
+        }
     }
 
     pub(crate) fn input(detail: impl Into<String>) -> Self {
@@ -60,6 +76,13 @@ impl Problem {
     pub(crate) fn unauthenticated(why: impl Into<String>) -> Self {
         let problem = Self::from(ErrorCode::MayNotRead);
         Self { status: StatusCode::UNAUTHORIZED.as_u16(), detail: why.into(), ..problem }
+    }
+
+    /// The reader is registered, but its roles do not allow the request.
+    pub(crate) fn lacks_right(why: String) -> Self {
+        let fix =
+            Some("ask for less, or ask the operators for the right; /v1/rights/KEY shows a key's roles");
+        Self { fix, ..Self::unauthenticated(why) }
     }
 
     /// The error for a request that needs a block which this replica lacks. The replica has either
@@ -94,8 +117,21 @@ impl Problem {
     }
 
     /// The gateway refused a transaction.
-    pub(super) fn refused(code: ErrorCode, retry_after_ms: u32) -> Self {
-        Self { retry_after_ms: (retry_after_ms > 0).then_some(retry_after_ms), ..Self::from(code) }
+    pub(super) fn refused(v1::Refused { code, retry_after_ms, over_budget }: v1::Refused) -> Self {
+        let code = code.parse().unwrap_or(ErrorCode::Internal);
+        let problem =
+            Self { retry_after_ms: (retry_after_ms > 0).then_some(retry_after_ms), ..Self::from(code) };
+        if !over_budget {
+            return problem;
+        }
+        Self {
+            detail: "the sender has exhausted its budget".to_owned(),
+            fix: Some(
+                "send it again later, or ask the operators for a larger budget; /v1/rights/KEY shows the use",
+            ),
+            over_budget: Some(true),
+            ..problem
+        }
     }
 }
 
@@ -122,6 +158,7 @@ impl From<tonic::Status> for Problem {
     fn from(status: tonic::Status) -> Self {
         let code = match status.code() {
             tonic::Code::InvalidArgument => StatusCode::BAD_REQUEST,
+            tonic::Code::Unauthenticated => return Self::unauthenticated(status.message()),
             tonic::Code::NotFound => StatusCode::NOT_FOUND,
             tonic::Code::Unavailable
             | tonic::Code::DataLoss

@@ -2,8 +2,11 @@
 
 use super::freshness::{Freshness, Read};
 use super::input::{DEFAULT_WAIT_MS, Encoding};
+use super::lists::key_of;
 use super::problem::{self, Path, Problem, Query};
+use crate::api::auth::Reader;
 use crate::api::service::Service;
+use axum::Extension;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -17,10 +20,13 @@ use utoipa::{IntoParams, ToSchema};
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Proven {
-    /// What the key names: a key of the ledger's application (the default), a lease or a topic.
+    /// What the key names: a key of the application (the default), or a lease or topic of `kv`.
     #[serde(default)]
     #[param(inline)]
     of: Kind,
+    /// The application that has the key. The default is that of the genesis.
+    #[param(nullable = false)]
+    app: Option<String>,
     /// The answer must reflect at least this block height.
     #[serde(default)]
     at_least: u64,
@@ -59,32 +65,41 @@ enum Kind {
     responses(
         (status = 200, body = Object, content_type = "application/json"),
         (status = 400, body = Problem, content_type = problem::TYPE),
-        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has not reached `at_least` in time"),
+        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has not reached `at_least` in time, or knows no application `app`"),
         (status = 503, body = Problem, content_type = problem::TYPE)
     )
 )]
 pub(super) async fn proof(
     State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
     Path(key): Path<String>,
     Query(asked): Query<Proven>,
 ) -> Result<Response, Problem> {
-    let (name, app) = (asked.encoding.read(key)?, &service.shared.trust.genesis().app);
+    let name = asked.encoding.read(key)?;
+    if asked.app.as_ref().is_some_and(|app| !service.shared.state.read().applications().contains(app)) {
+        return Err(Problem::not_found(
+            "this replica knows no such application: /v1/applications lists them",
+        ));
+    }
     let key = match asked.of {
-        Kind::Key if app == operation::APP => StateKey::Kv(&name),
-        Kind::Key => StateKey::Of(app, &name),
+        Kind::Key => key_of(asked.app.as_ref().unwrap_or(&service.shared.trust.genesis().app), &name),
+        _ if asked.app.as_ref().is_some_and(|app| app != operation::APP) => {
+            return Err(Problem::input("only the application kv has leases and topics: leave out `app`"));
+        }
         Kind::Lease => StateKey::Lease(&name),
         Kind::Topic => StateKey::Topic(&name),
     };
     let (key, freshness) = (key.to_bytes(), Freshness(asked.read, asked.wait_ms));
     let keys = vec![key.clone()];
     let file = move |state, handovers| StateProof { key, state, handovers }.to_json();
-    answer(&service, keys, asked.at_least, freshness, file).await
+    answer(&service, &reader, keys, asked.at_least, freshness, file).await
 }
 
 /// Answers with the `file` that proves `keys`. It gets their state, and the handovers that a client
 /// needs to verify the state's certificate.
 pub(super) async fn answer(
     service: &Service,
+    reader: &Reader,
     keys: Vec<Vec<u8>>,
     at_least: u64,
     freshness: Freshness,
@@ -94,7 +109,7 @@ pub(super) async fn answer(
     freshness.catch_up(service).await?;
     let wait_ms = freshness.1.unwrap_or(DEFAULT_WAIT_MS);
     let request = v1::ProveStateRequest { keys, at_least, wait_ms, ..v1::ProveStateRequest::default() };
-    let state = service.prove_state(request).await.map_err(|status| match status.code() {
+    let state = service.prove_state(reader, request).await.map_err(|status| match status.code() {
         tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
         _ => Problem::from(status),
     })?;

@@ -47,7 +47,7 @@ impl From<(Vec<u8>, StoredValue)> for Entry {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct ApplicationEntry {
-    /// The ledger's application.
+    /// The application of the genesis.
     pub(super) app: String,
     pub(super) key: Bytes,
     /// Null if the key is not set.
@@ -303,7 +303,7 @@ impl Included {
         let transaction = included.tx?;
         let (changes, appended) = changes(committed(&transaction, &result), time);
         let Decoded { word, code, why, outputs, output, reason, operation } =
-            Decoded::of(&transaction.app, &result);
+            Decoded::of(&transaction.app, &transaction.payload, &result);
         Some(Self {
             txid: id.to_string(),
             sender: hex::encode(transaction.sender),
@@ -390,10 +390,7 @@ impl Outcome {
         let (receipt, is_superseded) = match answer.result {
             Some(WireResult::Receipt(receipt)) => (receipt, false),
             Some(WireResult::Superseded(receipt)) => (receipt, true),
-            Some(WireResult::Refused(refused)) => {
-                let code = refused.code.parse().unwrap_or(ErrorCode::Internal);
-                return Err(Problem::refused(code, refused.retry_after_ms));
-            }
+            Some(WireResult::Refused(refused)) => return Err(Problem::refused(refused)),
             Some(WireResult::Unknown(unknown)) => {
                 let (code, why) = (Some(ErrorCode::Unknown), Some(unknown.why));
                 return Ok(Self::without_block(
@@ -409,7 +406,7 @@ impl Outcome {
         let decoded = if is_superseded {
             Decoded::because("superseded", ErrorCode::Superseded, None)
         } else {
-            Decoded::of(&transaction.app, &receipt.result)
+            Decoded::of(&transaction.app, &transaction.payload, &receipt.result)
         };
         Ok(Self {
             height: Some(receipt.header.height.get()),

@@ -1,0 +1,134 @@
+//! The rights that a read needs on a private ledger, and whether a client's roles have them (A14).
+
+use quorate_api::v1;
+use quorate_api::v1::read_list_request::List;
+use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicList, TopicPage, TopicRead};
+use quorate_ledger::State;
+use quorate_types::roles::{KeyRange, Rights};
+use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC};
+use quorate_types::{PublicKey, StateKey, governance, operation};
+
+/// A refusal quotes this many bytes of a name at most, because gRPC sends it in a header.
+const QUOTED_BYTES: usize = 128;
+
+/// One right that a request needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// To read this key of the state tree.
+    Key(Vec<u8>),
+    /// To read all keys of the state tree that begin with these bytes. A list that left out the
+    /// others would look complete.
+    Prefix(Vec<u8>),
+    /// To read a transaction that this key has signed.
+    SentBy(PublicKey),
+    /// To read all applications.
+    Everything,
+}
+
+impl Need {
+    pub(crate) fn key(key: StateKey<'_>) -> Self {
+        Self::Key(key.to_bytes())
+    }
+
+    pub(crate) fn prefix(prefix: StateKey<'_>) -> Self {
+        Self::Prefix(prefix.to_bytes())
+    }
+
+    pub(crate) fn of_query(query: &Query) -> Option<Self> {
+        Some(match query {
+            Query::KvGet(key) => Self::key(StateKey::Kv(key)),
+            Query::KvList(KvList { prefix, .. })
+            | Query::KvKeys(KvKeys { prefix, .. })
+            | Query::KvScan(KvScan { prefix, .. }) => Self::prefix(StateKey::Kv(prefix)),
+            Query::Topic(topic) | Query::TopicRead(TopicRead { topic, .. }) => {
+                Self::key(StateKey::Topic(topic))
+            }
+            Query::TopicList(TopicList { prefix, .. }) | Query::TopicPage(TopicPage { prefix, .. }) => {
+                Self::prefix(StateKey::Topic(prefix))
+            }
+            // The cursor of this list names keys outside the prefix.
+            Query::KvExpiring(_) => Self::Everything,
+            Query::Session(_) => return None,
+        })
+    }
+
+    pub(crate) fn of_list(list: &List) -> Self {
+        match list {
+            List::Keys(scan) => Self::prefix(StateKey::Kv(&scan.prefix)),
+            List::Topics(page) => Self::prefix(StateKey::Topic(&page.prefix)),
+            List::Leases(scan) => Self::prefix(StateKey::Lease(&scan.prefix)),
+            List::Expiring(_) => Self::Everything,
+        }
+    }
+
+    /// Only a receipt has content. Transactions for `members` change the ledger's own records, which
+    /// every registered key may read.
+    pub(crate) fn of_outcome(outcome: &v1::Outcome) -> Option<Self> {
+        use v1::outcome::Result::{Receipt, Refused, Superseded, Unknown};
+        let transaction = match outcome.result.as_ref()? {
+            Receipt(receipt) | Superseded(receipt) => receipt.tx.as_ref(),
+            Refused(_) | Unknown(_) => return None,
+        };
+        if transaction.is_some_and(|transaction| transaction.app == governance::APP) {
+            return None;
+        }
+        let sender = transaction.and_then(|transaction| transaction.sender[..].try_into().ok());
+        Some(sender.map(PublicKey).map_or(Self::Everything, Self::SentBy))
+    }
+
+    /// Whether the client that has the registered key `reader` has this right.
+    pub(super) fn is_met(&self, state: &State, reader: &PublicKey) -> bool {
+        let within = |key, may: &dyn Fn(&str, &[u8]) -> bool| {
+            StateKey::is_own(key) || split(key).is_some_and(|(app, rest)| may(app, rest))
+        };
+        state.reads_everything(reader)
+            || match self {
+                Self::Key(key) => {
+                    within(key, &|app, key| state.rights(reader, app).may_key(Rights::Read, key))
+                }
+                Self::Prefix(prefix) => within(prefix, &|app, prefix| {
+                    state.rights(reader, app).may(Rights::Read, &KeyRange::prefix(prefix))
+                }),
+                Self::SentBy(sender) => state.client(sender) == state.client(reader),
+                Self::Everything => false,
+            }
+    }
+
+    /// Says that a client lacks this right. Repeats only what the client has asked for. The SDKs
+    /// recognise the words "roles lack the right to".
+    pub(super) fn refusal(&self) -> String {
+        let what = match self {
+            Self::Key(key) => describe(key, false),
+            Self::Prefix(prefix) => describe(prefix, true),
+            Self::SentBy(_) => Some("all applications, and another client sent this transaction".to_owned()),
+            Self::Everything => None,
+        };
+        let what = what.as_deref().unwrap_or("all applications, which this request needs");
+        format!("the client's roles lack the right to read {what}")
+    }
+}
+
+/// The application of a state key, and the key within that application.
+fn split(key: &[u8]) -> Option<(&str, &[u8])> {
+    let (length, rest) = key.split_first()?;
+    let (app, rest) = rest.split_at_checked(usize::from(*length))?;
+    Some((str::from_utf8(app).ok()?, rest))
+}
+
+/// Names a state key, or all that begin with it, in the notation of `quorate role allow`.
+fn describe(key: &[u8], is_prefix: bool) -> Option<String> {
+    let (app, key) = split(key)?;
+    let (kind, name, place) = match (app, key) {
+        (operation::APP, [KV_ENTRY, name @ ..]) => ("key", name, String::new()),
+        (operation::APP, [KV_TOPIC, name @ ..]) => ("topic", name, String::new()),
+        (operation::APP, [KV_LEASE, name @ ..]) => ("lease", name, String::new()),
+        _ => ("key", key, format!(" of the application \"{}\"", app.as_bytes().escape_ascii())),
+    };
+    let quoted = KeyRange::prefix(&name[..name.len().min(QUOTED_BYTES)]).to_string();
+    let (quoted, cut) = (quoted.trim_end_matches('*'), if name.len() > QUOTED_BYTES { "..." } else { "" });
+    let (plural, star) = if is_prefix { ("s", "*") } else { ("", "") };
+    Some(format!("the {kind}{plural} \"{quoted}{cut}{star}\"{place}"))
+}
+
+#[cfg(test)]
+mod tests;
