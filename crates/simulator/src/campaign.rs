@@ -3,7 +3,7 @@
 
 mod distinct;
 mod pairs;
-mod reopening;
+mod reached;
 
 use crate::seed::Report;
 use distinct::Distinct;

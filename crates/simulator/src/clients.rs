@@ -7,7 +7,9 @@ use crate::imitations::imitation;
 use crate::random::Random;
 use quorate_engine::Answer;
 use quorate_ledger::State;
-use quorate_types::{ErrorCode, Governance, Operation, Operations, ReplicaId, SessionId, SignedTransaction};
+use quorate_types::{
+    ErrorCode, Governance, Operation, Operations, PublicKey, ReplicaId, SessionId, SignedTransaction,
+};
 use std::collections::BTreeMap;
 
 /// The load that clients create. Rates are in permille.
@@ -45,7 +47,18 @@ struct Waiting {
     transaction: SignedTransaction,
     /// The virtual time of the next attempt, in microseconds.
     again: u64,
+    /// The last gateway that refused the transaction for its sender's budget.
+    over_budget_at: Option<ReplicaId>,
 }
+
+impl Waiting {
+    fn new(transaction: SignedTransaction, cluster: &Cluster) -> Self {
+        Self { transaction, again: cluster.now(), over_budget_at: None }
+    }
+}
+
+/// Draws the operations of a transaction, as [`operations`] does.
+type DrawOperations = fn(&mut Random, &Workload, (usize, u64, u8)) -> Operations;
 
 /// All senders of transactions in a run: the clients, the operator, and the
 /// [people](crate::council) who change access rights.
@@ -55,6 +68,11 @@ pub(crate) struct Clients {
     next: Vec<u64>,
     waiting: BTreeMap<(usize, u64, u8), Waiting>,
     tokens: BTreeMap<u64, (ReplicaId, (usize, u64, u8))>,
+    /// The bytes that each key has sent to each gateway, unless refused for its budget.
+    offered: BTreeMap<(ReplicaId, PublicKey), u64>,
+    pub(crate) draw_operations: DrawOperations,
+    /// Whether a gateway has ever refused a transaction for its sender's budget.
+    pub(crate) refused_for_budget: bool,
     pub(crate) answered: u64,
     pub(crate) stopped: bool,
 }
@@ -68,6 +86,9 @@ impl Clients {
             workload,
             waiting: BTreeMap::new(),
             tokens: BTreeMap::new(),
+            offered: BTreeMap::new(),
+            draw_operations: operations,
+            refused_for_budget: false,
             answered: 0,
             stopped: false,
         }
@@ -107,7 +128,7 @@ impl Clients {
     pub(crate) fn ask(&mut self, cluster: &Cluster, place: usize, transaction: SignedTransaction) {
         let number = self.next[place];
         self.next[place] += 1;
-        self.waiting.insert((place, number, 0), Waiting { transaction, again: cluster.now() });
+        self.waiting.insert((place, number, 0), Waiting::new(transaction, cluster));
     }
 
     /// Removes and returns all transactions that have no outcome yet.
@@ -122,10 +143,26 @@ impl Clients {
     }
 
     /// The transactions that the cluster has yet to answer. Leaves out transactions from
-    /// unauthorized senders, such as removed clients, because the cluster owes them no answer.
+    /// unauthorized senders, such as removed clients, and from senders without budget, because the
+    /// cluster owes them no answer.
     fn entitled(&self, cluster: &Cluster) -> impl Iterator<Item = &(usize, u64, u8)> {
         let may_send = |waiting: &Waiting| cluster.may_send(&waiting.transaction.transaction.sender);
-        self.waiting.iter().filter(move |(_, waiting)| may_send(waiting)).map(|(key, _)| key)
+        // A refused transaction also holds up those behind it in the session's window.
+        let refused = self.waiting.iter().filter(|(_, waiting)| self.lacks_budget(cluster, waiting));
+        let excused: Vec<usize> = refused.map(|((place, ..), _)| *place).collect();
+        let is_entitled = move |(key, waiting): &(&(usize, u64, u8), &Waiting)| {
+            may_send(waiting) && !excused.contains(&key.0)
+        };
+        self.waiting.iter().filter(is_entitled).map(|(key, _)| key)
+    }
+
+    /// A16: whether a gateway has refused `waiting` for its sender's budget, and still has reason to.
+    fn lacks_budget(&self, cluster: &Cluster, waiting: &Waiting) -> bool {
+        waiting.over_budget_at.is_some_and(|gateway| {
+            let offered = self.offered.iter().filter(|((to, _), _)| *to == gateway);
+            let offered = offered.map(|((_, key), bytes)| (*key, *bytes));
+            cluster.checkers.may_be_refused(waiting.transaction.transaction.sender, offered)
+        })
     }
 
     /// Counts the transactions that still need an outcome, but only those that had already begun
@@ -181,7 +218,8 @@ impl Clients {
         self.next[client] += 1;
         let rivals = if cluster.random.permille(self.workload.rivals) { 2 } else { 1 };
         for rival in 0..rivals {
-            let mut operations = operations(&mut cluster.random, &self.workload, (client, number, rival));
+            let mut operations =
+                (self.draw_operations)(&mut cluster.random, &self.workload, (client, number, rival));
             if let [Operation::Put { value, .. } | Operation::Append { entry: value, .. }] =
                 &mut operations.0[..]
                 && self.workload.imitations > 0
@@ -190,8 +228,7 @@ impl Clients {
                 value.extend(imitation(cluster));
             }
             let transaction = cluster.transaction(client, (1, number), 1_800_000, &operations);
-            let again = cluster.now();
-            self.waiting.insert((client, number, rival), Waiting { transaction, again });
+            self.waiting.insert((client, number, rival), Waiting::new(transaction, cluster));
         }
     }
 
@@ -220,6 +257,8 @@ impl Clients {
             if cluster.is_up(gateway) {
                 let token = cluster.submit(gateway, waiting.transaction.clone());
                 self.tokens.insert(token, (gateway, key));
+                let sender = waiting.transaction.transaction.sender;
+                *self.offered.entry((gateway, sender)).or_default() += waiting.transaction.size() as u64;
             }
         }
     }
@@ -252,6 +291,11 @@ impl Clients {
                 }
             }
             Answer::Refused(refusal) => {
+                if refusal.over_budget {
+                    (waiting.over_budget_at, self.refused_for_budget) = (Some(gateway), true);
+                    let sender = waiting.transaction.transaction.sender;
+                    *self.offered.entry((gateway, sender)).or_default() -= waiting.transaction.size() as u64;
+                }
                 let pause_ms = if refusal.code == ErrorCode::Unregistered { 1_000 } else { 100 };
                 waiting.again = cluster.now() + u64::from(refusal.retry_after_ms.max(pause_ms)) * 1_000;
             }

@@ -2,17 +2,22 @@
 //! docs/internals/protocol.md). Operators add, freeze and remove clients and other operators. Thieves steal a
 //! client's key and replace it with a new key. Holders of removed keys keep sending transactions.
 
-use crate::clients::{Clients, operations};
+mod roles;
+
+use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::random::Random;
 use quorate_crypto::Signer;
 use quorate_test_signer::TestSigner;
+use quorate_types::roles::LedgerChange;
 use quorate_types::{
     AccessChange, AccessRequest, Governance, NamedKey, PublicKey, RegistryMode, governance, operation,
 };
 
 /// The first rules version in which clients and operators can be changed.
 const RULES: u32 = 3;
+/// The first rules version with roles and budgets.
+pub(crate) const ROLES_RULES: u32 = 4;
 /// The session in which every `Person` sends transactions. Other parts of the simulator sign with
 /// the same keys, but in other sessions, so the transaction numbers do not collide.
 const SESSION: u64 = 1 << 40;
@@ -22,6 +27,8 @@ const SESSION: u64 = 1 << 40;
 #[derive(Clone, Debug)]
 struct Person {
     key: TestSigner,
+    /// The first key of the client whose key this is, or is meant to become.
+    first: PublicKey,
     /// The index of this person among the [`Clients`].
     place: usize,
     /// Whether the person sends operator requests. The person sends them even if the ledger does
@@ -35,6 +42,8 @@ struct Person {
 pub(crate) struct Council {
     /// The probability, in permille, that someone acts in a given step.
     rate: u64,
+    /// The version to which the operator raises the rules.
+    rules: u32,
     people: Vec<Person>,
     longest_timeout_ms: u64,
 }
@@ -43,7 +52,7 @@ impl Council {
     /// Creates one `Person` for each client in the genesis, and one for the operator. A `rate` of
     /// zero turns these simulated users off.
     pub(crate) fn new(cluster: &Cluster, clients: &mut Clients, rate: u64, longest_timeout_ms: u64) -> Self {
-        let mut council = Self { rate, people: Vec::new(), longest_timeout_ms };
+        let mut council = Self { rate, rules: RULES, people: Vec::new(), longest_timeout_ms };
         if rate > 0 {
             council.join(clients, cluster.operator_key(), true);
             cluster.client_keys().into_iter().for_each(|key| council.join(clients, key, false));
@@ -51,18 +60,23 @@ impl Council {
         council
     }
 
+    /// Makes operators change roles and budgets too, and makes clients work on the keys of the grants.
+    pub(crate) fn change_roles(&mut self, clients: &mut Clients) {
+        (self.rules, clients.draw_operations) = (ROLES_RULES, roles::operations);
+    }
+
     fn join(&mut self, clients: &mut Clients, key: TestSigner, operates: bool) {
-        self.people.push(Person { key, place: clients.join(), operates });
+        self.people.push(Person { first: key.public_key(), key, place: clients.join(), operates });
     }
 
     /// Picks a random simulated client or operator, who may then send a request unless an earlier
-    /// one is still unanswered. While the ledger's rules version is below `RULES`, the only request
+    /// one is still unanswered. While the ledger's rules version is too low, the only request
     /// sent is the first operator's request to upgrade the rules.
     pub(crate) fn act(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
         if self.rate == 0 {
             return;
         }
-        if cluster.rules_version() < RULES {
+        if cluster.rules_version() < self.rules {
             let operator = self.people[0].clone();
             let raise = cluster.raise().filter(|_| !clients.is_busy(operator.place));
             if let Some(raise) = raise {
@@ -70,7 +84,15 @@ impl Council {
             }
             return;
         }
+        if self.rules == ROLES_RULES {
+            // These runs are short, so the first operator gets a turn in every step.
+            self.act_as(self.people[0].clone(), cluster, clients);
+        }
         let person = self.people[cluster.random.index(self.people.len())].clone();
+        self.act_as(person, cluster, clients);
+    }
+
+    fn act_as(&mut self, person: Person, cluster: &mut Cluster, clients: &mut Clients) {
         if !cluster.random.permille(self.rate) || clients.is_busy(person.place) {
             return;
         }
@@ -78,9 +100,15 @@ impl Council {
             (governance::APP, self.request(cluster, clients))
         } else if cluster.random.permille(150) {
             (governance::APP, self.replace_key(cluster, clients, &person))
+        } else if self.rules == ROLES_RULES && cluster.random.permille(80) {
+            // Junk fails, and is charged like anything else.
+            (cluster.random.pick(&[governance::APP, operation::APP, "tokens"]), vec![0xFF; 40])
         } else {
             let place = (person.place, clients.next_number(person.place), 0);
-            (operation::APP, operations(&mut cluster.random, clients.workload(), place).to_payload())
+            (
+                operation::APP,
+                (clients.draw_operations)(&mut cluster.random, clients.workload(), place).to_payload(),
+            )
         };
         self.send(cluster, clients, &person, payload);
     }
@@ -97,7 +125,7 @@ impl Council {
         let new = self.new_key();
         let at_once = self.people.len().is_multiple_of(2);
         let asked = cluster.rotation(&person.key, &new, at_once);
-        self.join(clients, new, false);
+        self.people.push(Person { key: new, first: person.first, place: clients.join(), operates: false });
         asked.to_payload()
     }
 
@@ -116,6 +144,9 @@ impl Council {
                 Governance::Withdraw { proposal }
             };
             return asked.to_payload();
+        }
+        if self.rules == ROLES_RULES {
+            return LedgerChange::to_payload(&self.role_changes(cluster, clients));
         }
         let count = cluster.random.between(1, 2);
         let changes = (0..count).map(|_| self.change(&mut cluster.random, clients)).collect();

@@ -7,6 +7,7 @@
 //!   configuration, first with faults and then without, and checks safety and liveness.
 //! - [`seed::pairs`] does the same for pairs and for clusters of one to three members.
 //! - [`seed::reopening`] cuts all power, and opens a new ledger from the disks that survive.
+//! - [`seed::roles`] changes roles and budgets under faults.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
@@ -47,6 +48,7 @@ pub use quorate_engine::Answer;
 pub use random::Random;
 pub use seed::pairs::run_pair_seed;
 pub use seed::reopening::run_reopening_seed;
+pub use seed::roles::run_roles_seed;
 pub use seed::{Failure, Report, run_draw, run_seed};
 pub use shrink::shrink;
-pub use story::{pair_story, story};
+pub use story::{pair_story, roles_story, story};

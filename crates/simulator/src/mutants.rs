@@ -2,7 +2,7 @@
 //! it takes to detect each.
 
 use crate::seed::{Failure, Report};
-use crate::{run_pair_seed, run_reopening_seed, run_seed};
+use crate::{run_pair_seed, run_reopening_seed, run_roles_seed, run_seed};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +48,16 @@ pub const OF_REOPENING: [Mutant; 9] = [
     Mutant::OpenWithoutGap,
 ];
 
+/// The mutants that change only roles and budgets.
+pub const OF_ROLES: [Mutant; 6] = [
+    Mutant::RolesOfLatestKey,
+    Mutant::RangeIncludesEnd,
+    Mutant::CheckFirstOperation,
+    Mutant::FreeFailures,
+    Mutant::EmptyDefaultAllowsAll,
+    Mutant::ChargeVoid,
+];
+
 /// Runs `seed` as the kind of run that can detect `mutant`.
 ///
 /// # Errors
@@ -57,6 +67,8 @@ pub fn run_against(mutant: Mutant, seed: u64) -> Result<Report, Box<Failure>> {
         run_pair_seed(seed)
     } else if OF_REOPENING.contains(&mutant) {
         run_reopening_seed(seed)
+    } else if OF_ROLES.contains(&mutant) {
+        run_roles_seed(seed)
     } else {
         run_seed(seed)
     }

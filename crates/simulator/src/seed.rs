@@ -3,6 +3,7 @@
 
 pub mod pairs;
 pub mod reopening;
+pub mod roles;
 
 use crate::checkers::{Violation, progress};
 use crate::clients::Clients;

@@ -4,6 +4,7 @@
 use crate::cluster::{Cluster, StoryEvent};
 use crate::draw::Draw;
 use crate::seed::pairs::{PairDraw, PairRun};
+use crate::seed::roles::roles_draw;
 use crate::seed::{Failure, Report, Run};
 use quorate_types::{Message, Notice};
 
@@ -25,6 +26,16 @@ pub fn pair_story(seed: u64, print: &mut dyn FnMut(&str)) {
     pair.run.cluster.story = Some(Vec::new());
     let result = pair.all(&mut |cluster| print_new_events(cluster, print));
     print_end(&pair.run.cluster, result, print);
+}
+
+/// Like [`story`], for a seed of `--roles`.
+pub fn roles_story(seed: u64, print: &mut dyn FnMut(&str)) {
+    let draw = roles_draw(seed);
+    print(&format!("seed {seed}: {draw:#?}"));
+    let mut run = Run::new(seed, &draw);
+    run.cluster.story = Some(Vec::new());
+    let result = run.all_with_roles(&mut |cluster| print_new_events(cluster, print));
+    print_end(&run.cluster, result, print);
 }
 
 fn print_end(cluster: &Cluster, result: Result<Report, Box<Failure>>, print: &mut dyn FnMut(&str)) {

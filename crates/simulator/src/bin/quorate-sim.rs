@@ -10,8 +10,11 @@ mod mutants;
 use quorate_simulator::campaign::{Campaign, Total, publish};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
+use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
+use quorate_simulator::seed::{reopening, roles};
 use quorate_simulator::{
-    Failure, Report, pair_story, run_draw, run_pair_seed, run_reopening_seed, run_seed, shrink, story,
+    Failure, Report, pair_story, roles_story, run_draw, run_pair_seed, run_reopening_seed, run_roles_seed,
+    run_seed, shrink, story,
 };
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +41,9 @@ but --campaign and those of Twins. The markers for --into then say `pairs`.
 
 With --reopen, each seed cuts all power, and opens a new ledger from the disks that survive. It goes
 with --count, --seed and --mutants. The markers for --into then say `reopen`.
+
+With --roles, operators change roles and budgets while the faults last. It goes with the same
+options as --pairs. The markers for --into then say `roles`.
 
 With --count:
   --traces FILE    write each seed's trace (a hash of its messages) to FILE. A refactoring must
@@ -66,6 +72,19 @@ enum Task {
     Mutants,
 }
 
+/// What the seeds draw.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Ordinary,
+    Pairs,
+    Reopen,
+    Roles,
+}
+
+/// The options that choose a kind of seed. They take no value.
+const KINDS: [(&str, Kind); 3] =
+    [("--pairs", Kind::Pairs), ("--reopen", Kind::Reopen), ("--roles", Kind::Roles)];
+
 struct Options {
     from: u64,
     count: u64,
@@ -76,8 +95,7 @@ struct Options {
     campaign: Option<PathBuf>,
     traces: Option<PathBuf>,
     task: Task,
-    pairs: bool,
-    reopen: bool,
+    kind: Kind,
 }
 
 impl Options {
@@ -93,8 +111,7 @@ impl Options {
             campaign: None,
             traces: None,
             task: Task::Run,
-            pairs: false,
-            reopen: false,
+            kind: Kind::Ordinary,
         }
     }
 
@@ -106,7 +123,7 @@ impl Options {
 
 fn options() -> Result<Options, String> {
     let mut options = Options::new();
-    let mut arguments = std::env::args().skip(1).filter(|name| name != "--pairs" && name != "--reopen");
+    let mut arguments = std::env::args().skip(1).filter(|name| KINDS.iter().all(|(flag, _)| name != flag));
     while let Some(name) = arguments.next() {
         if name == "--help" {
             println!("{USAGE}");
@@ -149,15 +166,17 @@ fn options() -> Result<Options, String> {
             _ => return Err(format!("unknown option {name}\n{USAGE}")),
         }
     }
-    options.pairs = std::env::args().any(|name| name == "--pairs");
-    if options.pairs && (options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace))
-    {
-        return Err("--pairs goes with neither --campaign nor Twins".to_owned());
+    for (flag, kind) in KINDS.into_iter().filter(|(flag, _)| std::env::args().any(|name| name == *flag)) {
+        if options.kind != Kind::Ordinary {
+            return Err("choose only one of --pairs, --reopen and --roles".to_owned());
+        }
+        if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace) {
+            return Err(format!("{flag} goes with neither --campaign nor Twins"));
+        }
+        options.kind = kind;
     }
-    options.reopen = std::env::args().any(|name| name == "--reopen");
-    let is_plain = matches!(options.task, Task::Run | Task::Mutants) && options.campaign.is_none();
-    if options.reopen && (options.pairs || !is_plain) {
-        return Err("--reopen goes only with --count, --seed and --mutants; it draws pairs itself".to_owned());
+    if options.kind == Kind::Reopen && !matches!(options.task, Task::Run | Task::Mutants) {
+        return Err("--reopen goes only with --count, --seed and --mutants".to_owned());
     }
     if options.jobs == 0 {
         options.jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -178,12 +197,11 @@ enum Ended {
 }
 
 fn run(seed: u64, options: &Options) -> Ended {
-    let run = if options.pairs {
-        run_pair_seed
-    } else if options.reopen {
-        run_reopening_seed
-    } else {
-        run_seed
+    let run = match options.kind {
+        Kind::Ordinary => run_seed,
+        Kind::Pairs => run_pair_seed,
+        Kind::Reopen => run_reopening_seed,
+        Kind::Roles => run_roles_seed,
     };
     match catch_unwind(|| run(seed)) {
         Ok(Ok(report)) => Ended::Passed(Box::new(report)),
@@ -230,10 +248,11 @@ fn run_seeds(
                         Ended::Panicked => "a panic (see above)".to_owned(),
                     };
                     failed.store(true, Ordering::Relaxed);
-                    if options.reopen {
+                    if options.kind == Kind::Reopen {
                         return eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim --reopen --seed {seed}");
                     }
-                    let kind = if options.pairs { " --pairs" } else { "" };
+                    let flag = KINDS.iter().find(|(_, kind)| *kind == options.kind);
+                    let kind = flag.map(|(flag, _)| format!(" {flag}")).unwrap_or_default();
                     eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim{kind} --seed {seed}; see --trace and --shrink");
                 }
             });
@@ -255,13 +274,13 @@ fn run_all(options: &Options) -> ExitCode {
         eprintln!("error: {}: {why}", path.display());
         return ExitCode::FAILURE;
     }
-    if options.pairs {
-        return finish(options, &total, &total.text_of_pairs(), &total.table_of_pairs());
-    }
-    if options.reopen {
-        return finish(options, &total, &total.text_of_reopenings(), &total.table_of_reopenings());
-    }
-    finish(options, &total, &total.text(), &total.table())
+    let (text, table) = match options.kind {
+        Kind::Ordinary => (total.text(), total.table()),
+        Kind::Pairs => (total.text_of_pairs(), total.table_of_pairs()),
+        Kind::Reopen => (total.text_of(&reopening::REACHED), total.table_of(&reopening::REACHED)),
+        Kind::Roles => (total.text_of(&roles::REACHED), total.table_of(&roles::REACHED)),
+    };
+    finish(options, &total, &text, &table)
 }
 
 /// Runs a campaign (a long run over many seeds) in parts of `PART` seeds. Saves the progress to
@@ -284,10 +303,11 @@ fn run_campaign(options: &Options, path: &Path) -> io::Result<ExitCode> {
 /// together tested too little, for example because they injected too few faults.
 fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode {
     print_text(text);
-    let (missing, section) = match (options.pairs, options.reopen) {
-        (true, _) => (total.shortfalls_of_pairs(), "pairs"),
-        (_, true) => (total.shortfalls_of_reopenings(), "reopen"),
-        _ => (total.shortfalls(), "campaign"),
+    let (missing, section) = match options.kind {
+        Kind::Ordinary => (total.shortfalls(), "campaign"),
+        Kind::Pairs => (total.shortfalls_of_pairs(), "pairs"),
+        Kind::Reopen => (total.shortfalls_of(&reopening::REACHED), "reopen"),
+        Kind::Roles => (total.shortfalls_of(&roles::REACHED), "roles"),
     };
     for what in &missing {
         eprintln!("{what}");
@@ -320,13 +340,14 @@ fn publish_result(options: &Options, section: &str, text: &str) -> ExitCode {
 /// A panic counts as a violation.
 fn failing(options: &Options, draw: &Draw) -> Option<String> {
     let seed = options.from;
-    let run = || {
-        if !options.pairs {
-            return run_draw(seed, draw);
+    let run = || match options.kind {
+        Kind::Pairs => {
+            let mut drawn = PairDraw::of(seed);
+            drawn.draw = draw.clone();
+            run_pair_draw(seed, &drawn)
         }
-        let mut drawn = PairDraw::of(seed);
-        drawn.draw = draw.clone();
-        run_pair_draw(seed, &drawn)
+        Kind::Roles => run_roles_draw(seed, draw),
+        Kind::Ordinary | Kind::Reopen => run_draw(seed, draw),
     };
     match catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(_)) => None,
@@ -353,7 +374,11 @@ fn main() -> ExitCode {
         },
         Task::Trace => {
             activate(options.mutant);
-            let story = if options.pairs { pair_story } else { story };
+            let story = match options.kind {
+                Kind::Pairs => pair_story,
+                Kind::Roles => roles_story,
+                Kind::Ordinary | Kind::Reopen => story,
+            };
             story(options.from, &mut |line| print_text(&format!("{line}\n")));
             ExitCode::SUCCESS
         }
@@ -371,7 +396,11 @@ fn main() -> ExitCode {
         Task::Mutants => ExitCode::from(2),
         Task::Shrink => {
             activate(options.mutant);
-            let draw = if options.pairs { PairDraw::of(options.from).draw } else { Draw::of(options.from) };
+            let draw = match options.kind {
+                Kind::Pairs => PairDraw::of(options.from).draw,
+                Kind::Roles => roles_draw(options.from),
+                Kind::Ordinary | Kind::Reopen => Draw::of(options.from),
+            };
             let Some(property) = failing(&options, &draw) else {
                 println!("seed {} passes", options.from);
                 return ExitCode::SUCCESS;

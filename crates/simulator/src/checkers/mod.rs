@@ -40,6 +40,7 @@ use quorate_types::{
 };
 use read_index::ReadIndex;
 use reference::Reference;
+pub(crate) use reference::Roles;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -172,6 +173,26 @@ impl Checkers {
     /// block.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         self.reference.may_send(key, time)
+    }
+
+    /// The roles after the last agreed block.
+    pub(crate) fn roles(&self) -> &Roles {
+        &self.reference.access.roles
+    }
+
+    /// A16: whether a gateway may refuse `sender` for its budget. `offered` has the bytes that each
+    /// key has offered to this gateway's pool.
+    pub(crate) fn may_be_refused(
+        &self,
+        sender: PublicKey,
+        offered: impl Iterator<Item = (PublicKey, u64)>,
+    ) -> bool {
+        self.reference.may_be_refused(sender, offered)
+    }
+
+    /// The entries of [`crate::seed::roles::REACHED`] that the agreed blocks have reached.
+    pub(crate) fn reached(&self) -> impl Iterator<Item = &'static str> {
+        self.reference.reached.union(&self.reference.access.reached).copied()
     }
 
     /// The governance proposals that are awaiting approval. Each would change the clients,

@@ -2,18 +2,32 @@
 //! state must match after every agreed block.
 
 mod access;
+mod budgets;
+mod limits;
+mod roles;
 
 use super::Violation;
-use access::{Access, Call, Step};
+use access::{Access, Call, ROLES_VERSION, Step};
+use budgets::{Usages, stored_bytes};
 use quorate_ledger::{ExecutedBlock, State};
 use quorate_types::operation::StoredValue;
 use quorate_types::probes::hit;
+use quorate_types::roles::{LedgerChange, Rights};
 use quorate_types::{
     AccessRequest, Change, Epoch, FailReason, Genesis, Governance, Lease, LedgerTime, Member, MemberSet,
     Number, Operation, OperationOutput, Operations, Parameters, PublicKey, Raise, Refusal, Seq, SessionId,
     SignedTransaction, TransactionResult, VoidReason, governance,
 };
+pub(crate) use roles::Roles;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A17: the bytes of values that the `expire` operations of a block share.
+const BLOCK_REWRITES: usize = 64 << 20;
+/// A17: the bytes that every transaction may rewrite beyond its own size.
+const OWN_REWRITES: usize = 10 << 10;
+
+/// Why an operation fails, and what it shows.
+type Failure = (FailReason, Option<OperationOutput>);
 
 /// The model of the ledger.
 #[derive(Debug)]
@@ -33,6 +47,11 @@ pub(crate) struct Reference {
     ends: Vec<Seq>,
     /// The membership change in the block that is being checked.
     change: Option<Change>,
+    usages: Usages,
+    /// The bytes of values that the block being checked has rewritten so far.
+    rewritten: usize,
+    /// The entries of [`crate::seed::roles::REACHED`] that transactions have reached.
+    pub(crate) reached: BTreeSet<&'static str>,
 }
 
 /// G1, G4: whether applying `change` to the member set `before` yields `after`. The keys of a
@@ -69,7 +88,14 @@ impl Reference {
             ended_leases: Vec::new(),
             ends: Vec::new(),
             change: None,
+            usages: Usages::default(),
+            rewritten: 0,
+            reached: BTreeSet::new(),
         }
+    }
+
+    fn reach(&mut self, what: &'static str, applies: bool) {
+        self.reached.extend(applies.then_some(what));
     }
 
     /// O4: continues in the ledger with `genesis`.
@@ -87,19 +113,31 @@ impl Reference {
     ) -> Result<(), Violation> {
         let violation = |what: String| Err(Violation { property: "S11 reference ledger", what });
         let height = block.header.height.get();
-        self.time = block.header.time;
+        (self.time, self.rewritten) = (block.header.time, 0);
         // Changes to access rights take effect in the next block. So check this block's
         // transactions against the earlier rights.
         let before = self.access.clone();
         for (index, (id, signed, result)) in (0u32..).zip(block.transactions()) {
             let expected = match self.admit(&before, signed, block, parameters) {
                 Err(reason) => TransactionResult::Void { reason },
-                Ok(()) if signed.transaction.app == governance::APP => {
-                    let (sender, time) = (signed.transaction.sender, block.header.time);
-                    let call = Call { id, sender, height: block.header.height, time };
-                    self.govern(call, &signed.transaction.payload, result, parameters)
+                Ok(()) => {
+                    self.within_budget(&before, signed, |model| match signed.transaction.app.as_str() {
+                        governance::APP => {
+                            let (sender, time) = (signed.transaction.sender, block.header.time);
+                            let call = Call { id, sender, height: block.header.height, time };
+                            (model.govern(&before, call, &signed.transaction.payload, result, parameters), 0)
+                        }
+                        "kv" => model.run(&before, signed, (height, index, block.header.time)),
+                        _ => (
+                            TransactionResult::Failed {
+                                reason: FailReason::Malformed,
+                                operation: 0,
+                                output: Vec::new(),
+                            },
+                            0,
+                        ),
+                    })
                 }
-                Ok(()) => self.run(signed, (height, index, block.header.time)),
             };
             if expected != *result {
                 return violation(format!(
@@ -124,7 +162,8 @@ impl Reference {
                 block.header.epoch
             ));
         }
-        if let Some(difference) = self.access.difference(state) {
+        let difference = self.access.difference(state).or_else(|| self.different_leaf(state));
+        if let Some(difference) = difference.or_else(|| self.different_reader(state)) {
             return violation(format!("after block {height} the state differs from the model: {difference}"));
         }
         self.same_state(block.header.height, state)
@@ -169,6 +208,7 @@ impl Reference {
     /// then the ledger must refuse further membership changes.
     fn govern(
         &mut self,
+        before: &Access,
         call: Call,
         payload: &[u8],
         result: &TransactionResult,
@@ -185,15 +225,19 @@ impl Reference {
         }
         self.leases.retain(|_, lease| lease.expires > call.time);
         self.access.leases = self.leases.keys().cloned().collect();
-        let step = match (AccessRequest::from_payload(payload), Governance::from_payload(payload)) {
-            (Ok(asked), _) if self.access.can_change() => {
-                if self.access.request(call, &asked) {
-                    Step::Done
-                } else {
-                    Step::Refused
-                }
+        let asked = (
+            LedgerChange::from_payload(payload),
+            AccessRequest::from_payload(payload),
+            Governance::from_payload(payload),
+        );
+        let step = match asked {
+            (Ok(changes), ..) if before.can_change() && changes.iter().all(|change| before.knows(change)) => {
+                self.access.propose(call, changes)
             }
-            (_, Ok(asked)) => self.access.govern(call, &asked, accepted),
+            (_, Ok(AccessRequest::Rotate { new, proof, at_once }), _) if before.can_change() => {
+                if self.access.rotate(call, &new, (&proof, at_once)) { Step::Done } else { Step::Refused }
+            }
+            (.., Ok(asked)) => self.access.govern(call, &asked, accepted),
             _ => return malformed,
         };
         let (kept, ended): (BTreeMap<_, _>, BTreeMap<_, _>) = std::mem::take(&mut self.leases)
@@ -209,6 +253,10 @@ impl Reference {
                 self.ends.push(Seq::new(call.height.get().div_ceil(every) * every));
                 self.change = change;
                 return done;
+            }
+            Step::RefusedFor(refusal) => {
+                self.reach("with an impossible change of roles", true);
+                return failed(FailReason::Application, vec![refusal.code()]);
             }
             Step::Members(_) | Step::Refused => {}
         }
@@ -256,28 +304,47 @@ impl Reference {
         if used.insert(number) { Ok(()) } else { Err(VoidReason::NumberUsed) }
     }
 
-    fn run(&mut self, signed: &SignedTransaction, place: (u64, u32, LedgerTime)) -> TransactionResult {
-        let failed = |reason, operation, output: &[OperationOutput]| TransactionResult::Failed {
-            reason,
-            operation,
-            output: OperationOutput::list_to_bytes(output),
+    /// Runs a transaction for `kv`. Also returns the bytes that it stores (A15).
+    fn run(
+        &mut self,
+        before: &Access,
+        signed: &SignedTransaction,
+        place: (u64, u32, LedgerTime),
+    ) -> (TransactionResult, usize) {
+        let failed = |reason, operation, found: Option<OperationOutput>| {
+            let output = OperationOutput::list_to_bytes(found.as_slice());
+            (TransactionResult::Failed { reason, operation, output }, 0)
         };
         let Ok(Operations(operations)) = Operations::from_payload(&signed.transaction.payload) else {
-            return failed(FailReason::Malformed, 0, &[]);
+            return failed(FailReason::Malformed, 0, None);
         };
-        let before = (self.values.clone(), self.topics.clone(), self.leases.clone());
         let sender = signed.transaction.sender;
-        let mut outputs = Vec::new();
+        if let Some(index) = self.first_denied(before, sender, &operations) {
+            return failed(FailReason::Application, index, None);
+        }
+        let most_rewritten = match before.version {
+            ROLES_VERSION.. => BLOCK_REWRITES.max(self.rewritten + signed.size() + OWN_REWRITES),
+            _ => usize::MAX,
+        };
+        let unchanged = (self.values.clone(), self.topics.clone(), self.leases.clone());
+        let (mut outputs, mut stored) = (Vec::new(), 0);
         for (index, operation) in (0u32..).zip(operations) {
-            match self.apply(operation, place, sender) {
-                Ok(output) => outputs.push(output),
+            match self.apply(operation.clone(), place, sender, most_rewritten) {
+                Ok(output) => {
+                    stored += stored_bytes(&operation, &output);
+                    outputs.push(output);
+                }
                 Err((reason, found)) => {
-                    (self.values, self.topics, self.leases) = before;
-                    return failed(reason, index, &[found]);
+                    (self.values, self.topics, self.leases) = unchanged;
+                    // A13: only a failed `acquire` can find what its sender may not read.
+                    let (_, key) = roles::need(&operation);
+                    let is_shown = before.roles.may(before.first_key(sender), Rights::Read, &key);
+                    self.reach("with a hidden holder of a lease", found.is_some() && !is_shown);
+                    return failed(reason, index, found.filter(|_| is_shown));
                 }
             }
         }
-        TransactionResult::Committed { output: OperationOutput::list_to_bytes(&outputs) }
+        (TransactionResult::Committed { output: OperationOutput::list_to_bytes(&outputs) }, stored)
     }
 
     fn apply(
@@ -285,7 +352,8 @@ impl Reference {
         operation: Operation,
         (height, index, time): (u64, u32, LedgerTime),
         sender: PublicKey,
-    ) -> Result<OperationOutput, (FailReason, OperationOutput)> {
+        most_rewritten: usize,
+    ) -> Result<OperationOutput, Failure> {
         // Drop expired leases and values.
         self.leases.retain(|_, lease| lease.expires > time);
         self.values.retain(|_, stored| stored.holds_at(time));
@@ -299,13 +367,13 @@ impl Reference {
             Operation::Cas { key, expected, value } => {
                 let found = self.values.get(&key);
                 if found.map(|stored| &stored.value) != expected.as_ref() {
-                    return Err((FailReason::CasMismatch, OperationOutput::Value(found.map(shown))));
+                    return Err((FailReason::CasMismatch, Some(OperationOutput::Value(found.map(shown)))));
                 }
                 self.put(key, value, (height, index))
             }
             Operation::PutIfAbsent { key, value } => {
                 if let Some(found) = self.values.get(&key) {
-                    return Err((FailReason::KeyExists, OperationOutput::Value(Some(shown(found)))));
+                    return Err((FailReason::KeyExists, Some(OperationOutput::Value(Some(shown(found))))));
                 }
                 self.put(key, value, (height, index))
             }
@@ -315,6 +383,11 @@ impl Reference {
                 OperationOutput::Appended { index: *length - 1 }
             }
             Operation::Expire { key, lasts_ms } => {
+                let rewritten = self.rewritten + self.values.get(&key).map_or(0, |stored| stored.value.len());
+                if rewritten > most_rewritten {
+                    return Err((FailReason::LimitExceeded, None));
+                }
+                self.rewritten = rewritten;
                 let expires = Some(LedgerTime(time.0.saturating_add(lasts_ms)));
                 let stored = self.values.get_mut(&key).map(|stored| stored.expires = expires);
                 OperationOutput::Done { existed: stored.is_some() }
@@ -332,7 +405,7 @@ impl Reference {
             Operation::Guard { name, fence } => {
                 let held = self.leases.get(&name);
                 if held.is_none_or(|lease| lease.fence != fence) {
-                    return Err((FailReason::LeaseLost, OperationOutput::Lease(held.cloned())));
+                    return Err((FailReason::LeaseLost, Some(OperationOutput::Lease(held.cloned()))));
                 }
                 OperationOutput::Done { existed: true }
             }
@@ -347,14 +420,10 @@ impl Reference {
 
     /// Grants a lease, or renews it. A renewal keeps the fencing token, and never makes the lease
     /// end earlier.
-    fn acquire(
-        &mut self,
-        name: Vec<u8>,
-        mut lease: Lease,
-    ) -> Result<OperationOutput, (FailReason, OperationOutput)> {
+    fn acquire(&mut self, name: Vec<u8>, mut lease: Lease) -> Result<OperationOutput, Failure> {
         if let Some(held) = self.leases.get(&name) {
             if held.sender != lease.sender || held.holder != lease.holder {
-                return Err((FailReason::LeaseHeld, OperationOutput::Lease(Some(held.clone()))));
+                return Err((FailReason::LeaseHeld, Some(OperationOutput::Lease(Some(held.clone())))));
             }
             lease.fence = held.fence;
             lease.expires = lease.expires.max(held.expires);

@@ -7,6 +7,7 @@ mod censored;
 mod epochs;
 mod expiry;
 mod large_requests;
+mod late_requests;
 mod memory;
 mod recovery;
 mod removed_keys;

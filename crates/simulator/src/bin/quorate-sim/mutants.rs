@@ -2,8 +2,10 @@
 //! detects a mutant if the run violates a property with the mutant active and passes on the
 //! unmodified code. A panic does not count as a detection.
 
-use crate::{Options, publish_result};
-use quorate_simulator::mutants::{Detection, OF_PAIRS, OF_REOPENING, noticed_by_seeds, run_against, table};
+use crate::{Kind, Options, publish_result};
+use quorate_simulator::mutants::{
+    Detection, OF_PAIRS, OF_REOPENING, OF_ROLES, noticed_by_seeds, run_against, table,
+};
 use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
@@ -18,8 +20,12 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let is_wanted = |mutant: &Mutant| {
         options.mutant.is_none_or(|wanted| wanted == *mutant)
-            && (!options.pairs || OF_PAIRS.contains(mutant))
-            && (!options.reopen || OF_REOPENING.contains(mutant))
+            && match options.kind {
+                Kind::Ordinary => true,
+                Kind::Pairs => OF_PAIRS.contains(mutant),
+                Kind::Reopen => OF_REOPENING.contains(mutant),
+                Kind::Roles => OF_ROLES.contains(mutant),
+            }
     };
     let wanted: Vec<Mutant> = noticed_by_seeds().filter(is_wanted).collect();
     let next = AtomicU64::new(0);

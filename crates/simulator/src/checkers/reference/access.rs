@@ -2,19 +2,25 @@
 //! A of docs/internals/protocol.md). The model stores this data differently from the real ledger: it keeps
 //! one entry per client, with all the client's keys, whereas the ledger keeps one record per key.
 
+use super::roles::Roles;
 use quorate_crypto::{Claim, Rule, Verifier};
 use quorate_ledger::State;
 use quorate_test_signer::TestVerifier;
 use quorate_types::probes::hit;
+use quorate_types::roles::{LedgerChange, RoleRefusal};
 use quorate_types::{
-    AccessChange, AccessRequest, Change, Genesis, Governance, LedgerId, LedgerTime, MemberSet, NamedKey,
-    PublicKey, RegistryMode, Seq, Signature, TransactionId, access,
+    AccessChange, Change, Genesis, Governance, LedgerId, LedgerTime, MemberSet, NamedKey, PublicKey,
+    RegistryMode, Seq, Signature, TransactionId, access,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The lowest version of the ledger's rules that allows changes to the registered clients and
 /// operators.
 const FIRST_VERSION: u32 = 3;
+/// The lowest version with applications, roles and budgets.
+pub(super) const ROLES_VERSION: u32 = 4;
+/// The least budget of an operator.
+const OPERATOR_BUDGET: u64 = 64 << 20;
 const HOUR_MS: u64 = 3_600_000;
 /// A proposal stays open for approvals for one day.
 const PROPOSAL_MS: u64 = 24 * HOUR_MS;
@@ -59,7 +65,7 @@ impl Client {
 /// What operators have proposed.
 #[derive(Clone, Debug)]
 enum Asked {
-    Access(Vec<AccessChange>),
+    Access(Vec<LedgerChange>),
     Members(Change),
 }
 
@@ -84,7 +90,9 @@ pub(super) struct Call {
 /// The effect of a governance call, such as a request to change the members, clients or operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
+    /// The model does not tell which [`quorate_types::Refusal`] applies.
     Refused,
+    RefusedFor(RoleRefusal),
     Done,
     /// The call changes the membership. The value is `None` if the only change is that a member
     /// switches to a new data directory.
@@ -110,6 +118,9 @@ pub(crate) struct Access {
     member_keys: BTreeSet<PublicKey>,
     /// The names of all leases that clients hold. Operators can revoke these leases.
     pub(super) leases: BTreeSet<Vec<u8>>,
+    pub(crate) roles: Roles,
+    /// The entries of [`crate::seed::roles::REACHED`] for the changes that have taken effect.
+    pub(crate) reached: BTreeSet<&'static str>,
 }
 
 impl Access {
@@ -127,6 +138,8 @@ impl Access {
             member_names: genesis.members.iter().map(|member| member.name.clone()).collect(),
             member_keys: genesis.members.iter().flat_map(|member| [member.vote, member.transport]).collect(),
             leases: BTreeSet::new(),
+            roles: Roles::of(&genesis.app),
+            reached: BTreeSet::new(),
         }
     }
 
@@ -135,6 +148,11 @@ impl Access {
         let new = Self::of(genesis);
         (self.ledger, self.proposals) = (new.ledger, new.proposals);
         (self.member_names, self.member_keys) = (new.member_names, new.member_keys);
+    }
+
+    /// Whether the ledger's rules know `change` (A12).
+    pub(super) fn knows(&self, change: &LedgerChange) -> bool {
+        self.version >= if matches!(change, LedgerChange::Access(_)) { FIRST_VERSION } else { ROLES_VERSION }
     }
 
     /// Whether the ledger's rules allow changes to clients and operators.
@@ -149,6 +167,24 @@ impl Access {
 
     fn client(&self, key: &PublicKey) -> Option<&Client> {
         self.clients.iter().find(|client| client.has(key))
+    }
+
+    /// Every key that a client or operator has ever had.
+    pub(super) fn keys(&self) -> impl Iterator<Item = PublicKey> {
+        let of_clients = self.clients.iter().flat_map(|client| client.keys.iter().map(|(key, _)| *key));
+        of_clients.chain(self.persons.keys().copied())
+    }
+
+    /// The key to which the roles and the usage of `key` belong.
+    pub(super) fn first_key(&self, key: PublicKey) -> PublicKey {
+        self.client(&key).map_or(key, |client| client.keys[0].0)
+    }
+
+    /// A15: the budget of `key`, or `None` if it has no limit.
+    pub(super) fn budget(&self, key: PublicKey) -> Option<u64> {
+        let least = if self.operators.contains(&key) { OPERATOR_BUDGET } else { 0 };
+        let budget = self.roles.budget(self.first_key(key)).max(least);
+        (budget < u64::MAX && self.registry != RegistryMode::Open).then_some(budget)
     }
 
     /// Whether `key` may send transactions in a block whose time is `time`.
@@ -200,21 +236,21 @@ impl Access {
         self.proposals.insert(call.id, proposal);
     }
 
-    /// Executes the access request `asked`. Returns `false` if the rules forbid it.
-    pub(super) fn request(&mut self, call: Call, asked: &AccessRequest) -> bool {
-        match asked {
-            AccessRequest::Propose { changes } => {
-                let mut after = self.clone();
-                let possible = self.may_propose(call) && !changes.is_empty() && after.make(changes, call);
-                if possible && self.suffice(&[call.sender]) {
-                    *self = after;
-                } else if possible {
-                    self.keep(call, Asked::Access(changes.clone()));
-                }
-                possible
-            }
-            AccessRequest::Rotate { new, proof, at_once } => self.rotate(call, new, (proof, *at_once)),
+    /// Executes a proposal of `changes`.
+    pub(super) fn propose(&mut self, call: Call, changes: Vec<LedgerChange>) -> Step {
+        if !self.may_propose(call) || changes.is_empty() {
+            return Step::Refused;
         }
+        let mut after = self.clone();
+        if let Err(refused) = after.make(&changes, call) {
+            return refused;
+        }
+        if self.suffice(&[call.sender]) {
+            *self = after;
+        } else {
+            self.keep(call, Asked::Access(changes));
+        }
+        Step::Done
     }
 
     /// Executes a governance call. The model does not judge whether a membership change is legal.
@@ -262,29 +298,80 @@ impl Access {
         after.proposals.remove(id);
         let step = match proposal.asked {
             Asked::Members(change) if accepted => Step::Members(Some(change)),
-            Asked::Access(changes) if after.make(&changes, call) => Step::Done,
-            _ => return Step::Refused,
+            Asked::Members(_) => return Step::Refused,
+            Asked::Access(changes) => match after.make(&changes, call) {
+                Ok(()) => Step::Done,
+                Err(refused) => return refused,
+            },
         };
         *self = after;
         step
     }
 
-    /// Applies `changes` in order. Returns whether the rules allow the whole sequence.
-    fn make(&mut self, changes: &[AccessChange], call: Call) -> bool {
+    /// Applies `changes` in order. Fails unless the rules allow the whole sequence.
+    fn make(&mut self, changes: &[LedgerChange], call: Call) -> Result<(), Step> {
         let persons = |access: &Self| {
             access.operators.iter().map(|key| access.persons[key]).collect::<BTreeSet<_>>().len()
         };
-        let about_operators = |change: &AccessChange| {
+        let about_operators = |change: &LedgerChange| {
             matches!(
                 change,
-                AccessChange::AddOperator { .. }
-                    | AccessChange::RemoveOperator(_)
-                    | AccessChange::SetApprovals(_)
+                LedgerChange::Access(
+                    AccessChange::AddOperator { .. }
+                        | AccessChange::RemoveOperator(_)
+                        | AccessChange::SetApprovals(_)
+                )
             )
         };
-        changes.iter().all(|change| self.change(change, call))
-            && (!changes.iter().any(about_operators)
-                || (self.approvals > 0 && persons(self) >= usize::from(self.approvals)))
+        changes.iter().try_for_each(|change| self.make_one(change, call))?;
+        let are_enough = self.approvals > 0 && persons(self) >= usize::from(self.approvals);
+        if are_enough || !changes.iter().any(about_operators) { Ok(()) } else { Err(Step::Refused) }
+    }
+
+    fn make_one(&mut self, change: &LedgerChange, call: Call) -> Result<(), Step> {
+        let (made, what) = match change {
+            LedgerChange::Access(change) => {
+                return self.change(change, call).then_some(()).ok_or(Step::Refused);
+            }
+            LedgerChange::AddApplication(name) => {
+                return self.roles.add_application(name).map_err(Step::RefusedFor);
+            }
+            LedgerChange::AddGrant { role, grant } => {
+                (self.roles.add_grant(role, grant), "with a grant added")
+            }
+            LedgerChange::RemoveGrant { role, grant } => {
+                (self.roles.remove_grant(role, grant), "with a grant removed")
+            }
+            LedgerChange::GiveRole { role, client } => {
+                let given = self.roles.give(role, self.first_key(*client));
+                if given.is_ok() && !self.can_have_roles(client) {
+                    return Err(Step::Refused);
+                }
+                (given, "with a role given")
+            }
+            LedgerChange::TakeRole { role, client } => {
+                (self.roles.take(role, self.first_key(*client)), "with a role taken")
+            }
+            LedgerChange::SetBudget { role, budget } => {
+                (self.roles.set_budget(role, *budget), "with a budget set")
+            }
+            _ => unreachable!("the model lacks the change {change:?}"),
+        };
+        self.reached.insert(what);
+        made.map_err(Step::RefusedFor)
+    }
+
+    fn can_have_roles(&self, key: &PublicKey) -> bool {
+        let is_known =
+            self.client(key).is_some_and(|client| client.registered) || self.operators.contains(key);
+        self.removed(key).is_none() && (is_known || self.registry == RegistryMode::Open)
+    }
+
+    /// A12: takes the roles of a client or operator that is being removed.
+    fn take_roles(&mut self, key: PublicKey) {
+        if self.roles.take_all(self.first_key(key)) {
+            self.reached.insert("with a removal that takes roles");
+        }
     }
 
     fn change(&mut self, change: &AccessChange, call: Call) -> bool {
@@ -308,6 +395,7 @@ impl Access {
                 possible
             }
             AccessChange::RemoveClient(key) => {
+                self.take_roles(*key);
                 self.change_client(key, |client| client.removed = Some(call.height))
             }
             AccessChange::FreezeClient(key) => self.change_client(key, |client| client.frozen = true),
@@ -323,6 +411,7 @@ impl Access {
             }
             AccessChange::RemoveOperator(key) => {
                 self.proposals.retain(|_, proposal| proposal.proposer != *key);
+                self.take_roles(*key);
                 self.operators.remove(key)
             }
             AccessChange::SetApprovals(approvals) => {
@@ -330,7 +419,9 @@ impl Access {
                 true
             }
             AccessChange::SetRegistry(mode) => {
-                self.registry = *mode;
+                if std::mem::replace(&mut self.registry, *mode) != *mode {
+                    self.reached.insert("with a change of the registry mode");
+                }
                 true
             }
             AccessChange::SetMemberAddress { member, peer, api } => {
@@ -362,7 +453,13 @@ impl Access {
         possible
     }
 
-    fn rotate(&mut self, call: Call, new: &PublicKey, (proof, at_once): (&Signature, bool)) -> bool {
+    /// Replaces the sender's key with `new`. Returns `false` if the rules forbid it.
+    pub(super) fn rotate(
+        &mut self,
+        call: Call,
+        new: &PublicKey,
+        (proof, at_once): (&Signature, bool),
+    ) -> bool {
         let message = access::rotation_bytes(&self.ledger, &call.sender, new);
         let proven = TestVerifier.verify(&[Claim::new(*new, message, *proof, Rule::Strict)]) == [true];
         let is_new = self.is_new(new);
@@ -383,18 +480,17 @@ impl Access {
 
     /// Compares the rights in this model with the rights in `state`. Returns the first difference.
     pub(super) fn difference(&self, state: &State) -> Option<String> {
-        let keys = self.clients.iter().flat_map(|client| client.keys.iter().map(|(key, _)| key));
-        let mut keys = keys.chain(self.persons.keys()).chain(&self.member_keys);
+        let mut keys = self.keys().chain(self.member_keys.iter().copied());
         let time = state.time();
         if let Some(key) = keys.find(|key| state.is_registered(key) != self.may_send(key, time)) {
-            return Some(format!("may {key:?} send? The state says {}", state.is_registered(key)));
+            return Some(format!("may {key:?} send? The state says {}", state.is_registered(&key)));
         }
         let operators: BTreeSet<PublicKey> = state.operators().map(|(key, _, _)| key).collect();
         let settings = (state.approvals(), state.registry_mode());
         if operators != self.operators || settings != (self.approvals, self.registry) {
             return Some(format!("the state has the operators {operators:?} and the settings {settings:?}"));
         }
-        let waiting: BTreeSet<TransactionId> = state.access_proposals().map(|(id, _)| id).collect();
+        let waiting: BTreeSet<TransactionId> = state.change_proposals().map(|(id, _)| id).collect();
         let about_access =
             |(_, proposal): &(&TransactionId, &Proposal)| matches!(proposal.asked, Asked::Access(_));
         let model: BTreeSet<TransactionId> =

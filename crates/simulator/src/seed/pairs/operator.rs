@@ -2,13 +2,17 @@
 //! the commands, this operator does not wait until the pair is in step.
 
 use super::{MACHINES, PairRun};
-use quorate_types::{Change, Governance, Member, Members, ReplicaId, governance, rules};
+use quorate_types::{Change, Governance, Member, Members, ReplicaId, governance};
 
 /// The session of the raises. The operator's other calls use small numbers.
 const RAISES: u64 = 1 << 41;
 
+/// The version to which the operator raises the rules. Each further raise would change what the
+/// seeds that tests keep go on to draw.
+const LAST_RULES: u32 = 3;
+
 impl PairRun<'_> {
-    /// Sometimes raises the rules, takes the standby's disk away, or changes the members.
+    /// Sometimes raises the takes the standby's disk away, or changes the members.
     pub(in crate::seed) fn operate(&mut self) {
         self.raise();
         let Some(members) = self.settled_members() else { return };
@@ -29,7 +33,7 @@ impl PairRun<'_> {
 
     fn raise(&mut self) {
         let (cluster, clients) = (&mut self.run.cluster, &mut self.run.clients);
-        let is_wanted = self.drawn.raises && rules::rules(cluster.rules_version() + 1).is_some();
+        let is_wanted = self.drawn.raises && cluster.rules_version() < LAST_RULES;
         if !is_wanted || clients.is_busy(self.raiser) || !cluster.random.permille(30) {
             return;
         }
