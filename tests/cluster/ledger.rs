@@ -11,6 +11,7 @@ mod imports;
 mod lists;
 mod lost_rights;
 mod many_clients;
+mod narrow_readers;
 pub(crate) mod outcomes;
 mod pruned;
 mod readers;

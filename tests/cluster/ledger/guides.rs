@@ -39,7 +39,7 @@ fn the_examples_of_the_http_guide_run() {
         std::fs::write(net.dir().join(name), module).unwrap();
     }
     let blocks = pages::blocks(page);
-    assert_eq!(blocks.len(), 22);
+    assert_eq!(blocks.len(), 24);
     let setup = blocks[0].replace("127.0.0.1:7238", &net.api(0));
     assert_ne!(setup, blocks[0]);
     for block in &blocks[1..] {

@@ -159,9 +159,10 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
         let filled = values
             .iter()
             .fold(path.replace("{code}", "Q0506"), |path, (name, value)| path.replace(name, value))
-            // In `/v1/clients/{key}`, `{key}` must be a client's public key. `txid` can stand in
+            // In two routes, `{key}` must be a client's public key. `txid` can stand in
             // for one, because both are hex strings of the same length.
-            .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"));
+            .replace("/v1/clients/page%2F1", &format!("/v1/clients/{txid}"))
+            .replace("/v1/rights/page%2F1", &format!("/v1/rights/{txid}"));
         for (method, operation) in methods.as_object().unwrap() {
             // A valid request for the event stream would never end, so send an invalid one. A
             // separate test reads the stream.
