@@ -10,6 +10,7 @@ use quorate_storage::StoredBlock;
 use quorate_test_signer::TestVerifier;
 use quorate_types::layout::LayoutError;
 use quorate_types::operation::{OperationOutput, StoredValue};
+use quorate_types::roles::{Grant, LedgerChange, PendingChanges, Permission, RoleNames, RoleRecord, Usage};
 use quorate_types::state::{SessionLeaf, StateKey, TopicLeaf};
 use quorate_types::{
     AccessRequest, Batch, Block, BlockCertificate, CertifiedBlock, Governance, Header, KeyRecord, Operations,
@@ -84,7 +85,7 @@ pub(crate) fn canonical<T: PartialEq + Debug>(
 /// decode.
 pub fn layouts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    match kind % 16 {
+    match kind % 22 {
         0 => canonical(bytes, Transaction::from_signed_bytes, Transaction::signed_bytes),
         1 => canonical(bytes, Operations::from_payload, Operations::to_payload),
         2 => canonical(bytes, OperationOutput::list_from_bytes, |list| OperationOutput::list_to_bytes(list)),
@@ -104,6 +105,21 @@ pub fn layouts(bytes: &[u8]) {
             StateKey::KeyEnd(*ends, *key).to_bytes()
         }),
         14 => canonical(bytes, Governance::from_payload, Governance::to_payload),
-        _ => canonical(bytes, Raise::from_payload, Raise::to_payload),
+        15 => canonical(bytes, Raise::from_payload, Raise::to_payload),
+        16 => canonical(bytes, LedgerChange::from_payload, |changes| LedgerChange::to_payload(changes)),
+        17 => canonical(bytes, PendingChanges::from_bytes, PendingChanges::to_bytes),
+        18 => grant(bytes),
+        19 => canonical(bytes, RoleRecord::from_bytes, |record| record.to_bytes()),
+        20 => canonical(bytes, RoleNames::from_bytes, RoleNames::to_bytes),
+        _ => canonical(bytes, Usage::from_bytes, |usage| usage.to_bytes()),
     }
+}
+
+/// Clients put any grant into words, so that must neither panic nor change the grant.
+fn grant(bytes: &[u8]) {
+    canonical(bytes, Grant::from_bytes, Grant::to_bytes);
+    let Ok(grant) = Grant::from_bytes(bytes) else { return };
+    let (permissions, mut again) = Permission::of(std::slice::from_ref(&grant));
+    again.extend(permissions.iter().filter_map(Permission::grants).flatten());
+    assert_eq!(again, [grant]);
 }

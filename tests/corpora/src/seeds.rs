@@ -8,6 +8,9 @@ use quorate_codec::{encode, encode_message, encode_record};
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proof::genesis_file;
 use quorate_types::operation::{OperationOutput, StoredValue};
+use quorate_types::roles::{
+    Budget, Grant, KeyRange, LedgerChange, PendingChanges, Rights, RoleNames, RoleRecord, Usage,
+};
 use quorate_types::{
     AccessChange, AccessRequest, Approval, Change, Digest, Governance, KeyRecord, LedgerTime, Message,
     NamedKey, Number, Operation, Operations, OperatorRecord, PendingAccess, PublicKey, Raise, RaiseTarget,
@@ -142,9 +145,32 @@ fn fixed_layouts(seeds: &mut Vec<Seed>) {
         Governance::Propose { change, ready: None }.to_payload(),
         Raise { target, approvals, declarations: Vec::new() }.to_payload(),
     ];
-    for (tag, layout) in (0..).zip(layouts) {
+    for (tag, layout) in (0..).zip(layouts.into_iter().chain(role_layouts(pending))) {
         seeds.push(("layouts", format!("layout-{tag}"), tagged(tag, &layout)));
     }
+}
+
+fn role_layouts(pending: PendingAccess) -> [Vec<u8>; 6] {
+    let (role, client, budget) = (|| "acme".to_owned(), PublicKey([1; 32]), Budget(1 << 20));
+    let range = KeyRange::prefix(b"acme/").behind(1);
+    let grant = Grant { app: Some("kv".into()), range, rights: Rights::ReadWrite };
+    let changes = vec![
+        AccessChange::SetApprovals(2).into(),
+        LedgerChange::AddApplication("kv".into()),
+        LedgerChange::AddGrant { role: role(), grant: grant.clone() },
+        LedgerChange::RemoveGrant { role: role(), grant: Grant::EVERYTHING },
+        LedgerChange::GiveRole { role: role(), client },
+        LedgerChange::TakeRole { role: role(), client },
+        LedgerChange::SetBudget { role: role(), budget },
+    ];
+    [
+        LedgerChange::to_payload(&changes),
+        PendingChanges { changes, ..pending.into() }.to_bytes(),
+        grant.to_bytes(),
+        RoleRecord { budget, grants: 1 }.to_bytes(),
+        RoleNames(vec![role(), "auditor".into()]).to_bytes(),
+        Usage { time: LedgerTime(5), sum: 1 << 70 }.to_bytes(),
+    ]
 }
 
 fn texts(seeds: &mut Vec<Seed>) {
@@ -154,6 +180,9 @@ fn texts(seeds: &mut Vec<Seed>) {
     seeds.push(("texts", "capitals".to_owned(), tagged(0, text.to_ascii_uppercase().as_bytes())));
     seeds.push(("texts", "symbols".to_owned(), tagged(1, &[7; 52])));
     seeds.push(("texts", "pem".to_owned(), tagged(2, signer.to_pem().as_bytes())));
+    for (name, range) in [("prefix", "größe/*"), ("between", r"a.\x2e..\xffb")] {
+        seeds.push(("texts", name.to_owned(), tagged(3, range.as_bytes())));
+    }
     let genesis = genesis_file::print(&receipt::real_genesis());
     seeds.push(("genesis", "four".to_owned(), genesis.into_bytes()));
     let simulated = genesis_file::print(&member::ledger().genesis);

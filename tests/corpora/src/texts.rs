@@ -1,4 +1,4 @@
-//! Fuzz targets for text formats: public keys, private keys and the genesis.
+//! Fuzz targets for text formats: public keys, private keys, ranges of keys and the genesis.
 
 use bech32::primitives::iter::Fe32IterExt;
 use bech32::{Bech32m, Fe32, Hrp};
@@ -6,13 +6,14 @@ use quorate_codec::Caps;
 use quorate_crypto::{Ed25519Signer, Signer, check_public_key, public_key_from_text, public_key_to_text};
 use quorate_ledger::{Machine, built_in_applications};
 use quorate_proof::{TrustRoot, genesis_file};
+use quorate_types::roles::KeyRange;
 
 /// Fuzzes the key parsers. The first byte selects how to read the remaining bytes: as the text form
-/// of a public key, as bech32m symbols to which this function adds a valid checksum, or as a PEM
-/// file.
+/// of a public key, as bech32m symbols to which this function adds a valid checksum, as a PEM
+/// file, or as a range of keys.
 pub fn texts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    match kind % 3 {
+    match kind % 4 {
         0 => {
             if let Ok(text) = std::str::from_utf8(bytes) {
                 public_key_text(text);
@@ -26,11 +27,23 @@ pub fn texts(bytes: &[u8]) {
             let text: String = symbols.with_checksum::<Bech32m>(&prefix).chars().collect();
             public_key_text(&text);
         }
-        _ => {
+        2 => {
             if let Ok(text) = std::str::from_utf8(bytes) {
                 private_key_text(text);
             }
         }
+        _ => range_text(bytes),
+    }
+}
+
+/// Checks that a range reads back from the text that people see, whether `bytes` is the text of the
+/// range or a key in it.
+fn range_text(bytes: &[u8]) {
+    let parsed = KeyRange::parse(&String::from_utf8_lossy(bytes)).ok();
+    for range in parsed.into_iter().chain([KeyRange::key(bytes), KeyRange::prefix(bytes)]) {
+        let text = range.to_string();
+        assert!(!text.contains(|letter: char| letter.is_control() || letter.is_whitespace()), "{text:?}");
+        assert_eq!(KeyRange::parse(&text), Ok(range), "{text}");
     }
 }
 
