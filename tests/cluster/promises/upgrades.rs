@@ -235,7 +235,8 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
 
 /// A member can go back to the old program until it declares itself ready for the new rules. If the
 /// attempt to raise the rules version then fails, the member can go back again once the attempt has
-/// expired. If the old program knows the new rules, the member can go back even after the raise.
+/// expired. A raise stops at the newest rules that the old program knows, so the member can go back
+/// even after that raise.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
@@ -246,6 +247,10 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
     mixed.upgrade(0, THIS);
     if old_knows_raises() {
         mixed.net.succeed(&["rules", "raise"]);
+        until("the ledger follows the newest rules of the old program", || {
+            let rules = &mixed.net.status().1["nodes"][3]["rules"][0];
+            rules["active"].is_u64() && rules["active"] == rules["known"]
+        });
         (0..3).for_each(|node| mixed.upgrade(node, OLD));
         end(load);
         return mixed.verify_ledger();
