@@ -18,6 +18,9 @@
 #
 # The archive in format-4 is from the commit "Salt the frames of the log", and is made in the same way.
 #
+# The archive in rules-4 fixes what version 4 of the rules computes. It is from the commit "Store a
+# ledger with roles and budgets", and is made in the same way.
+#
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.
 #
@@ -30,7 +33,7 @@ export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
 export HOME=$work
-trap 'cd /; for net in whole pruned panicked paged; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+trap 'cd /; for net in whole pruned panicked paged roles; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -63,6 +66,41 @@ if [ "$1" = format-3 ] || [ "$1" = format-4 ]; then
   for number in $(seq 40); do q kv put "key/$number" "$number"; done
   until_true test -e node0/data/blocks/0000000000000001.places
   pack paged
+  exit
+fi
+
+# A ledger with roles, budgets, usage, refusals and a pending proposal. One member keeps it small.
+if [ "$1" = rules-4 ]; then
+  cd "$work"
+  q testnet new roles -n 1 --allow-crash-only --address 127.77.253.1 --base-port 18530 --checkpoint-every 8
+  q testnet up roles --detach
+  cd roles
+  operator() { q --key keys/operator.pem "$@"; }
+  refused() { ! "$quorate" -q "$@" > /dev/null 2>&1; }
+  operator client add acme "$("$quorate" -q key new --out first.pem)"
+  operator role allow acme write 'acme/*'
+  operator role allow acme append orders
+  operator role allow acme lock 'a..m'
+  operator role allow auditor read --all-apps
+  operator role give acme acme client
+  operator role give auditor client
+  operator role take acme client
+  operator role revoke default all
+  operator role budget default 1KiB
+  operator role budget acme 1MiB
+  q key new --out acme.pem
+  q --key first.pem client rotate --to acme.pem
+  q --key acme.pem kv put acme/price 3
+  q --key acme.pem kv put acme/offer 2 --ttl 1h
+  q --key acme.pem topic append orders first-entry
+  q --key acme.pem lock job -- true
+  refused --key acme.pem kv put beta/price 3
+  refused kv put acme/long "$(printf '%02000d' 0)"
+  operator operator add second "$("$quorate" -q key new --role operator --out second.pem)"
+  operator operator approvals 2
+  operator role budget acme unlimited
+  for number in $(seq 8); do q --key acme.pem kv put acme/count "$number"; done
+  pack roles
   exit
 fi
 

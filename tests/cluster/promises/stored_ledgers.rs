@@ -116,3 +116,20 @@ fn opens_whole_and_goes_on(place: &Place, format: &str) {
     let log = std::fs::read_to_string(net.dir().join("node0/node.log")).unwrap();
     assert!(!log.contains("damaged"), "{log}");
 }
+
+/// The head covers the root of a state with roles, budgets, usage and a pending proposal. So this test
+/// fails if version 4 of the rules computes anything else, such as another charge.
+#[test]
+fn a_ledger_with_roles_replays_to_the_same_headers_and_keeps_its_roles() {
+    let place = Place::beside_others(253);
+    let net = unpacked(&place, "rules-4", "roles");
+    let verified = net.json(&["verify", "node0", "--replay"]);
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &36.into()));
+    assert_eq!(verified["head"], "58c574f19d7192ee84572133d2e63ce5be3f9aaed11f736f64320a505120cfa8");
+    net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
+    until("acme writes", || net.run(&["--key", "acme.pem", "kv", "put", "acme/price", "4"]).status.success());
+    assert_eq!(net.fail(&["--key", "acme.pem", "kv", "put", "beta/price", "4"], 5)["code"], "Q0417");
+    assert_eq!(net.json(&["client", "show", "acme"])["budget"], 1 << 20);
+    net.succeed(&["testnet", "down"]);
+    net.succeed(&["verify", "node0", "--replay"]);
+}
