@@ -9,6 +9,7 @@ use quorate_client::{Client, Ed25519Signer, Outcome, Session};
 use quorate_crypto::{Signer, sha256};
 use quorate_examples::balance_key;
 use quorate_types::{PublicKey, StateKey, TransactionResult};
+use std::io::{Read, Write};
 use std::path::Path;
 use std::process::Command;
 
@@ -58,6 +59,34 @@ fn the_commands_in_applications_md_work() {
     pages::run(blocks[0], env!("CARGO_BIN_EXE_quorate-examples"), place.path(), place.path());
     let printed = std::fs::read_to_string(place.path().join("output")).unwrap();
     assert_eq!(shown::first_missing(shown::output_of(page, blocks[0]), &printed), None, "{printed}");
+}
+
+#[tokio::test]
+async fn http_serves_an_added_kv_beside_the_application_of_the_genesis() {
+    let net = Net::new("tokens");
+    let run = |key: &str, line: &[&str]| {
+        net.run(&[line, &["--genesis", "net/genesis.toml", "--timeout", "60s", "--key", key]].concat())
+    };
+    run("net/keys/operator.pem", &["app", "add", "kv"]);
+    run("net/keys/client.pem", &["kv", "put", "issuer", "nobody"]);
+    run("net/keys/client.pem", &["topic", "append", "log", "first"]);
+    let client = net.client().await;
+    let address = client.endpoints().next().unwrap().trim_start_matches("http://");
+    for (path, part) in [
+        ("/v1/applications?", r#"["tokens","kv"]"#),
+        ("/v1/kv/issuer?", "nobody"),
+        ("/v1/kv?", "nobody"),
+        ("/v1/topics/log?", r#""entry":"first""#),
+        ("/v1/app/issuer?", r#"{"app":"tokens","key":"issuer","value":null}"#),
+        ("/v1/proof/issuer?app=kv&", &hex::encode("nobody")),
+        ("/v1/proof/issuer?", &hex::encode("tokensissuer")),
+        ("/v1/proof/log?app=tokens&of=topic&", "only the application kv"),
+    ] {
+        let (mut stream, mut answer) = (std::net::TcpStream::connect(address).unwrap(), String::new());
+        write!(stream, "GET {path}read=current HTTP/1.0\r\n\r\n").unwrap();
+        stream.read_to_string(&mut answer).unwrap();
+        assert!(answer.contains(part), "{path}: {answer}");
+    }
 }
 
 /// Whether a transaction took effect, and the application's output.

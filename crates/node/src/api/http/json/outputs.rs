@@ -92,7 +92,7 @@ impl Decoded {
                     FailReason::Application => {
                         lacked_right(app, payload, *operation, output).or_else(|| refusal(app, output))
                     }
-                    FailReason::LimitExceeded => exhausted_budget(app, *operation, output),
+                    FailReason::LimitExceeded => exhausted_budget(output),
                     _ => None,
                 };
                 let failed = Self::because("failed", (*reason).into(), told);
@@ -137,13 +137,9 @@ fn lacked_right(app: &str, payload: &[u8], index: u32, output: &[u8]) -> Option<
 }
 
 /// A15: in `kv`, an exhausted budget has the same result as a first operation that exceeds a limit.
-fn exhausted_budget(app: &str, index: u32, output: &[u8]) -> Option<String> {
-    let exhausted = String::from_utf8_lossy(OVER_BUDGET_OUTPUT);
-    if app == operation::APP {
-        (index == 0).then(|| format!("{}, or {exhausted}", ErrorCode::LimitExceeded.text().why))
-    } else {
-        (output == OVER_BUDGET_OUTPUT).then(|| exhausted.into_owned())
-    }
+/// The standard explanation names both causes.
+fn exhausted_budget(output: &[u8]) -> Option<String> {
+    (output == OVER_BUDGET_OUTPUT).then(|| String::from_utf8_lossy(output).into_owned())
 }
 
 fn in_words(reason: FailReason) -> &'static str {
@@ -189,16 +185,12 @@ mod tests {
     }
 
     #[test]
-    fn an_exhausted_budget_is_named_where_it_can_be_the_cause() {
-        let names_budget = |app, operation, output: &[u8]| {
-            let result = TransactionResult::Failed {
-                reason: FailReason::LimitExceeded,
-                operation,
-                output: output.to_vec(),
-            };
-            Decoded::of(app, &[], &result).why.unwrap().ends_with("exhausted its budget")
+    fn an_exhausted_budget_is_named() {
+        let why = |app, output: &[u8]| {
+            let (reason, output) = (FailReason::LimitExceeded, output.to_vec());
+            Decoded::of(app, &[], &TransactionResult::Failed { reason, operation: 0, output }).why.unwrap()
         };
-        assert!(names_budget("tokens", 0, OVER_BUDGET_OUTPUT) && !names_budget("tokens", 0, &[]));
-        assert!(names_budget(operation::APP, 0, &[0; 4]) && !names_budget(operation::APP, 1, &[0; 4]));
+        assert!(why("tokens", OVER_BUDGET_OUTPUT).ends_with(": the sender has exhausted its budget"));
+        assert!(why(operation::APP, &[0; 4]).ends_with(", or the sender has exhausted its budget"));
     }
 }
