@@ -29,6 +29,7 @@ const granted = await propose(
   change.budget("default", 1024),
 );
 const own = await acme.put("acme/price", "7");
+const foreign = await ledger.execute([op.get("globex/price")]);
 const failed = await acme.attempt([op.put("acme/price", "8"), op.put("globex/price", "0")]);
 
 const [wide, narrow] = await Promise.all([serve(net, "console"), serve(net, "console", "--key", "keys/acme.pem")]);
@@ -81,7 +82,7 @@ test("transactions state their changes, and a failed one its missing right", asy
   );
   assert.match(said[5], /^propose to give the role acme to qpk1/);
   assert.deepEqual(said.slice(-2), [
-    "propose to revoke from the role default the right to write all applications",
+    "propose to revoke from the role default the right to read and write all applications",
     "propose to set the budget of the role default to 1 KiB a day",
   ]);
   await go(page, `transaction/${failed.txid}`);
@@ -100,7 +101,7 @@ test("a narrow key sees its own data, and is told what it may not read", async (
     ["key/acme/price", ".hint", "may not read the history"],
     ["key/globex/price", ".hint", /may not read this value.*globex\/price/],
     [`transaction/${own.txid}`, "h1", "Committed in block"],
-    [`transaction/${granted.txid}`, ".hint", "may not read this transaction"],
+    [`transaction/${foreign.txid}`, ".hint", "may not read this transaction"],
     [shop, ".operations", "acme/*"],
     ["members", ".rows", "shop"],
   ]) {

@@ -29,7 +29,7 @@ const inApp = (app) => h("span.soft", null, app === null ? "all applications" : 
 /** Each permission as a verb and what it applies to. @param {Stated} stated @returns {import("./operations.js").Deed[]} */
 export function permissionDeeds({ permissions, otherGrants }) {
   const stated = permissions.map(({ verb, range, app }) => ({
-    verb,
+    verb: verb === "write" && !range ? "read and write" : verb,
     subject: range
       ? [h("code.name", null, describeRange(range)), " ", inApp(app)]
       : app === null

@@ -130,6 +130,12 @@ test("a lock gives up at once without the right, and waits for a holder that it 
   assert.equal(await waiting, true);
 });
 
+test("the words of a permission are those that the command line takes", async () => {
+  const words = ["read --all-apps", "read a\\x20b\\xff..größe --app kv", "append log --app kv", "call --app kv"];
+  for (const one of words) await world.net.run("role", "allow", "cli", ...one.split(" "), "--key", "keys/operator.pem");
+  assert.deepEqual(texts(await acme.role("cli")), words);
+});
+
 test("a role with the most grants is proven whole", async () => {
   const grants = Array.from({ length: 256 }, (_, at) => under(1, `${at}/`.padStart(250, "0")));
   await propose(...grants.map((grant) => change.allow("large", grant)), change.budget("large", 5));

@@ -12,7 +12,7 @@ import { encodeGrant } from "./roles.js";
  * @property {string | null} app Null for all applications.
  * @property {Verb} verb
  * @property {KeyRange | null} range In `kv`, of keys, topics or leases as clients name them. Null for a whole application.
- * @property {string} text The words of `quorate role allow`, such as `write acme/* --app kv`.
+ * @property {string} text The words of `quorate role allow`, such as `write acme/* --app kv`, not quoted for a shell.
  */
 
 /** The first byte of a state key of `kv`. */
