@@ -58,9 +58,8 @@ fn a_second_operator_reads_what_a_change_of_roles_does() {
     const NO_BUDGET: &str = "the role default has an unlimited budget";
     until("status warns", || stderr(&net, "status").contains(NO_BUDGET));
     let (id, _) = agree("role revoke default all");
-    let ended = net.json(&words(&format!("proposal show {}", text(&id))));
+    let ended = net.json(&words(&format!("proposal show {} {SECOND}", text(&id))));
     assert_eq!((&ended["state"], &ended["in_force"]), (&json!("ended"), &json!(true)), "{ended}");
-    refused(&net, &format!("proposal show {} {SECOND}", text(&id)), 8, &["read --all-apps"]);
 
     let (_, changes) = agree("role budget default 1GiB");
     assert_eq!((&changes[0]["before"], &changes[0]["after"]), (&Value::Null, &json!(1 << 30)), "{changes}");
