@@ -20,7 +20,7 @@ export const causeOf = (error) => reword(sentence(error instanceof Error ? error
 export function forbidden(what, error) {
   const why = /[^:]*roles lack the right to.*/.exec(causeOf(error))?.[0].trim() ?? causeOf(error);
   const fix = ["Start the console with another ", h("code", null, "--key"), ", or ask an operator for the right."];
-  return notice("hint", `This key may not read ${what}.`, [sentence(why), " ", fix]);
+  return notice("hint", `The console’s key may not read ${what}.`, [sentence(why), " ", fix]);
 }
 
 /** @template T */
