@@ -15,7 +15,8 @@ fn must_pass(seed: u64) -> Report {
 
 #[test]
 fn some_seeds_pass_and_reach_every_kind_of_event() {
-    let reports = parallel::map(&Vec::from_iter(0..40), |seed| must_pass(*seed));
+    // Few seeds hide the holder of a lease. The last one here does.
+    let reports = parallel::map(&Vec::from_iter((0..40).chain([103])), |seed| must_pass(*seed));
     for (what, _) in REACHED {
         assert!(reports.iter().any(|report| report.probes.contains_key(what)), "no seed ran {what}");
     }

@@ -15,7 +15,7 @@ pub const REACHED: [(&str, u64); 23] = [
     ("with a view change", 30),
     ("with a crash", 30),
     ("with a Byzantine member", 30),
-    ("with a fetched state", 5),
+    ("with a fetched state", 2),
     ("with a grant added", 70),
     ("with a grant removed", 60),
     ("with a role given", 60),
