@@ -6,6 +6,8 @@
 mod commands;
 #[path = "lying_gateways/lies.rs"]
 mod lies;
+#[path = "lying_gateways/roles.rs"]
+mod roles;
 #[path = "lying_gateways/writer.rs"]
 mod writer;
 

@@ -3,13 +3,13 @@
 
 use quorate_client::lease::{Renewed, Taken};
 use quorate_client::{
-    Approval, BlockCertificate, BoxStream, Client, ClientError, Digest, EndpointError, Error, Expiry,
-    FailReason, Genesis, GenesisFileError, Handover, Header, HeldLease, KeyError, KeyValue, LeaseGuard,
-    LedgerId, LedgerTime, Members, Number, Operation, Operations, Outcome, PendingWrite, ProvenState,
-    PublicKey, RaiseTarget, Receipt, ReplicaId, Seq, Session, SessionId, SignedTransaction, Signer, StateKey,
-    StateLeaves, StateParts, StoredValue, TopicEntry, Transaction, TransactionId, TransactionResult,
-    TrustFileError, TrustRoot, VerifiedBlock, VerifiedReceipt, WriteError, Writer, Written, transaction_id,
-    v1,
+    Approval, BlockCertificate, BoxStream, ChangeProposal, Client, ClientError, ClientRights, Digest,
+    EndpointError, Error, Expiry, FailReason, Genesis, GenesisFileError, Handover, Header, HeldLease,
+    KeyError, KeyValue, LeaseGuard, LedgerId, LedgerTime, Members, Number, Operation, Operations, Outcome,
+    PendingWrite, ProvenState, PublicKey, RaiseTarget, Receipt, ReplicaId, Seq, Session, SessionId,
+    SignedTransaction, Signer, StateKey, StateLeaves, StateParts, StoredValue, TopicEntry, Transaction,
+    TransactionId, TransactionResult, TrustFileError, TrustRoot, VerifiedBlock, VerifiedReceipt, WriteError,
+    Writer, Written, roles, transaction_id, v1,
 };
 use std::time::Duration;
 
@@ -71,6 +71,17 @@ async fn write_from_tasks(writer: Writer) -> Result<Seq, Box<dyn std::error::Err
     drop(writer);
     flush.await??;
     Ok(write.await??.height())
+}
+
+/// Checks that the reads of roles can move to another task.
+#[allow(dead_code)]
+async fn roles_from_a_task(client: Client, key: PublicKey) -> Result<(), Box<dyn std::error::Error>> {
+    let read = tokio::spawn(async move {
+        let access = client.access();
+        tokio::try_join!(access.client_rights(key), access.roles(), access.change_proposals())
+    });
+    let _: (ClientRights, Vec<roles::Role>, Vec<ChangeProposal>) = read.await??;
+    Ok(())
 }
 
 #[test]

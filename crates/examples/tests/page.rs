@@ -68,14 +68,39 @@ fn new_rules_change_the_step_and_old_rules_keep_it() {
     assert_eq!(ledger.execute(b""), Execution::committed([11]));
 }
 
+struct Offers;
+
+impl Application for Offers {
+    fn name(&self) -> &str {
+        "offers"
+    }
+
+    fn execute(&self, _: &TransactionContext, payload: &[u8], state: &mut Namespace<'_>) -> Execution {
+        if !state.has_role("supplier") {
+            return Execution::failed("only suppliers may make offers");
+        }
+        state.put(&state.client().0, payload.to_vec());
+        Execution::committed([])
+    }
+}
+
+#[test]
+fn an_offer_needs_a_role_and_belongs_to_the_first_key() {
+    let mut ledger = quorate::TestLedger::new(Offers);
+    assert_eq!(ledger.execute(b"17"), Execution::failed("only suppliers may make offers"));
+    (ledger.roles, ledger.client) = (vec!["supplier".into()], Some(quorate::PublicKey([9; 32])));
+    assert_eq!(ledger.execute(b"17"), Execution::committed([]));
+    assert_eq!(ledger.get(&[9; 32]).as_deref(), Some(&b"17"[..]));
+}
+
 #[test]
 fn the_pages_have_the_same_code() {
     let words = |code: &str| code.split_whitespace().collect::<String>();
     let applications = include_str!("../../../docs/develop/applications.md");
-    for page in [applications, include_str!("../../../docs/develop/testing.md")] {
+    for (page, count) in [(applications, 3), (include_str!("../../../docs/develop/testing.md"), 2)] {
         let blocks = page.split("```rust\n").skip(1);
         let blocks: Vec<&str> = blocks.map(|rest| rest.split_once("```").unwrap().0).collect();
-        assert_eq!(blocks.len(), 2);
+        assert_eq!(blocks.len(), count);
         for block in blocks {
             assert!(words(include_str!("page.rs")).contains(&words(block)), "{block}");
         }

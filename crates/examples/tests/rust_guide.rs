@@ -140,6 +140,35 @@ async fn guide() -> Result {
         println!("{error}; may still commit: {}", error.may_still_commit());
     }
     println!("{}", title.await?);
+
+    use quorate_client::Denial;
+    use quorate_client::roles::{Grant, KeyRange, LedgerChange, Permission, Verb};
+
+    let files = Client::builder().genesis_file("mynet/genesis.toml")?.key_file("mynet/keys/operator.pem")?;
+    let operator = files.connect().await?;
+    let key = client.public_key().ok_or("no key")?;
+    let range = Some(KeyRange::parse("shop/*")?);
+    let write = Permission { app: Some("kv".into()), verb: Verb::Write, range };
+    let mut changes = vec![
+        LedgerChange::RemoveGrant { role: "default".into(), grant: Grant::EVERYTHING },
+        LedgerChange::GiveRole { role: "shop".into(), client: key },
+    ];
+    for grant in write.grants().ok_or("no such permission")? {
+        changes.push(LedgerChange::AddGrant { role: "shop".into(), grant });
+    }
+    operator.access().propose_changes(changes).await?.committed()?;
+
+    client.kv().put("shop/price", "17").await?.committed()?;
+    if let Some(Denial::MissingRight { operation, need }) = client.kv().put("hello", "you").await?.denial() {
+        println!("operation {operation} needs the right to {need}");
+    }
+    for role in client.access().client_rights(key).await?.roles {
+        println!("role {}, grants: {}", role.name, role.grants.len());
+    }
+
+    // The other examples need all rights again.
+    let restore = LedgerChange::AddGrant { role: "default".into(), grant: Grant::EVERYTHING };
+    operator.access().propose_changes(vec![restore]).await?.committed()?;
     Ok(())
 }
 

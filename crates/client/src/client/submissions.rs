@@ -3,7 +3,7 @@
 use super::{Client, deadline_after};
 use crate::checks::check_application;
 use crate::error::ClientError;
-use crate::gateways::{Api, Gateway, Limit, epoch_of};
+use crate::gateways::{Api, Gateway, Limit, epoch_of, needs_token};
 use crate::read::read_expiry;
 use crate::submit::{Outcome, outcome_of, permanent_fault};
 use futures_util::StreamExt;
@@ -225,7 +225,8 @@ impl Client {
     /// calls to this method may wait at the same time.
     ///
     /// # Errors
-    /// If no gateway answers, or no answer verifies.
+    /// If no gateway answers, or no answer verifies. On a private ledger, the outcome of another
+    /// client's transaction needs the right to read everything.
     pub async fn outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
         // Ask all gateways concurrently. A gateway that lacks the outcome may take all of `wait` to
         // answer, even though another gateway could answer at once.
@@ -235,6 +236,7 @@ impl Client {
         // A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
         // still sending must finish by `end`, or it could hold this call.
         let (end, mut lacking) = (deadline_after(wait) + 2 * ANSWER_MARGIN, 0);
+        let mut forbidding = 0;
         loop {
             let answer = if lacking < self.pool.weak_quorum() {
                 asked.next().await
@@ -257,6 +259,13 @@ impl Client {
                         self.submitter.forget(&proven.receipt.transaction.transaction.nonce());
                     }
                     return Ok(outcome);
+                }
+                Err(ClientError::MayNotRead(why)) => {
+                    forbidding += 1;
+                    if forbidding >= self.pool.witnesses() {
+                        return Err(ClientError::MayNotRead(why));
+                    }
+                    last = last.or(Err(ClientError::Unreachable(why)));
                 }
                 Err(_) if last.is_ok() => {}
                 Err(_) => last = answer,
@@ -309,9 +318,10 @@ impl Client {
         };
         let answer = gateway.call_waiting(Limit::Stall(wait + ANSWER_MARGIN), ask).await;
         let answer = answer.ok_or_else(|| ClientError::Unreachable(format!("{endpoint}: no answer")))?;
-        let answer = answer
-            .map_err(|status| ClientError::Unreachable(format!("{endpoint}: {}", status.message())))?
-            .into_inner();
+        let answer = answer.map(tonic::Response::into_inner).map_err(|status| {
+            let why = format!("{endpoint}: {}", status.message());
+            if needs_token(&status) { ClientError::MayNotRead(why) } else { ClientError::Unreachable(why) }
+        })?;
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;
         let bad = |why| ClientError::BadAnswer { endpoint: endpoint.clone(), why };
         match answer.result {
