@@ -64,15 +64,15 @@ fn a_second_operator_reads_what_a_change_of_roles_does() {
     let (_, changes) = agree("role budget default 1GiB");
     assert_eq!((&changes[0]["before"], &changes[0]["after"]), (&Value::Null, &json!(1 << 30)), "{changes}");
     assert!(!stderr(&net, "status").contains(NO_BUDGET));
-    let (_, changes) = agree("role allow shop read a..b");
+    let (_, changes) = agree("role allow shop read a..c");
     assert_eq!(changes.as_array().unwrap().len(), 1, "{changes}");
-    assert_eq!(changes[0]["text"], "role shop may read a..b in kv");
+    assert_eq!(changes[0]["text"], "role shop may read a..c in kv");
     let (_, changes) = agree("role give shpo operator2");
     assert!(text(&changes[0]["warnings"][0]).contains("no grants and no budget"), "{changes}");
 
     // The role changes while two proposals wait.
-    let revoke = net.json(&words("role revoke shop read a..b"))["proposal"].take();
-    refused(&net, "role revoke shop read a..b", 4, &["proposed already"]);
+    let revoke = net.json(&words("role revoke shop read a..c"))["proposal"].take();
+    refused(&net, "role revoke shop read a..c", 4, &["proposed already"]);
     assert_eq!(net.json(&words("proposal list"))["proposals"][0]["id"], revoke);
     assert_eq!(net.json(&words("operator list"))["proposals"][0]["id"], revoke);
     agree("role allow shop read *");
@@ -82,7 +82,7 @@ fn a_second_operator_reads_what_a_change_of_roles_does() {
         json!(["role shop may still read * in kv"])
     );
     agree("role revoke shop all");
-    assert_eq!(net.json(&words(&show))["obstacles"], json!(["role shop has no grant to read a..b in kv"]));
+    assert_eq!(net.json(&words(&show))["obstacles"], json!(["role shop has no grant to read a..c in kv"]));
     refused(
         &net,
         &format!("proposal approve {} {SECOND}", text(&revoke)),
