@@ -15,6 +15,7 @@ use crate::governance::{as_operator, details, fate};
 use crate::schema::{Document, Fields};
 use clap::Subcommand;
 use quorate_client::Client;
+use quorate_types::roles::RoleRefusal;
 use quorate_types::{ErrorCode, Refusal};
 use serde_json::{Value, json};
 
@@ -168,6 +169,15 @@ pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Resul
 /// If the ledger has refused to approve or withdraw `proposal`, says who can do what about it.
 fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failure {
     let id = proposal.id;
+    let impossible = |failure: Failure| {
+        failure
+            .what("the proposal cannot be carried out as the ledger stands, so this approval does not count")
+            .fix(voters.way_out(proposal))
+            .fix("then propose what is still wanted")
+    };
+    if (0..=u8::MAX).filter_map(RoleRefusal::from_code).any(|refusal| failure.is_why(refusal)) {
+        return impossible(failure);
+    }
     let mut refusals = (1..).map_while(Refusal::from_code);
     match refusals.find(|refusal| failure.is_why(refusal)) {
         None | Some(Refusal::NotReady) => failure,
@@ -186,10 +196,7 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
         Some(Refusal::NotAnOperator) => failure
             .fix("sign with the key of an operator: --key FILE")
             .fix(format!("if you did, see which key in the proposal has left: quorate proposal show {id}")),
-        Some(_) => failure
-            .what("the proposal cannot be carried out as the ledger stands, so this approval does not count")
-            .fix(voters.way_out(proposal))
-            .fix("then propose what is still wanted"),
+        Some(_) => impossible(failure),
     }
 }
 
