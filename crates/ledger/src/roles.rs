@@ -44,7 +44,19 @@ fn role_in(leaves: &Leaves, name: &str) -> Role {
 /// Ranges of which none lies within another, so both their starts and their ends ascend. If any of
 /// them covers a range, the last one that starts early enough does.
 #[derive(Debug)]
-struct Ranges(Vec<KeyRange>);
+struct Ranges {
+    ranges: Vec<KeyRange>,
+    /// The [`head`] of each range's start and end. A block can ask for millions of searches, and
+    /// these numbers decide most comparisons without following a pointer.
+    heads: Vec<(u64, u64)>,
+}
+
+/// The first eight bytes of `key`, padded with zeros. A key with a lower head is the lower key.
+fn head(key: &[u8]) -> u64 {
+    let (mut head, length) = ([0; 8], key.len().min(8));
+    head[..length].copy_from_slice(&key[..length]);
+    u64::from_be_bytes(head)
+}
 
 impl Ranges {
     fn of<'a>(grants: impl Iterator<Item = &'a Grant>) -> Self {
@@ -57,11 +69,19 @@ impl Ranges {
                 kept.push(range.clone());
             }
         }
-        Self(kept)
+        let heads = |range: &KeyRange| (head(&range.from), range.to.as_deref().map_or(u64::MAX, head));
+        Self { heads: kept.iter().map(heads).collect(), ranges: kept }
     }
 
-    fn last_from(&self, key: &[u8]) -> Option<&KeyRange> {
-        self.0[..self.0.partition_point(|range| *range.from <= *key)].last()
+    /// The only range that can have `key`, whose head is `head`.
+    fn candidate(&self, key: &[u8], head: u64) -> Option<&KeyRange> {
+        let mut after = self.heads.partition_point(|(from, _)| *from <= head);
+        if self.heads[after.checked_sub(1)?].0 == head {
+            let lower = self.heads[..after].partition_point(|(from, _)| *from < head);
+            after = lower + self.ranges[lower..after].partition_point(|range| *range.from <= *key);
+        }
+        let last = after.checked_sub(1)?;
+        (head <= self.heads[last].1).then(|| &self.ranges[last])
     }
 }
 
@@ -144,7 +164,10 @@ impl ClientRights<'_> {
     /// Whether the client has `rights` on all of `range`. For each right, the range must lie within
     /// one grant.
     pub fn may(&self, rights: Rights, range: &KeyRange) -> bool {
-        self.each_right(rights, |ranges| ranges.last_from(&range.from).is_some_and(|held| held.covers(range)))
+        let head = head(&range.from);
+        self.each_right(rights, |ranges| {
+            ranges.candidate(&range.from, head).is_some_and(|held| held.covers(range))
+        })
     }
 
     /// Whether the client has `rights` on the state key `key`.
@@ -152,7 +175,8 @@ impl ClientRights<'_> {
         let reaches = |held: &KeyRange| {
             held.to.as_deref().is_none_or(|to| key < to || (mutant(Mutant::RangeIncludesEnd) && key == to))
         };
-        self.each_right(rights, |ranges| ranges.last_from(key).is_some_and(reaches))
+        let head = head(key);
+        self.each_right(rights, |ranges| ranges.candidate(key, head).is_some_and(reaches))
     }
 
     fn each_right(&self, rights: Rights, allows: impl Fn(&Ranges) -> bool) -> bool {
@@ -171,13 +195,13 @@ impl State {
     /// Like [`State::rights`], but `None` if every key may do everything in `app`.
     pub(crate) fn limited_rights(&self, key: &PublicKey, app: &str) -> Option<ClientRights<'_>> {
         let default = self.roles.default.in_app(app);
-        let is_whole = |ranges: &Ranges| ranges.0.first() == Some(&KeyRange::ALL);
+        let is_whole = |ranges: &Ranges| ranges.ranges.first() == Some(&KeyRange::ALL);
         (!is_whole(&default.read) || !is_whole(&default.write)).then(|| self.rights(key, app))
     }
 
     /// Whether the client that has `key` may read all applications, and so whole blocks (A14).
     pub fn reads_everything(&self, key: &PublicKey) -> bool {
-        self.indexed_roles(key).any(|role| !role.others.read.0.is_empty())
+        self.indexed_roles(key).any(|role| !role.others.read.ranges.is_empty())
     }
 
     fn indexed_roles(&self, key: &PublicKey) -> impl Iterator<Item = &IndexedRole> {

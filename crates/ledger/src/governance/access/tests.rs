@@ -1,4 +1,5 @@
 mod random;
+mod roles;
 mod settings;
 
 use crate::testing::{CREATED, Ledger, genesis, key, put, sign};
