@@ -1,9 +1,11 @@
-//! Compares two ledgers that differ only in the number of their registered clients.
+//! Compares two ledgers that differ only in the number of their registered clients, and in the
+//! roles of these clients.
 //!
 //! The same clients send the same load to both ledgers. The ledgers are measured alternately, so
 //! that other load on the machine affects them equally.
 
 mod admission;
+mod roles;
 
 use crate::net::{Load, Net};
 use crate::processes::resident_mib;
@@ -24,6 +26,8 @@ const MAX_SENDERS: usize = 100;
 const TURNS: usize = 20;
 /// How long the operator may take to register all clients.
 const REGISTRATION_LIMIT: &str = "120s";
+/// The share of its throughput that a ledger must keep with roles and budgets.
+const KEPT_WITH_ROLES: f64 = 0.9;
 
 /// The parameters of the benchmark.
 pub(crate) struct Plan {
@@ -34,6 +38,8 @@ pub(crate) struct Plan {
     pub(crate) duration: Duration,
     /// Whether the clients are listed in the genesis, rather than added by an operator.
     pub(crate) in_genesis: bool,
+    /// How many roles with budgets the second ledger has.
+    pub(crate) roles: usize,
 }
 
 /// A table row: the name of a figure, its number of decimal places, and one pair of values per run
@@ -57,15 +63,20 @@ fn signer(number: usize) -> Ed25519Signer {
 
 /// Measures a ledger with few registered clients and a ledger with many, each `plan.runs` times.
 /// First measures, inside this process, how long it takes to admit a transaction. Then starts
-/// testnets for the other measurements.
+/// testnets for the other measurements. With roles, measures only testnets. Returns the table, and
+/// a description of each broken bound.
 ///
 /// # Errors
 /// If a command fails, a transaction is not admitted, or two replicas have different ledgers.
-pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), String> {
     let registered = plan.clients.map(clients);
-    let mut rows = admissions(&registered, plan.runs);
-    rows.extend(replicas(program, &registered, plan)?);
-    Ok(text(plan.clients, rows))
+    let mut rows = if plan.roles == 0 { admissions(&registered, plan.runs) } else { Vec::new() };
+    let measured = replicas(program, &registered, plan)?;
+    let (kept, ..) = spread(measured[0].2.iter().map(|[few, many]| many / few).collect());
+    let broken = (plan.roles > 0 && kept < KEPT_WITH_ROLES)
+        .then(|| format!("the ledger with roles kept {kept:.2} of the throughput, under {KEPT_WITH_ROLES}"));
+    rows.extend(measured);
+    Ok((text(plan, rows), broken.into_iter().collect()))
 }
 
 /// The order in which to measure the two ledgers. The order is reversed whenever `run` is odd.
@@ -101,6 +112,9 @@ fn replicas(program: &Path, registered: &[Vec<NamedKey>; 2], plan: &Plan) -> Res
         started(program, &registered[0], plan.in_genesis)?,
         started(program, &registered[1], plan.in_genesis)?,
     ];
+    if plan.roles > 0 {
+        roles::give(&nets[1], &registered[1], plan.roles)?;
+    }
     let mut rows: Vec<Row> = vec![
         ("transactions/s", 0, Vec::new()),
         ("start of a replica, s", 2, Vec::new()),
@@ -176,9 +190,12 @@ fn write(net: &Net<'_>, name: &str, text: &str) -> Result<(), String> {
 /// Formats the results as a table. Each cell shows the median, minimum and maximum over all runs.
 /// The last column is a ratio, computed for each run: the figure with many clients divided by the
 /// figure with few clients.
-fn text([few, many]: [usize; 2], rows: Vec<Row>) -> String {
-    let mut text =
-        format!("| median (least–most) | {few} clients | {many} clients | ratio |\n|---|---|---|---|\n");
+fn text(plan: &Plan, rows: Vec<Row>) -> String {
+    let [few, many] = plan.clients;
+    let roles = if plan.roles == 0 { String::new() } else { format!(", {} roles", plan.roles) };
+    let mut text = format!(
+        "| median (least–most) | {few} clients | {many} clients{roles} | ratio |\n|---|---|---|---|\n"
+    );
     for (name, decimals, runs) in rows {
         let cell = |decimals: usize, of: &dyn Fn(&[f64; 2]) -> f64| {
             let (median, least, most) = spread(runs.iter().map(of).collect());

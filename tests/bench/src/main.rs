@@ -116,6 +116,10 @@ enum Command {
         /// Name all clients in the genesis, instead of adding them with `quorate client add`
         #[arg(long)]
         in_genesis: bool,
+        /// Give the clients of the second ledger this many roles with budgets, and fail if it keeps
+        /// less than 90 % of the first one's throughput
+        #[arg(long, default_value_t = 0)]
+        roles: usize,
     },
     /// Compare write performance with etcd and CometBFT under the same load, with and without
     /// joined writes. `tests/bench/install-peers` builds their programs
@@ -205,14 +209,17 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Verify { seconds, runs } => {
             ("verify", verify::run(&program(options)?, Duration::from_secs(*seconds), *runs)?)
         }
-        Command::Clients { few, many, runs, seconds, in_genesis } => {
+        Command::Clients { few, many, runs, seconds, in_genesis, roles } => {
             let plan = clients::Plan {
                 clients: [*few, *many],
                 runs: *runs,
                 duration: Duration::from_secs(*seconds),
                 in_genesis: *in_genesis,
+                roles: *roles,
             };
-            ("clients", clients::run(&program(options)?, &plan)?)
+            let text;
+            (text, broken) = clients::run(&program(options)?, &plan)?;
+            (if *roles == 0 { "clients" } else { "roles" }, text)
         }
         Command::Peers(plan) => {
             let report = peers::run(&program(options)?, plan)?;

@@ -15,10 +15,15 @@ fn row<'t>(table: &'t str, name: &str) -> &'t str {
 #[test]
 #[ignore = "starts testnets, and takes half a minute"]
 fn ledgers_with_few_and_many_clients_are_compared() {
-    for (many, in_genesis) in [(20_000, false), (2_000, true)] {
-        let plan =
-            clients::Plan { clients: [100, many], runs: 2, duration: Duration::from_secs(1), in_genesis };
-        let table = clients::run(&quorate(), &plan).unwrap();
+    for (many, in_genesis, roles) in [(20_000, false, 0), (2_000, true, 0), (2_000, false, 20)] {
+        let plan = clients::Plan {
+            clients: [100, many],
+            runs: 2,
+            duration: Duration::from_secs(1),
+            in_genesis,
+            roles,
+        };
+        let (table, _) = clients::run(&quorate(), &plan).unwrap();
         println!("{table}");
         assert!(row(&table, "memory").contains("(") && !table.contains("NaN"), "{table}");
     }

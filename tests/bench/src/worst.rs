@@ -7,6 +7,7 @@
 
 mod cases;
 mod ledger;
+mod roles;
 
 use crate::processes::peak_mib;
 use cases::{CASES, Case, Sizes, Stage};
@@ -66,13 +67,13 @@ pub(crate) struct Report {
 pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
     let sizes = Sizes::new(plan.scale, plan.shrink);
     if let Some(folder) = &plan.on {
-        let case = CASES.iter().find(|case| Some(case.name) == plan.only.as_deref());
+        let case = CASES.iter().chain(roles::CASES).find(|case| Some(case.name) == plan.only.as_deref());
         let Cost { cpu_ms, peak_mib, disk_mib } =
             execute(case.ok_or("no such block")?, &sizes, plan, folder)?;
         return Ok(Report { text: format!("{cpu_ms} {peak_mib} {disk_mib}"), ..Report::default() });
     }
     let is_wanted = |case: &&Case| plan.only.as_ref().is_none_or(|part| case.name.contains(part));
-    let others: Vec<_> = CASES[1..].iter().filter(is_wanted).collect();
+    let others: Vec<_> = CASES[1..].iter().chain(roles::CASES).filter(is_wanted).collect();
     let last = others.iter().map(|case| case.stage).max().ok_or("no block's name contains that text")?;
     let folder = tempfile::tempdir().map_err(|why| format!("cannot make a temporary folder: {why}"))?;
     let (mut costs, mut state_mib) = (Vec::new(), 0.0);
@@ -101,16 +102,15 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
         "| block | CPU, ms | ratio | peak memory, MiB | ratio | disk, MiB | ratio |\n|---|---|---|---|---|---|---|\n",
     );
     let (plain, mut broken) = (costs[0].1, Vec::new());
-    for (Case { name, has_time_bound, .. }, Cost { cpu_ms, peak_mib, disk_mib }) in costs {
+    for (Case { name, .. }, Cost { cpu_ms, peak_mib, disk_mib }) in costs {
         let (times, above) = (cpu_ms / plain.cpu_ms, peak_mib - f64::from(plan.cache_mib));
         let _ = writeln!(
             text,
-            "| {name}{} | {cpu_ms:.0} | {times:.2} | {peak_mib:.0} | {:.2} | {disk_mib:.1} | {:.2} |",
-            if *has_time_bound { "" } else { " (time not bounded)" },
+            "| {name} | {cpu_ms:.0} | {times:.2} | {peak_mib:.0} | {:.2} | {disk_mib:.1} | {:.2} |",
             peak_mib / plain.peak_mib,
             disk_mib / plain.disk_mib,
         );
-        if times > MOST_TIMES && *has_time_bound && plan.shrink == 1 {
+        if times > MOST_TIMES && plan.shrink == 1 {
             broken.push(format!(
                 "\"{name}\" took {times:.1} times as long as the plain block, over {MOST_TIMES}"
             ));

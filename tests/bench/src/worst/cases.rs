@@ -24,14 +24,14 @@ pub(super) struct Sizes {
     pub(super) block_bytes: usize,
     pub(super) block_transactions: usize,
     /// The number of operations in a full transaction.
-    operations: usize,
-    small: u32,
+    pub(super) operations: usize,
+    pub(super) small: u32,
     medium: u32,
     large: u32,
     long_keys: u32,
     /// As many as the writes of one block can review, whatever the scale.
     leases: u32,
-    clients: u32,
+    pub(super) clients: u32,
 }
 
 impl Sizes {
@@ -51,7 +51,7 @@ impl Sizes {
     }
 }
 
-fn small(number: u32) -> Vec<u8> {
+pub(super) fn small(number: u32) -> Vec<u8> {
     number.to_be_bytes()[1..].to_vec()
 }
 
@@ -75,24 +75,24 @@ fn long(number: u32) -> Vec<u8> {
 
 /// The keys of one `kind` for ever, in an order that jumps around. No key comes again before all
 /// `count` have come.
-fn each(kind: fn(u32) -> Vec<u8>, count: u32) -> impl Iterator<Item = Vec<u8>> + Clone {
+pub(super) fn each(kind: fn(u32) -> Vec<u8>, count: u32) -> impl Iterator<Item = Vec<u8>> + Clone {
     const PRIME: u64 = 15_485_863;
     (0..).map(move |at| kind(u32::try_from(at * PRIME % u64::from(count)).expect("it is below `count`")))
 }
 
-fn put(key: Vec<u8>) -> Operation {
+pub(super) fn put(key: Vec<u8>) -> Operation {
     put_of(1)(key)
 }
 
-fn put_of(bytes: usize) -> impl Fn(Vec<u8>) -> Operation {
+pub(super) fn put_of(bytes: usize) -> impl Fn(Vec<u8>) -> Operation {
     move |key| Operation::Put { key, value: vec![7; bytes] }
 }
 
-fn get(key: Vec<u8>) -> Operation {
+pub(super) fn get(key: Vec<u8>) -> Operation {
     Operation::Get { key }
 }
 
-fn delete(key: Vec<u8>) -> Operation {
+pub(super) fn delete(key: Vec<u8>) -> Operation {
     Operation::Delete { key }
 }
 
@@ -112,23 +112,23 @@ fn call(operations: Vec<Operation>) -> Call {
     Call { sender: CLIENT, app: operation::APP, payload: Operations(operations).to_payload() }
 }
 
-fn govern(sender: PublicKey, payload: Vec<u8>) -> Call {
+pub(super) fn govern(sender: PublicKey, payload: Vec<u8>) -> Call {
     Call { sender, app: governance::APP, payload }
 }
 
-fn groups<T>(size: usize, mut items: impl Iterator<Item = T>) -> impl Iterator<Item = Vec<T>> {
+pub(super) fn groups<T>(size: usize, mut items: impl Iterator<Item = T>) -> impl Iterator<Item = Vec<T>> {
     std::iter::from_fn(move || {
         Some(Vec::from_iter(items.by_ref().take(size))).filter(|some| !some.is_empty())
     })
 }
 
 /// Transactions of `size` operations each.
-fn by(size: usize, operations: impl Iterator<Item = Operation> + 'static) -> Calls {
+pub(super) fn by(size: usize, operations: impl Iterator<Item = Operation> + 'static) -> Calls {
     Box::new(groups(size, operations).map(call))
 }
 
 /// Transactions that fail after `size` operations.
-fn failing(size: usize, operations: impl Iterator<Item = Operation> + 'static) -> Calls {
+pub(super) fn failing(size: usize, operations: impl Iterator<Item = Operation> + 'static) -> Calls {
     let fail = || Operation::Guard { name: Vec::new(), fence: 0 };
     Box::new(groups(size, operations).map(move |some| call(some.into_iter().chain([fail()]).collect())))
 }
@@ -156,10 +156,13 @@ pub(super) enum Stage {
     Lifetimes,
     /// Keys of the greatest length, which expire after one hour, and leases with the longest names.
     LongKeys,
+    /// Clients with the most roles and grants, and with budgets.
+    Roles,
 }
 
 impl Stage {
-    pub(super) const ALL: [Self; 4] = [Self::Values, Self::Leases, Self::Lifetimes, Self::LongKeys];
+    pub(super) const ALL: [Self; 5] =
+        [Self::Values, Self::Leases, Self::Lifetimes, Self::LongKeys, Self::Roles];
 
     pub(super) fn build(self, ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
         match self {
@@ -174,7 +177,10 @@ impl Stage {
             }
             Self::Leases => ledger.fill(by(s.operations, (0..s.leases).map(small).map(acquire)))?,
             Self::Lifetimes => {
-                ledger.fill(by(s.operations, (0..s.large).map(large).map(expire(2 * HOUR))))?;
+                // One block may rewrite only so many of them.
+                for some in groups(200, (0..s.large).map(large).map(expire(2 * HOUR))) {
+                    ledger.fill(by(s.operations, some.into_iter()))?;
+                }
                 ledger.fill(by(
                     s.operations,
                     each(small, s.small).take(s.leases as usize / 2).map(expire(4 * HOUR)),
@@ -191,6 +197,7 @@ impl Stage {
                 let names = (0..s.leases.min(2 * s.long_keys)).map(name);
                 ledger.fill(by(s.operations / 2, names.map(acquire)))?;
             }
+            Self::Roles => return super::roles::build(ledger, s),
         }
         // Writes review the leases until they reach the last one. The next block then begins with
         // the first, and has all of them before it.
@@ -235,37 +242,29 @@ pub(super) struct Case {
     /// The time of the block, after the genesis.
     pub(super) after_ms: u64,
     pub(super) ending: Ending,
-    /// Whether the rules allow a bound on the block's time.
-    pub(super) has_time_bound: bool,
     /// More transactions than fit into the block.
     pub(super) calls: fn(&Sizes) -> Calls,
 }
 
-const fn case(name: &'static str, calls: fn(&Sizes) -> Calls) -> Case {
-    Case { name, stage: Stage::Values, after_ms: 1, ending: Ending::AllCommit, has_time_bound: true, calls }
+pub(super) const fn case(name: &'static str, calls: fn(&Sizes) -> Calls) -> Case {
+    Case { name, stage: Stage::Values, after_ms: 1, ending: Ending::AllCommit, calls }
 }
 
 impl Case {
-    const fn on(self, stage: Stage) -> Self {
+    pub(super) const fn on(self, stage: Stage) -> Self {
         Self { stage, ..self }
     }
 
-    const fn after_hours(self, hours: u64) -> Self {
+    pub(super) const fn after_hours(self, hours: u64) -> Self {
         Self { after_ms: hours * HOUR, ..self }
     }
 
-    const fn ends(self, ending: Ending) -> Self {
+    pub(super) const fn ends(self, ending: Ending) -> Self {
         Self { ending, ..self }
     }
 
-    const fn fails(self) -> Self {
+    pub(super) const fn fails(self) -> Self {
         self.ends(Ending::AllFail)
-    }
-
-    /// The state root covers a value together with its expiry time. So a new time means hashing the
-    /// whole value again, and only a new version of the rules could limit that.
-    const fn rehashes(self) -> Self {
-        Self { has_time_bound: false, ..self }
     }
 }
 
@@ -274,7 +273,7 @@ fn small_puts(s: &Sizes) -> Calls {
 }
 
 /// As many writes as a block can hold. Each reviews two leases and one lifetime.
-fn shortest_puts(s: &Sizes) -> Calls {
+pub(super) fn shortest_puts(s: &Sizes) -> Calls {
     by(s.operations, repeat(Vec::new()).map(put_of(0)))
 }
 
@@ -317,10 +316,16 @@ pub(super) const CASES: &[Case] = &[
     })
     .fails(),
     case("expire of small values", |s| by(s.operations, each(small, s.small).map(expire(HOUR)))),
-    case("expire of one large value", |s| by(s.operations, repeat(large(0)).map(expire(HOUR)))),
-    case("expire of 2 KB values", |s| by(s.operations, each(medium, s.medium).map(expire(HOUR)))),
-    case("expire of many large values", |s| by(s.operations, each(large, s.large).map(expire(HOUR))))
-        .rehashes(),
+    case("expire of one large value", |s| by(s.operations / 4, repeat(large(0)).map(expire(HOUR))))
+        .ends(Ending::FirstCommits),
+    case("expire of 2 KB values", |s| by(s.operations, each(medium, s.medium).map(expire(HOUR))))
+        .ends(Ending::FirstCommits),
+    case("expire of many large values", |s| by(s.operations / 4, each(large, s.large).map(expire(HOUR))))
+        .ends(Ending::FirstCommits),
+    case("expire with the most bytes", |s| {
+        let shared = by(s.operations / 4, each(large, s.large).map(expire(HOUR))).take(1);
+        Box::new(shared.chain(by(5, each(medium, s.medium).map(expire(HOUR)))))
+    }),
     case("failing expire of large values", |s| {
         failing(s.operations - 1, each(large, s.large).map(expire(HOUR)))
     })
