@@ -171,6 +171,22 @@ async fn a_taken_role_ends_writes_and_streams_even_after_a_rotation() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_key_cannot_read_its_transactions_by_signing_their_numbers_again() {
+    let place = Place::beside_others(249);
+    let ledger = Ledger::start(&place).await;
+    let stolen = key(1);
+    let client = ledger.admit("acme", &stolen, in_acme(Verb::Write)).await;
+    let sent = commit(&client, client.sign(&Operations(vec![put("acme/k", "secret")])).unwrap()).await;
+    let mut transaction = sent.transaction.clone();
+    transaction.payload = Operations(Vec::new()).to_payload();
+    let guess = SignedTransaction { signature: stolen.sign(&transaction.signed_bytes()), transaction };
+    assert_eq!(ledger.post(&guess)["outcome"], "superseded");
+    ledger.change(&[AccessChange::RemoveClient(stolen.public_key()).into()]).await;
+    assert_eq!(ledger.post(&guess)["code"], quorate_types::ErrorCode::Unregistered.code());
+    assert_eq!(ledger.post(&sent)["outcome"], "committed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_shows_roles_refusals_and_budgets() {
     let place = Place::beside_others(147);
     let ledger = Ledger::start(&place).await;

@@ -175,7 +175,7 @@ fn is_success(response: &Response) -> bool {
     response.status().is_success() && !response.headers().contains_key("grpc-status")
 }
 
-fn is_private(state: &LedgerState) -> bool {
+pub(crate) fn is_private(state: &LedgerState) -> bool {
     state.registry_mode() == RegistryMode::Private
 }
 

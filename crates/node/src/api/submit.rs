@@ -107,7 +107,15 @@ impl Service {
     /// Turns the core's `answer` into an outcome for the client.
     async fn settle(&self, submitted: Submitted, answer: &Answer) -> v1::Outcome {
         let outcome = self.outcome_of(submitted, answer).await;
-        if reveals_later(&outcome, submitted.valid_until) && auth::follows_roles(&self.shared.state.read()) {
+        let Some(ran) = reveals_other(&outcome) else { return outcome };
+        let state = self.shared.state.read();
+        // Whoever has a revoked key can still sign, and choose any session, number and expiry.
+        if auth::is_private(&state) && !state.is_registered(&submitted.nonce.sender) {
+            return refused(submitted.id, ErrorCode::Unregistered, 0);
+        }
+        // Others than the sender can know an old transaction: every client reads those for `members`,
+        // and a former auditor has read all. Its signature must not unlock later ones (A14).
+        if ran > submitted.valid_until && auth::follows_roles(&state) {
             return refused(submitted.id, ErrorCode::NumberUsed, 0);
         }
         outcome
@@ -262,16 +270,13 @@ impl Service {
     }
 }
 
-/// Whether `outcome` shows the content of a transaction that ran after the submitted one had expired,
-/// at `valid_until`. Others than the sender can know an old transaction: every client reads those for
-/// `members`, and a former auditor has read all. Its signature must not unlock later ones (A14).
-fn reveals_later(outcome: &v1::Outcome, valid_until: LedgerTime) -> bool {
-    let Some(v1::outcome::Result::Superseded(receipt)) = &outcome.result else { return false };
+/// If `outcome` shows the content of another transaction than the submitted one: when that one ran.
+fn reveals_other(outcome: &v1::Outcome) -> Option<LedgerTime> {
+    let Some(v1::outcome::Result::Superseded(receipt)) = &outcome.result else { return None };
     let cancels =
         |tx: &v1::Transaction| tx.app == operation::APP && tx.payload == Operations(Vec::new()).to_payload();
-    receipt.header.as_ref().is_none_or(|header| header.time_ms > valid_until.0)
-        && Need::of_outcome(outcome).is_some()
-        && !receipt.tx.as_ref().is_some_and(cancels)
+    (Need::of_outcome(outcome).is_some() && !receipt.tx.as_ref().is_some_and(cancels))
+        .then(|| LedgerTime(receipt.header.as_ref().map_or(u64::MAX, |header| header.time_ms)))
 }
 
 /// A call that waits for an answer. When the call is dropped, for example because the client
