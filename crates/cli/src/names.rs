@@ -10,7 +10,23 @@ use serde_json::json;
 /// punctuation. The quotes separate the name from the surrounding message.
 pub(crate) fn word(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_.:/+@[]%".contains(letter);
-    if text.is_empty() || text.chars().all(is_plain) {
+    // These characters take no room, or look like spaces although they are letters.
+    let hides = |letter: char| {
+        matches!(
+            letter,
+            '\u{ad}'
+                | '\u{115f}'
+                | '\u{1160}'
+                | '\u{200b}'
+                | '\u{2060}'
+                | '\u{3164}'
+                | '\u{feff}'
+                | '\u{ffa0}'
+        )
+    };
+    if text.chars().any(hides) {
+        format!("\"{}\"", text.escape_default())
+    } else if text.is_empty() || text.chars().all(is_plain) {
         text.to_owned()
     } else if text.chars().any(is_control) {
         shown(text.as_bytes())

@@ -133,7 +133,7 @@ pub(crate) fn steps(all: &[LedgerChange]) -> Vec<Step<'_>> {
 pub(super) fn budget_words(role: &str, budget: Budget) -> String {
     match budget {
         Budget::UNLIMITED => format!("role {} has an unlimited budget", word(role)),
-        Budget(0) => format!("role {} has no budget", word(role)),
+        Budget(0) => format!("role {} has a budget of zero", word(role)),
         _ => format!("role {} has a budget of {}", word(role), budget::per_day(budget)),
     }
 }

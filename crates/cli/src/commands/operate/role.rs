@@ -12,7 +12,7 @@ use crate::{budget, names};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use quorate_types::roles::{Budget, KeyRange, Permission, Verb};
-use quorate_types::{operation, rules};
+use quorate_types::{limits, operation, rules};
 
 /// What `revoke` takes in place of a right, to remove every grant.
 const ALL: &str = "all";
@@ -185,6 +185,13 @@ impl Scope {
 
 pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match &command {
+        // A program can make roles with names that these commands would not choose. They must still
+        // be able to undo that.
+        Command::Revoke { role, .. }
+        | Command::Take(Holders { role, .. })
+        | Command::Budget { role, size: Budget(0), .. }
+        | Command::Show { role }
+            if (1..=limits::MAX_NAME_BYTES).contains(&role.len()) => {}
         Command::Allow { role, .. }
         | Command::Revoke { role, .. }
         | Command::Give(Holders { role, .. })

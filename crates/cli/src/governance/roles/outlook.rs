@@ -170,6 +170,7 @@ impl Outlook {
     /// Says why `step` has done less than it seems to. `self` is the state after it.
     fn warnings(&self, step: &Step<'_>, names: &KeyNames) -> Vec<String> {
         const NARROW: &str = "to narrow it: quorate role revoke default all";
+        const NO_BUDGET: &str = "without one, a client cannot write";
         let default = self.role(DEFAULT);
         let by_default = |grants: &[Grant]| grants.iter().all(|grant| allows(default, grant));
         let mut warnings = Vec::new();
@@ -223,11 +224,21 @@ impl Outlook {
                         ));
                     }
                 }
+                let mut kept =
+                    std::iter::once(DEFAULT).chain(self.held[&self.first[key]].iter().map(String::as_str));
+                if self.registry != RegistryMode::Open && kept.all(|role| self.role(role).budget == Budget(0))
+                {
+                    warnings
+                        .push(format!("no role of {} has a budget any more; {NO_BUDGET}", names.author(key)));
+                }
                 warnings.extend(self.of_reading(lost.iter().any(|right| right.verb() == Some(Verb::Read))));
             }
             Step::SetBudget(role, budget) => {
                 if self.registry == RegistryMode::Open {
                     warnings.push(OPEN.to_owned());
+                } else if *role == DEFAULT && *budget == Budget(0) {
+                    warnings
+                        .push(format!("clients now depend on their other roles for a budget; {NO_BUDGET}"));
                 }
                 if *role != DEFAULT && *budget < default.budget {
                     warnings.push(format!(

@@ -100,6 +100,17 @@ fn a_step_that_does_less_than_it_seems_to_gets_a_warning() {
 }
 
 #[test]
+fn a_step_that_leaves_a_client_without_budget_gets_a_warning() {
+    let steps = [Step::SetBudget(DEFAULT, Budget(0)), Step::Take("acme", SHOP)];
+    assert_eq!(warnings(&narrowed(), &steps).matches("a client cannot write").count(), 2);
+}
+
+#[test]
+fn a_role_cannot_pass_for_another() {
+    assert_eq!(word("default\u{3164}"), r#""default\u{3164}""#);
+}
+
+#[test]
 fn the_steps_of_one_proposal_count_together() {
     let write = || right(Verb::Write, "acme/*");
     assert_eq!(warnings(&narrowed(), &[Step::Give("amce", SHOP), Step::Allow("amce", write())]), "");
