@@ -5,7 +5,7 @@ mod own_leaves;
 
 use crate::apps::kv::needs_later_rules;
 use crate::block::ExecutedBlock;
-use crate::budgets;
+use crate::budgets::{Account, Limits};
 use crate::config::LedgerConfig;
 use crate::governance::registry::{concerned_sender, is_registered, view_timeouts};
 use crate::leaves::Lookup;
@@ -167,14 +167,9 @@ impl AdmissionControl {
     }
 
     /// The budget of `sender` and its use, drained until `now` (A15). `None` if there is no limit.
-    pub fn allowance(&self, sender: &PublicKey, now: Wall) -> Option<Allowance> {
-        budgets::allowance(
-            &self.leaves,
-            &self.config,
-            self.active(),
-            sender,
-            self.time.max(LedgerTime(now.0)),
-        )
+    pub fn allowance(&self, sender: &PublicKey, account: Account, now: Wall) -> Option<Allowance> {
+        let limits = Limits::of(&self.leaves, &self.config, self.active())?;
+        limits.allowance(&self.leaves, (sender, account), self.time.max(LedgerTime(now.0)))
     }
 
     /// The time of the last executed block.

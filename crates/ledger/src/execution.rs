@@ -120,9 +120,9 @@ impl<'a> BlockExecution<'a> {
                     quorate_types::probes::hit("a transaction is included twice");
                 }
                 if mutant(Mutant::ChargeVoid)
-                    && let Some(allowance) = self.budgets.allowance(&signed.transaction.sender)
+                    && let Some(allowance) = self.budgets.allowance(&signed.transaction)
                 {
-                    self.budgets.charge(allowance, signed.size());
+                    self.budgets.charge(&signed.transaction, allowance, signed.size());
                 }
                 TransactionResult::Void { reason }
             }
@@ -153,7 +153,7 @@ impl<'a> BlockExecution<'a> {
     /// budget. Charges the sender in either case.
     fn run_and_charge(&mut self, id: TransactionId, signed: &SignedTransaction) -> TransactionResult {
         let transaction = &signed.transaction;
-        let allowance = self.budgets.allowance(&transaction.sender);
+        let allowance = self.budgets.allowance(transaction);
         let (execution, put_cost) = if allowance.is_some_and(|allowance| allowance.is_exhausted()) {
             (refusal(&transaction.app, FailReason::LimitExceeded, roles::OVER_BUDGET_OUTPUT), 0)
         } else if transaction.app == governance::APP {
@@ -164,7 +164,11 @@ impl<'a> BlockExecution<'a> {
         let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
         let is_free = mutant(Mutant::FreeFailures) && matches!(execution, Execution::Failed { .. });
         if let Some(allowance) = allowance.filter(|_| !is_free) {
-            self.budgets.charge(allowance, put_cost.saturating_add(signed.size() + output.len()));
+            self.budgets.charge(
+                transaction,
+                allowance,
+                put_cost.saturating_add(signed.size() + output.len()),
+            );
         }
         match execution {
             Execution::Committed { output } => TransactionResult::Committed { output },

@@ -55,6 +55,7 @@ pub use admission::{Admission, AdmissionControl};
 pub use application::{Application, Execution, TransactionContext};
 pub use apps::{add_applications, applications, built_in_applications, kv};
 pub use block::{ApplicationPanic, ExecutedBlock, OversizedLeaf, SAFE_LEAF_BYTES, SealedBlock};
+pub use budgets::Account;
 pub use error::{LedgerError, UnknownRules};
 pub use genesis::genesis_header;
 pub use machine::Machine;

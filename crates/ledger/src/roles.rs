@@ -1,6 +1,6 @@
 //! Decides what a client's roles allow (A11, A13).
 
-use crate::budgets;
+use crate::budgets::{Account, Limits};
 use crate::governance::registry::read_record;
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::state::State;
@@ -234,10 +234,11 @@ impl State {
         })
     }
 
-    /// The budget of the client that has `key`, and its use at `time` (A15). `None` if the client has
-    /// no limit.
+    /// The budget for data of the client that has `key`, and its use at `time` (A15). `None` if the
+    /// client has no limit.
     pub fn allowance(&self, key: &PublicKey, time: LedgerTime) -> Option<Allowance> {
         let rules = rules::rules(self.versions().ledger).unwrap_or_else(rules::newest);
-        budgets::allowance(self.leaves(), &self.config, rules, key, time.max(self.time()))
+        let limits = Limits::of(self.leaves(), &self.config, rules)?;
+        limits.allowance(self.leaves(), (key, Account::Data), time.max(self.time()))
     }
 }

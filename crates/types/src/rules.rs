@@ -108,8 +108,11 @@ pub struct RoleRules {
     pub max_name_bytes: usize,
     /// The maximum length of either bound of a range, in bytes.
     pub max_bound_bytes: usize,
-    /// The least budget of an operator, in bytes per day, so that operators can always raise budgets.
+    /// The least budget of an operator, in bytes per day. An operator with a limit has as much again
+    /// for its transactions for `members`, so that no data keeps it from raising a budget.
     pub operator_budget: u64,
+    /// The same for any other client with a limit, so that it can always replace its key.
+    pub members_budget: u64,
     /// What a stored key costs beyond its own bytes and those of its value.
     pub leaf_cost: usize,
 }
@@ -235,6 +238,7 @@ const VERSION_4: RuleSet = RuleSet {
         // for the longest topic and lease.
         max_bound_bytes: 257,
         operator_budget: 64 << 20,
+        members_budget: 64 << 10,
         leaf_cost: 128,
     }),
     rewrites: Some(RewriteLimit { block_bytes: 64 << 20, guaranteed_bytes: 10 << 10 }),

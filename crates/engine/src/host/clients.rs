@@ -4,7 +4,7 @@
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
 use quorate_crypto::{HashedTransaction, Signer, Verified};
-use quorate_ledger::{AdmissionControl, ExecutedBlock};
+use quorate_ledger::{Account, AdmissionControl, ExecutedBlock};
 use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
 use quorate_types::probes::hit;
 use quorate_types::{
@@ -43,29 +43,30 @@ impl<S: Signer> Host<S> {
             }
         }
         self.request(now, requests, output);
-        for (id, (client, bytes)) in counted {
+        for (id, (payer, bytes)) in counted {
             if !self.replica.has_request(&id) {
-                self.pooled.refund(&client, bytes);
+                self.pooled.refund(payer, bytes);
             }
         }
     }
 
     /// A16: counts `transaction` against its sender's budget, or returns the refusal. Anyone can
     /// submit a transaction again, so it counts only once. `counted` has the transactions that are
-    /// on their way into the pool, each with its client and its size.
+    /// on their way into the pool, each with who pays and its size.
     fn count(
         &mut self,
         now: Now,
         transaction: &HashedTransaction,
-        counted: &mut BTreeMap<TransactionId, (PublicKey, usize)>,
+        counted: &mut BTreeMap<TransactionId, ((PublicKey, Account), usize)>,
     ) -> Option<Answer> {
         let (id, signed) = (transaction.id(), transaction.signed());
-        let allowance = self.admission.allowance(&signed.transaction.sender, now.wall)?;
+        let account = Account::of(&signed.transaction);
+        let allowance = self.admission.allowance(&signed.transaction.sender, account, now.wall)?;
         if counted.contains_key(&id) || self.replica.has_request(&id) || self.recent.by_id(&id).is_some() {
             return None;
         }
-        let Err(wait_ms) = self.pooled.take(&allowance, signed.size(), now.wall) else {
-            counted.insert(id, (allowance.client, signed.size()));
+        let Err(wait_ms) = self.pooled.take((&allowance, account), signed.size(), now.wall) else {
+            counted.insert(id, ((allowance.client, account), signed.size()));
             return None;
         };
         let retry_after_ms = u32::try_from(wait_ms).unwrap_or(u32::MAX).min(NEXT_BUDGET_MS);

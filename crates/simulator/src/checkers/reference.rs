@@ -48,6 +48,7 @@ pub(crate) struct Reference {
     /// The membership change in the block that is being checked.
     change: Option<Change>,
     usages: Usages,
+    members_usages: Usages,
     /// The bytes of values that the block being checked has rewritten so far.
     rewritten: usize,
     /// The entries of [`crate::seed::roles::REACHED`] that transactions have reached.
@@ -89,6 +90,7 @@ impl Reference {
             ends: Vec::new(),
             change: None,
             usages: Usages::default(),
+            members_usages: Usages::default(),
             rewritten: 0,
             reached: BTreeSet::new(),
         }

@@ -20,8 +20,11 @@ pub enum RoleKey<'a> {
     /// The roles of the client with this first key. The leaf is a [`RoleNames`], and is absent if
     /// the client has only the role `default`.
     Roles(PublicKey),
-    /// What the client with this first key has added. The leaf is a [`super::Usage`].
+    /// What the client with this first key has added through applications. The leaf is a
+    /// [`super::Usage`].
     Usage(PublicKey),
+    /// The same for the client's transactions for `members`, which have a budget of their own.
+    MembersUsage(PublicKey),
 }
 
 impl RoleKey<'_> {
@@ -35,6 +38,8 @@ impl RoleKey<'_> {
     pub const CLIENT_ROLES: [u8; 2] = [0, 20];
     /// The prefix of all `Usage` keys.
     pub const USAGES: [u8; 2] = [0, 21];
+    /// The prefix of all `MembersUsage` keys.
+    pub const MEMBERS_USAGES: [u8; 2] = [0, 22];
 
     /// Encodes the key. Without the first byte, the result is a key for `StateKey::Of("", …)`.
     ///
@@ -47,6 +52,7 @@ impl RoleKey<'_> {
             Self::Grant(role, grant) => [Self::grants_of(role), grant.to_bytes()].concat(),
             Self::Roles(client) => [&Self::CLIENT_ROLES[..], &client.0].concat(),
             Self::Usage(client) => [&Self::USAGES[..], &client.0].concat(),
+            Self::MembersUsage(client) => [&Self::MEMBERS_USAGES[..], &client.0].concat(),
         }
     }
 

@@ -180,6 +180,11 @@ impl Access {
         self.client(&key).map_or(key, |client| client.keys[0].0)
     }
 
+    /// A15: the budget of `key` for `members`, or `None` if it has no limit.
+    pub(super) fn members_budget(&self, key: PublicKey) -> Option<u64> {
+        self.budget(key).map(|_| if self.operators.contains(&key) { OPERATOR_BUDGET } else { 64 << 10 })
+    }
+
     /// A15: the budget of `key`, or `None` if it has no limit.
     pub(super) fn budget(&self, key: PublicKey) -> Option<u64> {
         let least = if self.operators.contains(&key) { OPERATOR_BUDGET } else { 0 };

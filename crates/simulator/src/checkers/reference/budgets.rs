@@ -48,10 +48,10 @@ impl Usages {
         self.0.push((client, now, sum));
     }
 
-    /// The leaves that the state must have.
-    pub(super) fn leaves(&self) -> Leaves {
+    /// The leaves that the state must have, under the keys that `key` makes.
+    pub(super) fn leaves(&self, key: fn(PublicKey) -> RoleKey<'static>) -> Leaves {
         let leaf = |(client, time, sum): &(PublicKey, LedgerTime, u128)| {
-            (RoleKey::Usage(*client).to_bytes(), [&time.0.to_be_bytes()[..], &sum.to_be_bytes()].concat())
+            (key(*client).to_bytes(), [&time.0.to_be_bytes()[..], &sum.to_be_bytes()].concat())
         };
         self.0.iter().map(leaf).collect()
     }

@@ -3,6 +3,7 @@
 
 use super::Reference;
 use super::access::Access;
+use super::budgets::Usages;
 use super::roles::{Leaves, need};
 use quorate_ledger::State;
 use quorate_types::roles::{KeyRange, OVER_BUDGET_OUTPUT, Rights, RoleKey};
@@ -52,9 +53,12 @@ impl Reference {
         run: impl FnOnce(&mut Self) -> (TransactionResult, usize),
     ) -> TransactionResult {
         let sender = signed.transaction.sender;
-        let Some(budget) = before.budget(sender) else { return run(self).0 };
+        let is_members = signed.transaction.app == "members";
+        let budget = if is_members { before.members_budget(sender) } else { before.budget(sender) };
+        let Some(budget) = budget else { return run(self).0 };
+        let now = self.time;
         let client = before.first_key(sender);
-        let (result, stored) = if self.usages.is_exhausted(client, budget, self.time) {
+        let (result, stored) = if self.usages_for(is_members).is_exhausted(client, budget, now) {
             self.reach("with a transaction that fails for its budget", true);
             let output = if signed.transaction.app == "kv" { &[0; 4] } else { OVER_BUDGET_OUTPUT }.to_vec();
             (TransactionResult::Failed { reason: FailReason::LimitExceeded, operation: 0, output }, 0)
@@ -62,11 +66,15 @@ impl Reference {
             run(self)
         };
         if let TransactionResult::Committed { output } | TransactionResult::Failed { output, .. } = &result {
-            self.usages.charge(client, budget, self.time, signed.size() + output.len() + stored);
+            self.usages_for(is_members).charge(client, budget, now, signed.size() + output.len() + stored);
         }
         self.reach("with a charge", true);
         self.reach("with a charge after a rotation", client != sender);
         result
+    }
+
+    fn usages_for(&mut self, is_members: bool) -> &mut Usages {
+        if is_members { &mut self.members_usages } else { &mut self.usages }
     }
 
     /// A16: whether a gateway may refuse `sender` for its budget. `offered` has the bytes that each
@@ -87,11 +95,14 @@ impl Reference {
     pub(super) fn different_leaf(&self, state: &State) -> Option<String> {
         use RoleKey as Key;
         let mut stored = Leaves::new();
-        for kind in &[Key::APPLICATIONS, Key::ROLES, Key::GRANTS, Key::CLIENT_ROLES, Key::USAGES] {
+        for kind in
+            &[Key::APPLICATIONS, Key::ROLES, Key::GRANTS, Key::CLIENT_ROLES, Key::USAGES, Key::MEMBERS_USAGES]
+        {
             stored.extend(state.of_kind(kind, &[]).map(|(key, leaf)| ([kind, key].concat(), leaf.to_vec())));
         }
         let mut model = self.access.roles.leaves();
-        model.extend(self.usages.leaves());
+        model.extend(self.usages.leaves(Key::Usage));
+        model.extend(self.members_usages.leaves(Key::MembersUsage));
         let key = stored.keys().chain(model.keys()).find(|key| stored.get(*key) != model.get(*key))?;
         Some(format!("the leaf {key:?} is {:?}, but the model has {:?}", stored.get(key), model.get(key)))
     }

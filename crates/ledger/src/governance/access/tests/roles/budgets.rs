@@ -1,4 +1,5 @@
 use super::*;
+use crate::Account;
 use quorate_types::roles::DAY_MS;
 
 fn budget(role: &str, bytes: u64) -> LedgerChange {
@@ -9,7 +10,7 @@ fn budget(role: &str, bytes: u64) -> LedgerChange {
 fn used(council: &Council, client: u8) -> Option<(u64, u64)> {
     let state = council.machine().state();
     let allowance = state.allowance(&key(client), state.time());
-    assert_eq!(state.admission_control().allowance(&key(client), Wall(0)), allowance);
+    assert_eq!(state.admission_control().allowance(&key(client), Account::Data, Wall(0)), allowance);
     allowance.map(|allowance| (allowance.budget.0, allowance.usage.bytes()))
 }
 
@@ -43,7 +44,6 @@ fn everything_that_uses_a_number_is_charged() {
         (kv(&[get("key")]), 4 + 17 + 5),
         (kv(&[append("t", "entry")]), 13 + 2 + 40 + 128),
         (kv(&[put("key", "discarded"), lost]), 5),
-        ((governance::APP, vec![0xff; 100]), 0),
         (("unknown", vec![1]), 0),
     ] {
         let signed = council.transaction(1, app, payload);
@@ -63,7 +63,7 @@ fn an_exhausted_client_runs_nothing_until_its_sum_drains() {
     let block = vec![
         council.transaction(1, "kv", large.clone()),
         council.transaction(21, "kv", Operations(vec![put("k", "second")]).to_payload()),
-        council.transaction(21, governance::APP, Vec::new()),
+        council.transaction(21, "unknown", Vec::new()),
         council.transaction(2, "kv", Operations(vec![get("other")]).to_payload()),
     ];
     let results = council.ledger.block(council.ledger.time(), block).results.clone();
@@ -73,9 +73,36 @@ fn an_exhausted_client_runs_nothing_until_its_sum_drains() {
     let (_, bytes) = used(&council, 21).unwrap();
     let drained = council.ledger.time() + (bytes - 10_000) * DAY_MS / 10_000;
     let gateway = council.machine().state().admission_control();
-    let exhausted = |time| gateway.allowance(&key(21), Wall(time)).unwrap().is_exhausted();
+    let exhausted = |time| gateway.allowance(&key(21), Account::Data, Wall(time)).unwrap().is_exhausted();
     assert_eq!((exhausted(drained), exhausted(drained + 1)), (true, false));
     // The session has been evicted meanwhile.
     council.numbers.clear();
     assert!(council.writes_at(21, drained + 1));
+}
+
+#[test]
+fn data_keeps_nobody_from_replacing_a_key_or_raising_a_budget() {
+    let mut council = Council::with_rules(1, 4);
+    council.make([budget(DEFAULT, 0), budget("bulk", 1 << 30), give("bulk", 10)]);
+    for _ in 0..140 {
+        outputs(&council.kv(10, [put("k", &"v".repeat(250_000))]));
+    }
+    council.make([take("bulk", 10)]);
+    let exhausted = failure(FailReason::LimitExceeded, 0, &[0; 4]);
+    assert_eq!([1, 10].map(|sender| council.kv(sender, [])), [exhausted.clone(), exhausted]);
+    assert_eq!(council.rotate(1, 21, true), Ok(()));
+    council.make([give("bulk", 10)]);
+    assert!(council.writes(10));
+}
+
+#[test]
+fn transactions_for_members_have_a_budget_of_their_own() {
+    let mut council = Council::with_rules(1, 4);
+    council.make([budget(DEFAULT, 1 << 30)]);
+    let exhausted = failure(FailReason::LimitExceeded, 0, roles::OVER_BUDGET_OUTPUT);
+    for (sender, kib, fitting) in [(1, 16, 4), (11, 256, 256)] {
+        let junk = std::iter::repeat_with(|| council.call(sender, governance::APP, vec![0xff; kib << 10]));
+        assert_eq!(junk.take(300).position(|result| result == exhausted), Some(fitting));
+        assert_eq!(used(&council, sender), Some((1 << 30, 0)));
+    }
 }
