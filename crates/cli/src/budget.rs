@@ -33,7 +33,7 @@ pub(crate) fn text(budget: Budget) -> String {
 pub(crate) fn per_day(budget: Budget) -> String {
     match budget {
         Budget::UNLIMITED => text(budget),
-        Budget(0) => "none".to_owned(),
+        Budget(0) => "zero".to_owned(),
         _ => format!("{} per day", text(budget)),
     }
 }

@@ -77,10 +77,11 @@ pub(crate) fn of_read(why: &str) -> Option<Failure> {
     let is_whole = need.starts_with("read all applications");
     let failure = Failure::new(ErrorCode::MayNotRead).what(format!("this key may not {need}"));
     let (why, right) = match is_whole {
-        true => ("only those who read everything get blocks, and the outcomes of others", "read --all-apps"),
-        false => {
+        true => ("blocks and the outcomes of others show the data of all clients", "read --all-apps"),
+        false if need.contains('*') => {
             ("none of its roles has this right; a list needs one grant for its whole prefix", "read RANGE")
         }
+        false => ("none of its roles has this right", "read RANGE"),
     };
     Some(
         failure

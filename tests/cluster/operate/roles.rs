@@ -115,6 +115,8 @@ fn commands_work_for_a_narrow_reader_or_name_the_missing_right() {
     {
         refused(&net, line, 8, &["this key may not read", "role allow ROLE read RANGE"]);
     }
+    // Without JSON, the command sends a transaction only if the current read is slow.
+    until("the read is refused for free", || net.run(&words("kv get b")).status.code() == Some(8));
     refused(&net, "kv get b", 5, &["may not read the key \"b\"", "role allow ROLE read b --app kv"]);
     refused(&net, "topic append a/log x", 5, &["role allow ROLE append a/log --app kv"]);
     refused(&net, "lock b -- true", 125, &["role allow ROLE lock b --app kv"]);

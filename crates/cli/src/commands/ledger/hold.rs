@@ -318,7 +318,7 @@ async fn acquire(
     candidate: &Candidate,
 ) -> Result<HeldLease> {
     let needed = grace + hold.ttl / RENEWALS / 2;
-    let mut noted = None;
+    let (mut noted, mut was_busy) = (None, false);
     loop {
         match candidate.take().await {
             Ok(Taken::Held(held)) if Instant::from(held.until()) > Instant::now() + needed => {
@@ -371,7 +371,11 @@ async fn acquire(
                 // The error is temporary, so wait and retry. For example, the ledger may lack a
                 // quorum. In that case no other process can take the lock, so this process loses
                 // nothing by waiting.
-                note(context, format!("waiting  {}", failure.sentence()));
+                // An exhausted budget can last for days, so say that only once.
+                let is_busy = failure.code == ErrorCode::Busy;
+                if !(std::mem::replace(&mut was_busy, is_busy) && is_busy) {
+                    note(context, format!("waiting  {}", failure.sentence()));
+                }
                 // A problem with TLS does not pass by itself, so report it even with `--quiet`.
                 if let Some(why) = tls_problem(client) {
                     note_on(context.output.loud(), format!("waiting  {why}"));

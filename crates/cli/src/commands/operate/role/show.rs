@@ -125,7 +125,7 @@ pub(in crate::commands::operate) fn of_client(
             let (budget, used) =
                 (budget::per_day(allowance.budget), budget::rounded(allowance.usage.bytes()));
             match allowance.usage.wait_ms(allowance.budget) {
-                None => "none, so the ledger runs no transaction of this key".to_owned(),
+                None => "zero, so this key can send no transaction to an application".to_owned(),
                 Some(0) => format!("{budget}, {used} used"),
                 Some(ms) => {
                     format!("{budget}, {used} used: exhausted for {} more minutes", ms.div_ceil(60_000))
