@@ -20,6 +20,11 @@ const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
 /// Each sender has a quota of requests and bytes in the pool. While other senders are active too,
 /// the quota is divided by this number.
 const SHARED_QUOTA_DIVISOR: usize = 4;
+/// Forwarded requests may take this many times the sender's quota of bytes. A client can fill its
+/// quota at every gateway, and each of them suspects a primary that drops what it forwards.
+const FORWARDED_QUOTAS: usize = 4;
+/// A sender has a large backlog if it has more bytes than this in the pool, however few requests.
+const BACKLOG_BYTES: usize = limits::POOL_BYTES_PER_SENDER / SHARED_QUOTA_DIVISOR / 2;
 /// How many times this replica tolerates a delay of the same request before it suspects the
 /// primary. A delay is tolerated only if the request's sender has a large backlog (V10).
 const MAX_EXCUSES: u8 = 8;
@@ -123,8 +128,9 @@ impl RequestPool {
         let (count, bytes) = from_sender.map_or((0, 0), |sender| (sender.requests, sender.bytes));
         let peer_count = peer.and_then(|peer| self.by_peer.get(&peer)).copied().unwrap_or(0);
         let part = if self.recent_senders.has_others(sender) { SHARED_QUOTA_DIVISOR } else { 1 };
+        let gateways = if peer.is_some() { FORWARDED_QUOTAS } else { 1 };
         if count >= limits::POOL_REQUESTS_PER_SENDER / part
-            || bytes + size > limits::POOL_BYTES_PER_SENDER / part
+            || bytes + size > gateways * limits::POOL_BYTES_PER_SENDER / part
             || self.bytes + size > limits::POOL_BYTES
             || peer_count >= limits::POOL_REQUESTS_PER_PEER
         {
@@ -151,16 +157,17 @@ impl RequestPool {
 
     /// Decides whether to excuse the primary for the delay of request `id`. The primary is excused
     /// if the request merely waits behind other requests of the same sender. This is the case if
-    /// the sender has more than [`MIN_SHARE_REQUESTS`] unproposed requests, and the primary has
-    /// recently proposed a request of that sender. The parameter `within` says how recently. The
-    /// primary is excused at most [`MAX_EXCUSES`] times per request, so that a faulty primary
-    /// cannot skip a request forever.
+    /// the sender has more than [`MIN_SHARE_REQUESTS`] unproposed requests or [`BACKLOG_BYTES`]
+    /// in the pool, and the primary has recently proposed a request of that sender. The parameter
+    /// `within` says how recently. The primary is excused at most [`MAX_EXCUSES`] times per request,
+    /// so that a faulty primary cannot skip a request forever.
     pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
         let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
             return false;
         };
         let sender = &request.transaction.signed().transaction.sender;
-        let sends_much = self.ready.get(sender).is_some_and(|ready| ready.len() > MIN_SHARE_REQUESTS);
+        let sends_much = self.ready.get(sender).is_some_and(|ready| ready.len() > MIN_SHARE_REQUESTS)
+            || self.senders.get(sender).is_some_and(|sender| sender.bytes > BACKLOG_BYTES);
         let served = self.senders.get(sender).and_then(|sender| sender.served);
         let excused =
             sends_much && served.is_some_and(|at| now.since(at) < within) && request.excused < MAX_EXCUSES;

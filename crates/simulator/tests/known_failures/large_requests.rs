@@ -3,7 +3,10 @@
 use crate::world::{World, id, small};
 use quorate_codec::{Caps, encode_message};
 use quorate_engine::Answer;
-use quorate_types::{ErrorCode, Message, Operation, Operations};
+use quorate_simulator::cluster::Network;
+use quorate_simulator::{Cluster, LinkFaults, Setup};
+use quorate_types::{ErrorCode, Message, Operation, Operations, ReplicaId, View};
+use std::time::Duration;
 
 /// Submits `count` transactions of 250 KB to member 2. Returns the token that identifies the answer
 /// to the first transaction.
@@ -45,4 +48,34 @@ fn m4_forwarded_requests_fit_into_frames() {
     }
     assert!(forwarded >= 8, "{forwarded}");
     assert_eq!(world.status(2).pool_requests, 0, "the next primary has ordered all requests");
+}
+
+/// A client keeps its quota full at every gateway, so the primary gets more than one quota. Its
+/// requests are few, and each waits behind megabytes of the others.
+#[test]
+fn v10_large_requests_at_every_gateway_change_no_view() {
+    let put = Operations(vec![Operation::Put { key: b"large".to_vec(), value: vec![7; 250_000] }]);
+    for has_neighbour in [false, true] {
+        let mut cluster = Cluster::new(&Setup::of(4), Network::Automatic(LinkFaults::healthy(5_000)), 1);
+        ReplicaId::all(4).for_each(|member| cluster.start(member));
+        cluster.run_for(Duration::from_secs(1));
+        for round in 0..60 {
+            if has_neighbour {
+                let small = cluster.transaction(1, (1, round), 60_000, &Operations::default());
+                cluster.submit(id(1), small);
+            }
+            for gateway in 0..4 {
+                let session = u64::from(gateway);
+                let large = (0..2)
+                    .map(|at| cluster.transaction(0, (session, 2 * round + at), 60_000, &put))
+                    .collect();
+                cluster.submit_together(id(gateway), large);
+            }
+            cluster.run_for(Duration::from_millis(20));
+        }
+        cluster.run_for(Duration::from_secs(3));
+        let views: Vec<_> = ReplicaId::all(4).map(|member| cluster.status(member).unwrap().view).collect();
+        assert_eq!(views, [View::ZERO; 4], "with another client: {has_neighbour}");
+        assert_eq!(cluster.checkers.violations, []);
+    }
 }
