@@ -87,7 +87,10 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     let refused = |arguments: &[&str]| refusal(&net, &[&NEW, arguments].concat());
     let file = |dir: &str| net.dir().join(dir).join("reopened.redb");
     let meta = std::fs::read_to_string(net.dir().join("new/node0/data/META.toml")).unwrap();
-    assert!(meta.contains("version = 3"), "a program must know the ledger's rules: {meta}");
+    assert!(
+        meta.contains(&format!("version = {}", quorate_types::rules::NEWEST)),
+        "a program must know the ledger's rules: {meta}"
+    );
 
     // The last member has had no sources. It fetches the opening's state while the ledger is idle.
     std::fs::remove_dir_all(net.dir().join("new/node3/data")).unwrap();

@@ -179,6 +179,16 @@ fn v10_the_primary_is_excused_for_a_sender_beyond_its_share() {
     assert!(!pool.excuse(&waits, NOW, second));
 }
 
+#[test]
+fn v10_a_few_large_requests_are_a_backlog_too() {
+    let (mut pool, second) = (pool(&[(1, 0)]), std::time::Duration::from_secs(1));
+    let waits = transaction(1, 0, 4).id();
+    for (number, is_excused) in [(1, false), (2, false), (3, true)] {
+        pool.insert_proposed(transaction(1, number, 250_000), Seq::new(1), NOW);
+        assert_eq!(pool.excuse(&waits, NOW, second), is_excused);
+    }
+}
+
 /// C5: a sender's quota in the pool shrinks while other senders are active.
 #[test]
 fn c5_one_sender_leaves_room_for_others() {
