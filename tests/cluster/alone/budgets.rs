@@ -82,6 +82,7 @@ async fn client(net: &Net<'_>, key: &str) -> Client {
 }
 
 #[test]
+#[ignore = "a busy machine can change the view by itself; `.ci/full roles` runs it"]
 fn a_client_with_10_mib_adds_under_60_and_changes_no_view() {
     let place = Place::new(1);
     let net = place.testnet(&[]);
