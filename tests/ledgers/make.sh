@@ -19,7 +19,7 @@
 # The archive in format-4 is from the commit "Salt the frames of the log", and is made in the same way.
 #
 # The archive in rules-4 fixes what version 4 of the rules computes. It is from the commit "Store a
-# ledger with roles and budgets", and is made in the same way.
+# ledger with both sums of usage", and is made in the same way.
 #
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.

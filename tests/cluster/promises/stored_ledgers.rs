@@ -124,8 +124,8 @@ fn a_ledger_with_roles_replays_to_the_same_headers_and_keeps_its_roles() {
     let place = Place::beside_others(253);
     let net = unpacked(&place, "rules-4", "roles");
     let verified = net.json(&["verify", "node0", "--replay"]);
-    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &36.into()));
-    assert_eq!(verified["head"], "58c574f19d7192ee84572133d2e63ce5be3f9aaed11f736f64320a505120cfa8");
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &37.into()));
+    assert_eq!(verified["head"], "1d979aaf3705d79e544422963f52b6eca20da29e7b85ac46e63f78e391e26c8f");
     net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
     until("acme writes", || net.run(&["--key", "acme.pem", "kv", "put", "acme/price", "4"]).status.success());
     assert_eq!(net.fail(&["--key", "acme.pem", "kv", "put", "beta/price", "4"], 5)["code"], "Q0417");
