@@ -73,6 +73,12 @@ impl Ranges {
         Self { heads: kept.iter().map(heads).collect(), ranges: kept }
     }
 
+    /// Whether a range has `key`, whose head is `head`.
+    fn contain(&self, key: &[u8], head: u64) -> bool {
+        let is_before = |to: &[u8]| key < to || (mutant(Mutant::RangeIncludesEnd) && key == to);
+        self.candidate(key, head).is_some_and(|held| held.to.as_deref().is_none_or(is_before))
+    }
+
     /// The only range that can have `key`, whose head is `head`.
     fn candidate(&self, key: &[u8], head: u64) -> Option<&KeyRange> {
         let mut after = self.heads.partition_point(|(from, _)| *from <= head);
@@ -172,11 +178,31 @@ impl ClientRights<'_> {
 
     /// Whether the client has `rights` on the state key `key`.
     pub fn may_key(&self, rights: Rights, key: &[u8]) -> bool {
-        let reaches = |held: &KeyRange| {
-            held.to.as_deref().is_none_or(|to| key < to || (mutant(Mutant::RangeIncludesEnd) && key == to))
-        };
         let head = head(key);
-        self.each_right(rights, |ranges| ranges.candidate(key, head).is_some_and(reaches))
+        self.each_right(rights, |ranges| ranges.contain(key, head))
+    }
+
+    /// The index of the first of `needs` that the client lacks. Each names rights and a state key.
+    /// Walks the sorted keys along each role's ranges, which is several times as fast as a search for
+    /// each key in each role.
+    pub(crate) fn first_lacked(&self, needs: &[(Rights, Vec<u8>)]) -> Option<usize> {
+        let lacks = |right: Rights| {
+            let asking = needs.iter().enumerate().filter(|(_, (rights, _))| rights.include(right));
+            let mut open: Vec<_> =
+                asking.map(|(index, (_, key))| (head(key), key.as_slice(), index)).collect();
+            open.sort_unstable();
+            open.dedup_by_key(|(head, key, _)| (*head, *key));
+            for role in &self.0 {
+                let ranges = if right == Rights::Read { &role.read } else { &role.write };
+                let mut ahead = ranges.heads.iter().peekable();
+                open.retain(|(head, key, _)| {
+                    while ahead.next_if(|(_, to)| to < head).is_some() {}
+                    !(ahead.peek().is_some_and(|(from, _)| from <= head) && ranges.contain(key, *head))
+                });
+            }
+            open.into_iter().map(|(.., index)| index).min()
+        };
+        [Rights::Read, Rights::Write].into_iter().filter_map(lacks).min()
     }
 
     fn each_right(&self, rights: Rights, allows: impl Fn(&Ranges) -> bool) -> bool {

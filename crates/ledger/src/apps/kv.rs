@@ -146,15 +146,10 @@ fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
 /// A13: the index of the first operation that the sender's roles do not allow. Checks operations and
 /// not the leaves that they change, since a write also removes the expired keys of others.
 fn first_forbidden(operations: &[Operation], state: &Namespace<'_>) -> Option<usize> {
-    state.rights.as_ref()?;
+    let rights = state.rights.as_ref()?;
     let checked = if mutant(Mutant::CheckFirstOperation) { 1 } else { operations.len() };
-    let mut key = Vec::new();
-    operations.iter().take(checked).map(Operation::need).position(|need| {
-        key.clear();
-        key.push(need.kind);
-        key.extend_from_slice(need.name);
-        !state.may(need.rights, &key)
-    })
+    let needs = operations.iter().take(checked).map(Operation::need);
+    rights.first_lacked(&Vec::from_iter(needs.map(|need| (need.rights, [&[need.kind], need.name].concat()))))
 }
 
 /// Whether `payload` is valid under the `newest` rules but not under the `active` rules. Versions

@@ -139,6 +139,10 @@ fn the_range_check_agrees_with_enumerated_keys() {
                 expected(&first),
                 "{held:?} {span:?}"
             );
+            let needs: Vec<_> =
+                span.clone().rev().chain(span.clone()).map(|at| (asked[at % 3], keys[at].clone())).collect();
+            let lacked = needs.iter().position(|(asked, key)| !rights.may_key(*asked, key));
+            assert_eq!(rights.first_lacked(&needs), lacked, "{held:?} {span:?}");
             assert!(!elsewhere.may_key(Rights::Read, &keys[span.start]));
             seen.insert(expected(span));
         }
