@@ -1,14 +1,12 @@
 //! Explains what a client's roles or budget have stopped, and names the command that allows it.
 
+use crate::escape::shell_word;
 use crate::failure::Failure;
-use crate::governance::roles::arguments;
 use quorate_client::{Denial, Outcome};
 use quorate_crypto::public_key_to_text;
+use quorate_types::operation;
 use quorate_types::roles::{KeyRange, Need, Permission, Verb};
-use quorate_types::{ErrorCode, operation};
 
-/// A gateway's refusal of a read has these words before the missing right (A14).
-const LACK: &str = "roles lack the right to ";
 /// A longer name does not fit into the bound of a range, so a prefix must cover it.
 const LONGEST_NAME: usize = 255;
 
@@ -70,23 +68,16 @@ fn narrowest(need: Need<'_>) -> Permission {
     Permission { app: Some(operation::APP.to_owned()), verb: need.verb, range: Some(range) }
 }
 
-/// Returns the failure for a read, if the gateway's text `why` says that the key's roles do not allow
-/// it. A gateway may lie, so none of its text becomes part of a command.
-pub(crate) fn of_read(why: &str) -> Option<Failure> {
-    let need = why.split_once(LACK)?.1.split("; ").next()?;
-    let is_whole = need.starts_with("read all applications");
-    let failure = Failure::new(ErrorCode::MayNotRead).what(format!("this key may not {need}"));
-    let (why, right) = match is_whole {
-        true => ("blocks and the outcomes of others show the data of all clients", "read --all-apps"),
-        false if need.contains('*') => {
-            ("none of its roles has this right; a list needs one grant for its whole prefix", "read RANGE")
-        }
-        false => ("none of its roles has this right", "read RANGE"),
+/// The arguments of `role allow` and `role revoke` that state `permission`.
+pub(crate) fn arguments(Permission { app, verb, range }: &Permission) -> String {
+    let range = range.as_ref().map(|range| shell_word(range.to_string().as_bytes()));
+    let app = match app.as_deref() {
+        None => Some("--all-apps".to_owned()),
+        Some(app) => Some(format!("--app {}", shell_word(app.as_bytes()))),
     };
-    Some(
-        failure
-            .why(format!("the ledger is private, and {why}"))
-            .fix("see the key's roles: quorate client show CLIENT")
-            .fix(format!("an operator can grant the right: quorate role allow ROLE {right}")),
-    )
+    let words = match range {
+        Some(range) if range.starts_with('-') => [Some(verb.to_string()), app, Some(format!("-- {range}"))],
+        range => [Some(verb.to_string()), range, app],
+    };
+    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }

@@ -1,10 +1,12 @@
 //! Describes errors to the user, as text or as one JSON document. Each error has a code, a
 //! description, a cause and a suggested fix.
 
+mod denied_read;
 mod silence;
 mod testnet;
 mod tls;
 
+pub(crate) use denied_read::denied_read;
 pub(crate) use tls::tls_fix;
 
 use crate::escape::{escaped, harmless, shell_word};
@@ -194,7 +196,7 @@ impl Failure {
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         if let ClientError::MayNotRead(why) | ClientError::Unreachable(why) = &error
-            && let Some(failure) = crate::denial::of_read(why)
+            && let Some(failure) = denied_read(why)
         {
             return failure;
         }

@@ -1,7 +1,8 @@
-//! The errors that keep a ledger from starting or from executing its next block.
+//! The errors that keep a ledger from starting or from executing its next block, and refusals.
 
 use quorate_types::genesis::GenesisError;
-use quorate_types::{QuorumError, Seq, raise};
+use quorate_types::roles::RoleRefusal;
+use quorate_types::{QuorumError, Refusal, Seq, raise};
 use std::io;
 
 /// Why a ledger cannot be started.
@@ -52,4 +53,20 @@ pub struct UnknownRules {
     pub version: u32,
     /// The newest version that the program knows.
     pub known: u32,
+}
+
+/// The code of a [`Refusal`] or a [`RoleRefusal`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Refused(pub(crate) u8);
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        Self(refusal.code())
+    }
+}
+
+impl From<RoleRefusal> for Refused {
+    fn from(refusal: RoleRefusal) -> Self {
+        Self(refusal.code())
+    }
 }

@@ -16,31 +16,16 @@ pub(crate) mod registry;
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;
+use crate::error::Refused;
 use crate::namespace::BlockState;
 use members::Epochs;
 use quorate_crypto::Verifier;
 use quorate_state::tree::Changes;
-use quorate_types::roles::{LedgerChange, RoleRefusal};
+use quorate_types::roles::LedgerChange;
 use quorate_types::{
     AccessRequest, Epoch, FailReason, Governance, LedgerTime, PublicKey, Raise, Refusal, RuleSet, Seq,
     StateKey, TransactionId,
 };
-
-/// The code of a [`Refusal`] or a [`RoleRefusal`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Refused(u8);
-
-impl From<Refusal> for Refused {
-    fn from(refusal: Refusal) -> Self {
-        Self(refusal.code())
-    }
-}
-
-impl From<RoleRefusal> for Refused {
-    fn from(refusal: RoleRefusal) -> Self {
-        Self(refusal.code())
-    }
-}
 
 /// Makes the `decided` changes, or fails the transaction with the refusal's code.
 fn conclude(decided: Result<Changes, Refused>, state: &mut BlockState<'_>) -> Execution {

@@ -5,7 +5,7 @@ mod key;
 mod layer;
 mod searches;
 
-use crate::governance::Refused;
+use crate::error::Refused;
 use crate::leaves::Leaves;
 use crate::roles::{ClientRights, first_key, role_names};
 use crate::versions::ActiveRules;

@@ -1,21 +1,19 @@
 //! Decides what a client's roles allow (A11, A13).
 
-use crate::budgets::{Account, Limits};
-use crate::governance::registry::read_record;
 use crate::leaves::{Leaves, Lookup, prefixed};
-use crate::state::State;
 use quorate_state::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::roles::{
-    Allowance, DEFAULT, Grant, KeyRange, Rights, Role, RoleKey, RoleNames, RoleRecord,
-};
-use quorate_types::{LedgerTime, PublicKey, StateKey, rules};
+use quorate_types::roles::{DEFAULT, Grant, KeyRange, Rights, Role, RoleKey, RoleNames, RoleRecord};
+use quorate_types::{KeyRecord, PublicKey, StateKey};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 /// The first key of the client that has `key`.
 pub(crate) fn first_key(leaves: &impl Lookup, key: PublicKey) -> PublicKey {
     let record = leaves.leaf(&StateKey::KeyRecord(key)).filter(|_| !mutant(Mutant::RolesOfLatestKey));
-    record.map_or(key, |leaf| read_record(leaf).first)
+    record.map_or(key, |leaf| {
+        KeyRecord::from_bytes(leaf).expect("execution must have written a valid key record").first
+    })
 }
 
 /// The roles of the client with the first key `client`, without `default`.
@@ -28,7 +26,8 @@ pub(crate) fn read_role(leaf: &[u8]) -> RoleRecord {
     RoleRecord::from_bytes(leaf).expect("execution must have written a valid role")
 }
 
-fn role_in(leaves: &Leaves, name: &str) -> Role {
+/// The role `name` with its grants.
+pub(crate) fn role_in(leaves: &Leaves, name: &str) -> Role {
     let Some(record) = leaves.at(&RoleKey::Role(name).to_bytes()).map(read_role) else {
         return Role::unchanged(name);
     };
@@ -151,6 +150,31 @@ impl RoleIndex {
         self.read(leaves, changed.map(|(key, _)| key.as_slice()));
     }
 
+    /// The roles of the client that has `key`, according to `leaves`.
+    fn held_by<'a>(&'a self, leaves: &'a Leaves, key: &PublicKey) -> impl Iterator<Item = &'a IndexedRole> {
+        let own = role_names(leaves, first_key(leaves, *key)).filter_map(|name| self.others.get(name));
+        std::iter::once(&self.default).chain(own)
+    }
+
+    pub(crate) fn rights<'a>(&'a self, leaves: &'a Leaves, key: &PublicKey, app: &str) -> ClientRights<'a> {
+        ClientRights(self.held_by(leaves, key).map(|role| role.in_app(app)).collect())
+    }
+
+    pub(crate) fn reads_everything(&self, leaves: &Leaves, key: &PublicKey) -> bool {
+        self.held_by(leaves, key).any(|role| !role.others.read.ranges.is_empty())
+    }
+
+    /// Whether every key may do everything in `app`.
+    pub(crate) fn is_unlimited(&self, app: &str) -> bool {
+        let Allowed { read, write } = self.default.in_app(app);
+        [read, write].iter().all(|held| held.ranges.first() == Some(&KeyRange::ALL))
+    }
+
+    /// The names that are greater than `after`, sorted, without `default`.
+    pub(crate) fn other_names(&self, after: &str) -> impl Iterator<Item = &str> {
+        self.others.range::<str, _>((Bound::Excluded(after), Bound::Unbounded)).map(|(name, _)| name.as_str())
+    }
+
     /// Reads the roles to which `keys` belong.
     fn read<'a>(&mut self, leaves: &Leaves, keys: impl Iterator<Item = &'a [u8]>) {
         for name in keys.filter_map(RoleKey::role_in).collect::<BTreeSet<_>>() {
@@ -208,63 +232,5 @@ impl ClientRights<'_> {
     fn each_right(&self, rights: Rights, allows: impl Fn(&Ranges) -> bool) -> bool {
         (!rights.reads() || self.0.iter().any(|role| allows(&role.read)))
             && (!rights.writes() || self.0.iter().any(|role| allows(&role.write)))
-    }
-}
-
-impl State {
-    /// What the roles of the client that has `key` allow in the application `app`. Does not check
-    /// that the key is registered.
-    pub fn rights(&self, key: &PublicKey, app: &str) -> ClientRights<'_> {
-        ClientRights(self.indexed_roles(key).map(|role| role.in_app(app)).collect())
-    }
-
-    /// Like [`State::rights`], but `None` if every key may do everything in `app`.
-    pub(crate) fn limited_rights(&self, key: &PublicKey, app: &str) -> Option<ClientRights<'_>> {
-        let default = self.roles.default.in_app(app);
-        let is_whole = |ranges: &Ranges| ranges.ranges.first() == Some(&KeyRange::ALL);
-        (!is_whole(&default.read) || !is_whole(&default.write)).then(|| self.rights(key, app))
-    }
-
-    /// Whether the client that has `key` may read all applications, and so whole blocks (A14).
-    pub fn reads_everything(&self, key: &PublicKey) -> bool {
-        self.indexed_roles(key).any(|role| !role.others.read.ranges.is_empty())
-    }
-
-    fn indexed_roles(&self, key: &PublicKey) -> impl Iterator<Item = &IndexedRole> {
-        let own = role_names(self.leaves(), self.client(key)).filter_map(|name| self.roles.others.get(name));
-        std::iter::once(&self.roles.default).chain(own)
-    }
-
-    /// The first key of the client that has `key`.
-    pub fn client(&self, key: &PublicKey) -> PublicKey {
-        first_key(self.leaves(), *key)
-    }
-
-    /// The roles of the client that has `key`. The first is `default`.
-    pub fn roles_of(&self, key: &PublicKey) -> impl Iterator<Item = &str> {
-        std::iter::once(DEFAULT).chain(role_names(self.leaves(), self.client(key)))
-    }
-
-    /// The role `name`. A role that operators have never named is empty, except `default`.
-    pub fn role(&self, name: &str) -> Role {
-        role_in(self.leaves(), name)
-    }
-
-    /// The names of the roles that are greater than `after`, sorted. `default` is always a role.
-    pub fn role_names(&self, after: &str) -> impl Iterator<Item = &str> {
-        let later = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
-        let mut others = self.roles.others.range::<str, _>(later).map(|(name, _)| name.as_str()).peekable();
-        let mut default = Some(DEFAULT).filter(|name| *name > after);
-        std::iter::from_fn(move || {
-            default.take_if(|name| others.peek().is_none_or(|other| *name < *other)).or_else(|| others.next())
-        })
-    }
-
-    /// The budget for data of the client that has `key`, and its use at `time` (A15). `None` if the
-    /// client has no limit.
-    pub fn allowance(&self, key: &PublicKey, time: LedgerTime) -> Option<Allowance> {
-        let rules = rules::rules(self.versions().ledger).unwrap_or_else(rules::newest);
-        let limits = Limits::of(self.leaves(), &self.config, rules)?;
-        limits.allowance(self.leaves(), (key, Account::Data), time.max(self.time()))
     }
 }

@@ -1,5 +1,7 @@
 //! The state after the last executed block. Replicas answer reads from this state.
 
+mod rights;
+
 use crate::config::LedgerConfig;
 use crate::governance::members;
 use crate::governance::registry::{self, is_registered, registry_mode};
@@ -29,7 +31,7 @@ pub struct State {
     /// sessions. Thanks to this copy, queries on `State` never read from disk.
     own: Leaves,
     /// The grants among those leaves, arranged for searching.
-    pub(crate) roles: RoleIndex,
+    roles: RoleIndex,
 }
 
 /// A shared handle on the state. Many threads can read the state while [`crate::Machine`] executes

@@ -6,7 +6,7 @@
 pub(crate) mod outlook;
 
 use crate::budget;
-use crate::escape::shell_word;
+pub(crate) use crate::denial::arguments;
 use crate::names::word;
 use quorate_types::roles::{Budget, Grant, KeyRange, LedgerChange, Permission, Verb};
 use quorate_types::{AccessChange, PublicKey};
@@ -71,20 +71,6 @@ impl Right {
             "write": grant.rights.writes(), "text": self.text(),
         })
     }
-}
-
-/// The arguments of `role allow` and `role revoke` that state `permission`.
-pub(crate) fn arguments(Permission { app, verb, range }: &Permission) -> String {
-    let range = range.as_ref().map(|range| shell_word(range.to_string().as_bytes()));
-    let app = match app.as_deref() {
-        None => Some("--all-apps".to_owned()),
-        Some(app) => Some(format!("--app {}", shell_word(app.as_bytes()))),
-    };
-    let words = match range {
-        Some(range) if range.starts_with('-') => [Some(verb.to_string()), app, Some(format!("-- {range}"))],
-        range => [Some(verb.to_string()), range, app],
-    };
-    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
 /// One or several changes of a proposal, which people see as one.

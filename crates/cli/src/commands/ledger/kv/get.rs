@@ -4,7 +4,6 @@ use crate::checks::has_keys;
 use crate::clock::wall_ms;
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
-use crate::denial;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
 use crate::options::{KeyUse, duration};
@@ -88,7 +87,9 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
             match hasty.read_current(&keys).await {
                 Ok(read) if !is_overdue(&read) => read,
                 // A transaction would be refused too, and would cost the client a part of its budget.
-                Err(error) if denial::of_read(&error.to_string()).is_some() => return Err(error.into()),
+                Err(error) if crate::failure::denied_read(&error.to_string()).is_some() => {
+                    return Err(error.into());
+                }
                 _ => return get_ordered(context, &client, how, name).await,
             }
         }
