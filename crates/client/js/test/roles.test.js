@@ -218,6 +218,7 @@ test("roles and their use survive a rotation of the key", async () => {
     ["old", "new"].map((name) => world.net.read(`keys/${name}.pem`).then(loadKey)),
   );
   await propose(change.addClient("rotating", old), change.give("acme", old));
+  await world.net.run("kv", "put", "acme/rotating", "v".repeat(10_000), "--key", "keys/old.pem");
   await world.net.run("client", "rotate", "--key", "keys/old.pem", "--to", "keys/new.pem");
   const rights = await acme.rightsOf(publicKeyText(fresh.publicKey));
   assert.deepEqual([hex(rights.firstKey), texts(rights), rights.used > 0n], [hex(old.publicKey), ACME, true]);
