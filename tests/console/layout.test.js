@@ -95,6 +95,9 @@ for (const members of [4, 31]) {
         .then(served.stop)
         .then(() => net.stop()),
     );
+    // `testnet up` gives up raising the rules if one of many replicas on a busy machine answers late.
+    const raise = () => net.run("rules", "raise", "--key", "keys/operator.pem");
+    await raise().catch(raise).catch(raise);
     const pages = await fill(net);
     const page = await openTab(context, served.url);
     const lookAt = async (scene, pages) => found.push(...(await visit(page, `${members}-${scene}`, pages)));
