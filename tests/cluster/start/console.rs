@@ -131,8 +131,10 @@ fn strangers_are_refused(page: &Page) {
 fn a_paused_gateway_holds_no_call(page: &Page) {
     let mut blocks = page.subscribe(3);
     assert_eq!(page.control("pause", 3)[3]["state"], "paused");
-    // This call leaves before the console has noticed the silence. Only the poll gives this reason.
-    let in_flight = page.call::<v1::Status>(3, "GetStatus", &STATUS).unwrap_err();
+    // A process stops a moment after the signal, so it may still answer. The first call that fails
+    // leaves before the console has noticed the silence. Only the poll gives this reason.
+    let mut calls = (0..100).map(|_| page.call::<v1::Status>(3, "GetStatus", &STATUS));
+    let in_flight = calls.find_map(Result::err).expect("a paused replica must stop answering");
     assert!(
         in_flight.code() == Code::Unavailable && in_flight.message().contains("no answer"),
         "{in_flight}"
