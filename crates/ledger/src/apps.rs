@@ -7,6 +7,7 @@
 pub mod kv;
 
 use crate::application::Application;
+use crate::coord;
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// The applications that come with the ledger.
@@ -14,9 +15,13 @@ pub fn built_in_applications() -> Vec<Arc<dyn Application>> {
     vec![kv::BUILT_IN.clone()]
 }
 
-/// The built-in application with this name.
+/// The built-in application that operators can add under this name. A genesis cannot name `coord`,
+/// since a new ledger follows rules that lack it.
 pub(crate) fn built_in(name: &[u8]) -> Option<Arc<dyn Application>> {
-    built_in_applications().into_iter().find(|application| application.name().as_bytes() == name)
+    [&kv::BUILT_IN, &coord::BUILT_IN]
+        .into_iter()
+        .map(|known| Arc::clone(known))
+        .find(|known| known.name().as_bytes() == name)
 }
 
 /// The applications registered with `add_applications`.

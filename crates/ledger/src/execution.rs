@@ -6,6 +6,7 @@ use crate::apps::kv::{self, BlindPuts, Sweeps};
 use crate::block::{ApplicationPanic, PANIC_OUTPUT};
 use crate::budgets::Budgets;
 use crate::config::LedgerConfig;
+use crate::coord;
 use crate::governance::GovernanceCall;
 use crate::governance::members::Epochs;
 use crate::governance::registry::{is_registered, remove_ended_keys};
@@ -200,9 +201,11 @@ impl<'a> BlockExecution<'a> {
         };
         let mut namespace = Namespace::new(&self.state, application.name(), *active);
         namespace.sender = Some(transaction.sender);
-        // A13: `kv` checks each operation. Other applications need the right to call.
+        namespace.max_tx_bytes = self.config.parameters.max_transaction_bytes;
+        // A13: `kv` and `coord` check each operation. Other applications need the right to call.
         namespace.rights = self.before.limited_rights(&transaction.sender, application.name());
         if transaction.app != operation::APP
+            && !Arc::ptr_eq(application, &coord::BUILT_IN)
             && namespace.rights.take().is_some_and(|rights| !rights.may(Rights::Write, &KeyRange::ALL))
         {
             return (refusal(&transaction.app, FailReason::Application, roles::NO_CALL_OUTPUT), 0);

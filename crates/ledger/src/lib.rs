@@ -32,6 +32,7 @@ mod apps;
 pub mod block;
 mod budgets;
 mod config;
+pub mod coord;
 mod error;
 mod execution;
 mod genesis;

@@ -237,6 +237,8 @@ pub struct Namespace<'a> {
     pub(crate) put_cost: usize,
     /// How many more bytes of values the transaction may rewrite (A17).
     pub(crate) rewrites_left: usize,
+    /// The genesis parameter `max-tx-bytes`.
+    pub(crate) max_tx_bytes: u32,
 }
 
 impl<'a> Namespace<'a> {
@@ -252,6 +254,7 @@ impl<'a> Namespace<'a> {
             rights: None,
             put_cost: 0,
             rewrites_left: usize::MAX,
+            max_tx_bytes: quorate_types::limits::MAX_TRANSACTION_BYTES,
         }
     }
 

@@ -92,13 +92,13 @@ impl Ranges {
 
 /// What one role allows in one application.
 #[derive(Debug)]
-struct Allowed {
+pub(crate) struct Allowed {
     read: Ranges,
     write: Ranges,
 }
 
 impl Allowed {
-    fn of(grants: &[&Grant]) -> Self {
+    pub(crate) fn of(grants: &[&Grant]) -> Self {
         let with = |rights| Ranges::of(grants.iter().copied().filter(|grant| grant.rights.include(rights)));
         Self { read: with(Rights::Read), write: with(Rights::Write) }
     }
@@ -188,7 +188,7 @@ impl RoleIndex {
 
 /// What one client may do in one application.
 #[derive(Clone, Debug)]
-pub struct ClientRights<'a>(Vec<&'a Allowed>);
+pub struct ClientRights<'a>(pub(crate) Vec<&'a Allowed>);
 
 impl ClientRights<'_> {
     /// Whether the client has `rights` on all of `range`. For each right, the range must lie within
@@ -204,6 +204,16 @@ impl ClientRights<'_> {
     pub fn may_key(&self, rights: Rights, key: &[u8]) -> bool {
         let head = head(key);
         self.each_right(rights, |ranges| ranges.contain(key, head))
+    }
+
+    /// Whether the client may write at least one key in `range`.
+    pub(crate) fn may_write_within(&self, range: &KeyRange) -> bool {
+        self.0.iter().any(|role| {
+            // Starts and ends both ascend, so the first range that ends late enough decides.
+            let held = &role.write.ranges;
+            let first = held.partition_point(|held| held.to.as_ref().is_some_and(|to| *to <= range.from));
+            held.get(first).is_some_and(|held| range.to.as_ref().is_none_or(|to| held.from < *to))
+        })
     }
 
     /// The index of the first of `needs` that the client lacks. Each names rights and a state key.

@@ -250,6 +250,7 @@ const VERSION_4: RuleSet = RuleSet {
 const VERSION_5: RuleSet = RuleSet {
     version: 5,
     summary: "for tests: one more operation, and longer keys",
+    built_ins: &[crate::operation::APP, crate::coord::APP],
     last_operation_kind: crate::operation::TRIAL_KIND,
     max_key_bytes: 2_048,
     ..VERSION_4

@@ -1,6 +1,7 @@
 //! Grants in the words of the command line, and the rights that the operations of `kv` need (A13).
 
 use super::{Grant, KeyRange, Rights};
+use crate::coord;
 use crate::operation::{self, Operation};
 use crate::state::{KV_ENTRY, KV_LEASE, KV_TOPIC};
 use std::fmt;
@@ -86,6 +87,9 @@ impl Permission {
             (verb, Some(operation::APP), Some(range)) => {
                 Some(verb.kinds().iter().map(|kind| grant(range.behind(*kind))).collect())
             }
+            (Verb::Read | Verb::Write, Some(app), Some(range)) if is_coord(app) => {
+                Some(vec![grant(range.behind(coord::ENTRY))])
+            }
             (Verb::Read | Verb::Write, _, Some(range)) => Some(vec![grant(range.clone())]),
             (Verb::Append | Verb::Lock, ..) => None,
         }
@@ -100,6 +104,7 @@ impl Permission {
             let range = match grant.app.as_deref() {
                 _ if grant.range == KeyRange::ALL => None,
                 Some(operation::APP) => grant.range.split_kind().map(|(_, range)| range),
+                Some(app) if is_coord(app) => grant.range.split_kind().map(|(_, range)| range),
                 _ => Some(grant.range.clone()),
             };
             for verb in Verb::ALL {
@@ -114,6 +119,11 @@ impl Permission {
         permissions.sort();
         (permissions, left.into_iter().cloned().collect())
     }
+}
+
+/// Whether `app` is the built-in `coord`, whose permissions name users' keys.
+fn is_coord(app: &str) -> bool {
+    app == coord::APP && crate::rules::newest().built_ins.contains(&app)
 }
 
 impl KeyRange {

@@ -1,0 +1,135 @@
+//! `coord`, the built-in application with etcd's data model. Its requests and leaves are in
+//! [`quorate_types::coord`].
+//!
+//! [`execute`] is a pure function of a request and a [`View`] of the leaves. Replicas call it with
+//! their limits. Mirrors replay the requests that took effect, without limits, and so get the same
+//! leaves even after later rules have changed a limit.
+
+mod draft;
+mod limits;
+mod requests;
+mod rights;
+
+pub use limits::Limits;
+pub use requests::execute;
+
+use crate::application::{Application, Execution, TransactionContext};
+use crate::namespace::Namespace;
+use quorate_types::FailReason;
+use quorate_types::coord::{APP, Code, HEAD_KEY, Head, Outcome, Output, RULES, Request, decode_bundle};
+use std::sync::{Arc, LazyLock};
+
+/// The instance that ledgers run. A genesis may name a custom application `coord`, so the ledger
+/// recognises the built-in one by its address.
+pub(crate) static BUILT_IN: LazyLock<Arc<dyn Application>> = LazyLock::new(|| Arc::new(Coord));
+
+/// The application `coord`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Coord;
+
+/// The leaves of `coord`, in the order of their keys.
+pub trait View {
+    /// The value of a leaf.
+    fn get(&self, leaf: &[u8]) -> Option<Arc<[u8]>>;
+
+    /// The first key of a leaf that is `from` or greater.
+    fn next_key(&self, from: &[u8]) -> Option<Vec<u8>>;
+
+    /// Like [`View::get`], but first tells `pay` the length of the value, or 0 if there is none. A
+    /// view on disk reads a long value only once `pay` has accepted.
+    ///
+    /// # Errors
+    /// The error of `pay`.
+    fn get_paid(
+        &self,
+        leaf: &[u8],
+        pay: impl FnOnce(usize) -> Result<(), Code>,
+    ) -> Result<Option<Arc<[u8]>>, Code> {
+        let value = self.get(leaf);
+        pay(value.as_ref().map_or(0, |value| value.len())).map(|()| value)
+    }
+}
+
+/// What a request does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Effect {
+    /// The head after the request.
+    pub head: Head,
+    /// The new value of each changed leaf except the head, or `None` if the leaf is removed. Entries
+    /// stand in the order of their operations. No leaf occurs twice.
+    pub changes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// Whether the comparisons held, for each txn that the request entered, depth first.
+    pub branches: Vec<bool>,
+    /// How many of `changes` were made by the end of each executed put or delete.
+    pub ends: Vec<usize>,
+}
+
+impl View for Namespace<'_> {
+    fn get(&self, leaf: &[u8]) -> Option<Arc<[u8]>> {
+        Namespace::get(self, leaf)
+    }
+
+    fn next_key(&self, from: &[u8]) -> Option<Vec<u8>> {
+        Namespace::next_key(self, from)
+    }
+
+    fn get_paid(
+        &self,
+        leaf: &[u8],
+        pay: impl FnOnce(usize) -> Result<(), Code>,
+    ) -> Result<Option<Arc<[u8]>>, Code> {
+        let glimpse = self.glimpse(leaf);
+        pay(glimpse.as_ref().map_or(0, |glimpse| glimpse.outline.length))?;
+        Ok(glimpse.map(|glimpse| self.value_of(leaf, &glimpse)))
+    }
+}
+
+impl Application for Coord {
+    fn name(&self) -> &str {
+        APP
+    }
+
+    fn execute(&self, _: &TransactionContext, payload: &[u8], state: &mut Namespace<'_>) -> Execution {
+        let Ok(requests) = decode_bundle(payload) else {
+            return Execution::Failed { reason: FailReason::Malformed, operation: 0, output: Vec::new() };
+        };
+        let stored = state.get(HEAD_KEY).map(|leaf| Head::from_bytes(&leaf).expect(OWN_LEAF));
+        let before = stored.unwrap_or(Head::EMPTY);
+        let mut limits = Limits::of_bundle(&RULES, payload.len(), state.max_tx_bytes, state.rights.take());
+        let mut output = Output { head: before, outcomes: Vec::with_capacity(requests.len()) };
+        for request in &requests {
+            let code = match output.outcomes.last() {
+                Some(Outcome { code: Code::Short, .. }) => Code::Short,
+                _ => run(request, &mut output.head, state, &mut limits).err().unwrap_or(Code::Done),
+            };
+            output.outcomes.push(Outcome { code, revision: output.head.revision });
+        }
+        if output.head != before {
+            state.put_cursor(HEAD_KEY, output.head.to_bytes());
+        }
+        Execution::committed(output.to_bytes())
+    }
+}
+
+const OWN_LEAF: &str = "only `coord` writes its leaves";
+
+fn run(
+    request: &Request,
+    head: &mut Head,
+    state: &mut Namespace<'_>,
+    limits: &mut Limits<'_>,
+) -> Result<(), Code> {
+    request.check(&RULES)?;
+    let effect = execute(request, head, state, limits)?;
+    for (leaf, value) in effect.changes {
+        match value {
+            Some(value) => state.put(&leaf, value),
+            None => state.delete(&leaf),
+        }
+    }
+    *head = effect.head;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

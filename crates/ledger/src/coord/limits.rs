@@ -1,0 +1,49 @@
+//! What one bundle may do. A bundle pays for its work with its length; otherwise a few bytes could
+//! make every replica rewrite gigabytes.
+
+use crate::roles::ClientRights;
+use quorate_types::coord::{Code, CoordRules};
+
+/// The limits under which requests run, and the work that they have done.
+#[derive(Clone, Debug)]
+pub struct Limits<'a> {
+    /// The units of work so far, those of refused requests included.
+    pub used: u64,
+    units: u64,
+    pub(super) lease_weight: u64,
+    pub(super) stored_bytes: u64,
+    /// `None` if the sender may do everything.
+    pub(super) rights: Option<ClientRights<'a>>,
+}
+
+impl<'a> Limits<'a> {
+    /// No limits, and all rights. A mirror replays and weighs requests with these.
+    pub const fn none() -> Self {
+        Self { used: 0, units: u64::MAX, lease_weight: u64::MAX, stored_bytes: u64::MAX, rights: None }
+    }
+
+    pub(super) fn of_bundle(
+        rules: &CoordRules,
+        payload_bytes: usize,
+        max_tx_bytes: u32,
+        rights: Option<ClientRights<'a>>,
+    ) -> Self {
+        Self {
+            used: 0,
+            units: payload_bytes as u64 / rules.bytes_per_unit,
+            lease_weight: u64::from(max_tx_bytes) / rules.tx_bytes_per_lease_unit,
+            stored_bytes: rules.max_stored_bytes,
+            rights,
+        }
+    }
+
+    pub(super) fn pay(&mut self, units: u64) -> Result<(), Code> {
+        self.used = self.used.saturating_add(units);
+        if self.used <= self.units { Ok(()) } else { Err(Code::Short) }
+    }
+}
+
+/// The units that it takes to look up a leaf whose key and value have `bytes` together.
+pub(super) const fn weight(bytes: usize) -> u64 {
+    1 + bytes as u64 / 1_024
+}
