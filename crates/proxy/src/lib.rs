@@ -1,0 +1,11 @@
+//! Serves the protocols of etcd, Consul and Kubernetes Leases from a ledger that runs `coord`.
+//!
+//! The proxy keeps a mirror of `coord` in memory, and builds it only from certified states and
+//! blocks. So it trusts no single replica. It answers all reads from the mirror, and sends writes to
+//! the ledger in bundles.
+
+#![warn(missing_docs)]
+
+mod mirror;
+
+pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
