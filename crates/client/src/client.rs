@@ -2,6 +2,7 @@
 
 mod access;
 mod blocked;
+mod download;
 mod names;
 mod raises;
 mod reads;
@@ -13,6 +14,7 @@ pub use access::{
     Access, AccessProposal, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership,
     Newest, OperatorKey,
 };
+pub use download::{Leaves, StateDownload};
 
 use crate::checks::{check_application, check_operations};
 use crate::error::{ClientError, TRANSACTION};

@@ -86,7 +86,7 @@ mod writer;
 pub use builder::Builder;
 pub use client::{
     Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Evidence,
-    Membership, Newest, OperatorKey,
+    Leaves, Membership, Newest, OperatorKey, StateDownload,
 };
 pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// How long a gateway may take to answer. The limit is long because the gateway may have to read
 /// the whole state before its first answer.
-const STATE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
     /// Asks the gateways to list the parts of a checkpoint's state. The checkpoint's height must be

@@ -54,10 +54,14 @@ pub struct Blocks {
     /// How many periods lie between the last race and the next, and how many of them are left.
     race_interval: u32,
     next_race: u32,
+    /// The gateways that have failed to send the next block, by index. They outlast a cancelled call
+    /// of `next`, or a caller that often cancels would never get an error.
+    failures: BTreeMap<usize, (Code, String)>,
+    /// Whether `failures` has a gateway that the caller chose to leave.
+    has_left: bool,
+    /// Why the latest stream has failed.
+    last_failure: String,
 }
-
-/// The gateways that have failed to send the next block, by index.
-type Failures = BTreeMap<usize, (Code, String)>;
 
 /// Adds its own lifetime to a total, even if a future is cancelled.
 struct Stopwatch<'a>(&'a mut Duration, Instant);
@@ -81,6 +85,9 @@ impl Blocks {
             heights: None,
             race_interval: 1,
             next_race: 0,
+            failures: BTreeMap::new(),
+            has_left: false,
+            last_failure: String::new(),
         }
     }
 
@@ -92,13 +99,13 @@ impl Blocks {
     /// ([`ClientError::MayNotRead`]). Also if no gateway sends the block, and f + 1 of them say that
     /// they have pruned it ([`ClientError::is_pruned`]).
     pub async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
-        let mut failures = Failures::new();
         loop {
             if let Some(block) = self.proven.pop_front() {
                 return Ok(block);
             }
             if self.feeds.is_empty() {
-                self.open_next(|gateway| !failures.contains_key(&gateway));
+                self.end_round()?;
+                self.open_next(|_| true);
             }
             let left = PERIOD.saturating_sub(self.waited);
             let stopwatch = Stopwatch(&mut self.waited, Instant::now());
@@ -117,18 +124,33 @@ impl Blocks {
                 (at, received) = std::future::poll_fn(|context| poll_feeds(feeds, context)) => {
                     drop(stopwatch);
                     if let Err(status) = received.and_then(|blocks| self.accept(at, blocks)) {
-                        self.close(at, &status, &mut failures)?;
+                        self.close(at, &status)?;
                     }
                 }
                 heights = period => {
                     drop(stopwatch);
                     match heights {
-                        Some(heights) => self.compare(&heights, &mut failures)?,
+                        Some(heights) => self.compare(&heights)?,
                         None => self.end_period(),
                     }
                 }
             }
         }
+    }
+
+    /// Leaves the current gateway, so that [`Blocks::next`] continues at another one. No block is lost
+    /// or repeated. Does nothing if the client has only one gateway.
+    ///
+    /// The stream leaves a slow gateway by itself, but only after seconds. Call this method if you
+    /// know that a later block exists, and cannot wait that long. A block that has arrived only in
+    /// part is fetched again, so allow more time if no gateway is fast enough.
+    pub fn change_gateway(&mut self) {
+        let count = self.pool.gateways.len();
+        let Some(gateway) = self.feeds.first().map(|feed| feed.gateway).filter(|_| count > 1) else { return };
+        let why = format!("{}: it is too slow", self.pool.gateways[gateway].url);
+        self.failures.insert(gateway, (Code::Aborted, why));
+        self.feeds.clear();
+        (self.turn, self.has_left) = ((gateway + 1) % count, true);
     }
 
     /// Converts `self` into a [`crate::Stream`], for programs that combine streams. The stream
@@ -149,10 +171,13 @@ impl Blocks {
         unfold(self, |mut blocks| async move { Some((blocks.next().await, blocks)) }).boxed()
     }
 
-    /// Opens a stream at the next gateway in turn that `suits` and has no stream yet, if there is one.
+    /// Opens a stream at the next gateway in turn that `suits`, has no stream yet and has not failed, if
+    /// there is one.
     fn open_next(&mut self, suits: impl Fn(usize) -> bool) {
         let count = self.pool.gateways.len();
-        let is_free = |gateway| self.feeds.iter().all(|feed| feed.gateway != gateway);
+        let is_free = |gateway| {
+            !self.failures.contains_key(&gateway) && self.feeds.iter().all(|feed| feed.gateway != gateway)
+        };
         let mut in_turn = (0..count).map(|step| (self.turn + step) % count);
         if let Some(gateway) = in_turn.find(|gateway| suits(*gateway) && is_free(*gateway)) {
             self.feeds.push(Feed::open(&self.pool, gateway, self.next));
@@ -168,12 +193,14 @@ impl Blocks {
         (self.next, self.has_advanced) = (Position::after(last), true);
         self.proven.extend(blocks);
         self.feeds.swap(0, at);
+        self.failures.clear();
+        self.has_left = false;
         Ok(())
     }
 
     /// Closes the stream `at`, which has ended with `status`. Fails if no gateway will send the next
     /// block.
-    fn close(&mut self, at: usize, status: &Status, failures: &mut Failures) -> Result<(), ClientError> {
+    fn close(&mut self, at: usize, status: &Status) -> Result<(), ClientError> {
         let gateway = self.feeds[at].gateway;
         if self.feeds[at].may_reopen(&self.pool, status) {
             self.feeds[at] = Feed::open(&self.pool, gateway, self.next);
@@ -181,21 +208,40 @@ impl Blocks {
         }
         self.feeds.remove(at);
         let why = format!("{}: {}", self.pool.gateways[gateway].url, status.message());
-        failures.insert(gateway, (status.code(), why.clone()));
+        self.failures.insert(gateway, (status.code(), why.clone()));
         // If the gateway was racing, it has shown nothing about the others.
         self.next_race = 0;
-        let saying = |code| failures.values().filter(move |(said, _)| *said == code).map(|(_, why)| why);
+        let denials = self.failures.values().filter(|(code, _)| *code == Code::Unauthenticated).count();
         // Among f + 1 gateways, at least one is correct. So if that many gateways deny access, this
         // client really has no right to read blocks.
-        if saying(Code::Unauthenticated).count() >= self.pool.witnesses() {
+        if denials >= self.pool.witnesses() {
+            self.failures.clear();
+            self.has_left = false;
             return Err(ClientError::MayNotRead(why));
         }
-        if failures.len() < self.pool.gateways.len() {
+        self.last_failure = why;
+        self.end_round()
+    }
+
+    /// If every gateway has failed to send the next block, gives them all a new chance and returns the
+    /// reason. A gateway that the caller has left was perhaps only slow, so then only pruning is an
+    /// error.
+    fn end_round(&mut self) -> Result<(), ClientError> {
+        if self.failures.len() < self.pool.gateways.len() {
             return Ok(());
         }
+        let error = self.reason();
+        self.failures.clear();
+        if std::mem::take(&mut self.has_left) && !error.is_pruned() { Ok(()) } else { Err(error) }
+    }
+
+    /// Why no gateway sends the next block.
+    fn reason(&self) -> ClientError {
+        let failures = &self.failures;
+        let saying = |code| failures.values().filter(move |(said, _)| *said == code).map(|(_, why)| why);
         let Some(pruned) = saying(Code::OutOfRange).min_by_key(|why| first_kept(why)) else {
             let lasting = self.pool.gateways.iter().find_map(|gateway| gateway.tls_problem());
-            return Err(ClientError::Unreachable(lasting.unwrap_or(why)));
+            return ClientError::Unreachable(lasting.unwrap_or_else(|| self.last_failure.clone()));
         };
         let silent = failures.iter().filter(|(_, (code, _))| *code != Code::OutOfRange);
         let silent: Vec<&str> = silent.map(|(at, _)| self.pool.gateways[*at].url.as_str()).collect();
@@ -204,7 +250,7 @@ impl Blocks {
             _ => format!("{pruned}; no answer from {}", silent.join(", ")),
         };
         let is_believed = saying(Code::OutOfRange).count() >= self.pool.witnesses();
-        Err(if is_believed { ClientError::pruned(&why) } else { ClientError::Unreachable(why) })
+        if is_believed { ClientError::pruned(&why) } else { ClientError::Unreachable(why) }
     }
 
     /// Ends the race if it has a winner, and asks the other gateways for their heights.
@@ -219,7 +265,7 @@ impl Blocks {
     /// Begins the next period. If f + 1 other gateways claim to have the next block, it exists,
     /// because at least one of them is honest. Then one of them joins the race. If the client knows
     /// fewer than f + 1 other gateways, all of them must make that claim.
-    fn compare(&mut self, heights: &[u64], failures: &mut Failures) -> Result<(), ClientError> {
+    fn compare(&mut self, heights: &[u64]) -> Result<(), ClientError> {
         (self.heights, self.waited) = (None, Duration::ZERO);
         let next = self.next.height;
         let needed = self.pool.weak_quorum().min(self.pool.gateways.len() - 1).max(1);
@@ -229,11 +275,11 @@ impl Blocks {
         }
         for at in (0..self.feeds.len()).rev() {
             if self.feeds[at].has_stalled(PERIOD) {
-                self.close(at, &Status::aborted("other gateways have more blocks"), failures)?;
+                self.close(at, &Status::aborted("other gateways have more blocks"))?;
             }
         }
         if self.next_race == 0 {
-            self.open_next(|gateway| heights[gateway] >= next && !failures.contains_key(&gateway));
+            self.open_next(|gateway| heights[gateway] >= next);
             self.race_interval = (2 * self.race_interval).min(MAX_RACE_INTERVAL);
             // Only what arrives from now on decides the race.
             (self.next_race, self.has_advanced) = (self.race_interval, false);

@@ -1,5 +1,7 @@
 //! Tests how a client's stream of blocks behaves when a gateway omits, repeats or alters blocks.
 
+mod changing;
+mod downloads;
 mod gaps;
 mod links;
 mod pair;

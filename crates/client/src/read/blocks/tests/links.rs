@@ -106,7 +106,7 @@ fn small_blocks(count: usize) -> Vec<v1::Block> {
 }
 
 /// Fails the test if a gateway holds `work`.
-async fn ends<T>(work: impl Future<Output = T>) -> T {
+pub(super) async fn ends<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), work).await.expect("a gateway holds the client")
 }
 
