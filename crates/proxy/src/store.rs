@@ -1,0 +1,280 @@
+//! The store that all protocols share: a mirror that follows the ledger, linearizable reads of it,
+//! writes in bundles, and the timers of leases.
+
+mod barrier;
+mod bundles;
+mod error;
+mod follow;
+mod gateways;
+mod leases;
+pub(crate) mod ledger;
+mod metrics;
+mod patience;
+mod queue;
+#[cfg(test)]
+mod tests;
+mod timers;
+
+pub use error::{Error, StartError};
+
+use crate::{Mirror, Snapshot, Written};
+use ledger::{Facts, Ledger, Point};
+use quorate_types::coord::{Code, Head, LeaseId, Request};
+use quorate_types::roles::KeyRange;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, timeout};
+
+/// How long a read or write may take.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
+/// The start fails if the mirror is behind and gets no block for this long.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The settings of a [`Store`].
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The scope of the leases that this proxy grants. It ends only leases whose scope lies within.
+    pub scope: KeyRange,
+    /// How much memory past revisions may take.
+    pub history_bytes: usize,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self { scope: KeyRange::ALL, history_bytes: 256 << 20 }
+    }
+}
+
+/// Reads and writes `coord`. Clones are cheap. The background tasks end with the last clone.
+#[derive(Clone)]
+pub struct Store {
+    shared: Arc<Shared>,
+    _tasks: Arc<AbortOnDrop>,
+}
+
+/// What the store and its tasks share.
+struct Shared {
+    facts: Facts,
+    scope: KeyRange,
+    mirror: Mirror,
+    /// The last block that the mirror has applied.
+    applied: watch::Sender<Point>,
+    /// The height of the newest block that a barrier or receipt has proven.
+    proven: watch::Sender<u64>,
+    rounds: barrier::Rounds,
+    quorum: watch::Sender<bool>,
+    queue: queue::Queue,
+    flights: bundles::Flights,
+    timers: timers::Timers,
+    metrics: metrics::Metrics,
+    stopped: watch::Sender<Option<String>>,
+}
+
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl std::fmt::Debug for Store {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Store").field("applied", &*self.shared.applied.borrow()).finish_non_exhaustive()
+    }
+}
+
+impl Store {
+    /// The value for [`quorate_client::Builder::valid_for`]. It limits how late a write can take
+    /// effect after it has timed out.
+    pub const VALID_FOR: Duration = Duration::from_secs(10);
+
+    /// Builds the mirror, and returns once it is current. If `client` has no key, the store is
+    /// read-only.
+    ///
+    /// # Errors
+    /// If the ledger does not run `coord`, the key may not write in the scope, or no quorum answers.
+    pub async fn start(client: quorate_client::Client, options: Options) -> Result<Self, StartError> {
+        gateways::check(&client, &options.scope).await?;
+        Self::start_on(client, options).await
+    }
+
+    pub(crate) async fn start_on(ledger: impl Ledger, options: Options) -> Result<Self, StartError> {
+        let shared = Arc::new(Shared {
+            facts: ledger.facts(),
+            scope: options.scope,
+            mirror: Mirror::new(options.history_bytes),
+            applied: watch::Sender::new(Point { height: 0, head: Head::EMPTY }),
+            proven: watch::Sender::new(0),
+            rounds: barrier::Rounds::default(),
+            quorum: watch::Sender::new(false),
+            queue: queue::Queue::default(),
+            flights: bundles::Flights::default(),
+            timers: timers::Timers::default(),
+            metrics: metrics::Metrics::default(),
+            stopped: watch::Sender::new(None),
+        });
+        follow::begin(&shared, &ledger).await?;
+        let tasks = tokio::spawn(run(shared.clone(), ledger)).abort_handle();
+        let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)) };
+        tokio::select! {
+            caught_up = store.catch_up() => caught_up?,
+            why = store.stopped() => return Err(StartError::Diverged(why)),
+        }
+        follow::begin_history(&store.shared).await;
+        Ok(store)
+    }
+
+    /// Waits for the first barrier, as long as blocks keep arriving.
+    async fn catch_up(&self) -> Result<(), StartError> {
+        let (mut quorum, mut applied) = (self.quorum(), self.shared.applied.subscribe());
+        while timeout(START_TIMEOUT, quorum.wait_for(|has| *has)).await.is_err() {
+            if !applied.has_changed().unwrap_or(false) {
+                return Err(StartError::Ledger(self.shared.why_no_quorum()));
+            }
+            applied.mark_unchanged();
+        }
+        Ok(())
+    }
+
+    /// The mirror. It may lag behind the ledger; [`Store::current`] does not.
+    pub fn mirror(&self) -> &Mirror {
+        &self.shared.mirror
+    }
+
+    /// The scope for the leases that this proxy grants.
+    pub fn scope(&self) -> &KeyRange {
+        &self.shared.scope
+    }
+
+    /// The maximum length of [`Request::to_bytes`].
+    pub fn max_request_bytes(&self) -> usize {
+        self.shared.facts.max_request_bytes()
+    }
+
+    /// A number that all proxies of this ledger share.
+    pub fn cluster_id(&self) -> u64 {
+        self.shared.facts.cluster_id
+    }
+
+    /// Returns a state with every write that any proxy answered before this call.
+    ///
+    /// # Errors
+    /// If no quorum answers within 7 s, or the store has stopped.
+    pub async fn current(&self) -> Result<Snapshot, Error> {
+        self.shared.running()?;
+        let reached = timeout(REQUEST_TIMEOUT, self.shared.barrier()).await;
+        self.shared.running()?;
+        match reached {
+            Ok(()) => Ok(self.shared.mirror.latest()),
+            Err(_) if *self.shared.quorum.borrow() => Err(Error::Timeout),
+            Err(_) => Err(Error::NoQuorum),
+        }
+    }
+
+    /// Executes `request` at most once, and returns when the mirror has applied it. If the caller
+    /// drops the future before the request is signed, it is never sent.
+    ///
+    /// # Errors
+    /// See [`Error`]. After [`Error::Timeout`], the request may still take effect.
+    pub async fn write(&self, request: Request) -> Result<Written, Error> {
+        self.shared.write(&request).await
+    }
+
+    /// Renews a lease. Returns for how many seconds from now no proxy will end it: at least 1.
+    ///
+    /// # Errors
+    /// As [`Store::write`]. The code is [`Code::LeaseNotFound`] if the lease has ended.
+    pub async fn renew(&self, id: LeaseId) -> Result<i64, Error> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        loop {
+            let sent = Instant::now();
+            let written = self.shared.write_until(&Request::Renew(id), deadline).await?;
+            let lease = written.after.lease(id).ok_or(Error::Refused(Code::LeaseNotFound))?;
+            if let left @ 1.. = leases::promise(lease.ttl_s, sent.elapsed()) {
+                return Ok(left);
+            }
+        }
+    }
+
+    /// What is left of a lease's TTL by this proxy's timer. `None` if the mirror lacks the lease.
+    pub fn remaining(&self, id: LeaseId) -> Option<Duration> {
+        let lease = self.shared.mirror.latest().lease(id)?;
+        Some(self.shared.timers.remaining(id, &lease))
+    }
+
+    /// Whether the mirror has been proven current within the last 3 s.
+    pub fn quorum(&self) -> watch::Receiver<bool> {
+        self.shared.quorum.subscribe()
+    }
+
+    /// Checks that the store can do its work.
+    ///
+    /// # Errors
+    /// What is wrong.
+    pub fn health(&self) -> Result<(), String> {
+        let shared = &self.shared;
+        if let Some(why) = shared.stopped.borrow().clone() {
+            return Err(why);
+        }
+        if !*shared.quorum.borrow() {
+            return Err(shared.why_no_quorum());
+        }
+        shared.timers.denied().map_or(Ok(()), |id| Err(leases::missing_right(id, &shared.scope)))
+    }
+
+    /// The store's metrics in the OpenMetrics text format, with the final `# EOF`.
+    pub fn metrics(&self) -> String {
+        metrics::render(&self.shared)
+    }
+
+    /// Waits until the store cannot go on, and says why. The proxy must then exit.
+    pub async fn stopped(&self) -> String {
+        until(&self.shared.stopped, Option::is_some).await.unwrap_or_default()
+    }
+}
+
+impl Shared {
+    fn running(&self) -> Result<(), Error> {
+        if self.stopped.borrow().is_some() { Err(Error::Stopped) } else { Ok(()) }
+    }
+
+    /// Notes that the block at `height` exists.
+    fn note_proven(&self, height: u64) {
+        self.proven.send_if_modified(|newest| std::mem::replace(newest, height.max(*newest)) < height);
+    }
+}
+
+/// Runs the store's tasks. If one ends or panics, stops them all.
+async fn run(shared: Arc<Shared>, ledger: impl Ledger) {
+    let mut tasks = JoinSet::new();
+    tasks.spawn(follow::follow(shared.clone(), ledger.clone()));
+    tasks.spawn(barrier::ask_rounds(shared.clone(), ledger.clone()));
+    tasks.spawn(barrier::watch_quorum(shared.clone()));
+    if shared.facts.has_key {
+        tasks.spawn(bundles::send(shared.clone(), ledger));
+        tasks.spawn(leases::end_expired(shared.clone()));
+    }
+    let Some(ended) = tasks.join_next().await else { return };
+    let why =
+        ended.unwrap_or_else(|error| format!("a task of the proxy failed ({error}); please report this bug"));
+    tasks.shutdown().await;
+    shared.stopped.send_replace(Some(why));
+    shared.quorum.send_replace(false);
+    shared.queue.clear();
+    shared.flights.clear();
+}
+
+/// Waits until the value in `sender` fulfils `holds`, and returns that value.
+async fn until<T: Clone>(sender: &watch::Sender<T>, holds: impl FnMut(&T) -> bool) -> T {
+    let mut receiver = sender.subscribe();
+    let value = receiver.wait_for(holds).await.map(|value| value.clone());
+    value.expect("a channel is open while its sender is borrowed")
+}
+
+/// Ignores poisoning: a panic in one of the store's tasks stops the store anyway.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

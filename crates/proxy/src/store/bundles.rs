@@ -1,0 +1,155 @@
+//! Weighs requests, sends them in bundles, and answers them when the mirror has applied those.
+
+use super::ledger::{Fate, Ledger};
+use super::queue::{Reply, Waiting};
+use super::{Error, REQUEST_TIMEOUT, Shared, lock};
+use crate::Written;
+use quorate_ledger::coord::{Limits, execute};
+use quorate_types::TransactionId;
+use quorate_types::coord::{Code, RULES, Request};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// How many bundles may be signed but unanswered. Whatever arrives meanwhile forms the next.
+pub(super) const MAX_FLIGHTS: usize = 4;
+/// For how many lost bundles at once the store tries to use up their numbers. Beyond that, the
+/// client begins a new session when it has to.
+const MAX_LOST: usize = 64;
+
+/// A bundle that is signed but unanswered.
+struct Flight {
+    replies: Vec<Reply>,
+    _place: OwnedSemaphorePermit,
+    /// Tells the bundle's task when the flight is dropped.
+    _landed: oneshot::Sender<()>,
+}
+
+#[derive(Default)]
+pub(super) struct Flights(Mutex<HashMap<TransactionId, Flight>>);
+
+impl Flights {
+    /// Answers the requests of the bundle `id`, if this proxy has sent it.
+    pub(super) fn answer(&self, id: TransactionId, results: impl Iterator<Item = Result<Written, Code>>) {
+        for (reply, result) in self.take(id).into_iter().zip(results) {
+            let _ = reply.send(result.map_err(Error::Refused));
+        }
+    }
+
+    pub(super) fn fail(&self, id: TransactionId, error: Error) {
+        fail(self.take(id), error);
+    }
+
+    pub(super) fn clear(&self) {
+        lock(&self.0).clear();
+    }
+
+    fn take(&self, id: TransactionId) -> Vec<Reply> {
+        lock(&self.0).remove(&id).map(|flight| flight.replies).unwrap_or_default()
+    }
+}
+
+fn fail(replies: Vec<Reply>, error: Error) {
+    for reply in replies {
+        let _ = reply.send(Err(error));
+    }
+}
+
+impl Shared {
+    pub(super) async fn write(&self, request: &Request) -> Result<Written, Error> {
+        self.write_until(request, Instant::now() + REQUEST_TIMEOUT).await
+    }
+
+    pub(super) async fn write_until(&self, request: &Request, deadline: Instant) -> Result<Written, Error> {
+        self.running()?;
+        if !self.facts.has_key {
+            return Err(Error::ReadOnly);
+        }
+        request.check(&RULES).map_err(Error::Refused)?;
+        let result = timeout_at(deadline, self.pay_and_send(request)).await.unwrap_or(Err(Error::Timeout));
+        match &result {
+            Err(Error::Timeout) => self.metrics.timeouts.inc(),
+            Err(Error::Busy) => self.metrics.busy.inc(),
+            _ => 0,
+        };
+        result
+    }
+
+    /// Sends `request` again only after *short*, which proves that it has changed nothing.
+    async fn pay_and_send(&self, request: &Request) -> Result<Written, Error> {
+        let (most, mut least) = (self.facts.max_units(), 1);
+        loop {
+            let bytes = request.to_bytes();
+            if bytes.len() > self.facts.max_request_bytes() {
+                return Err(Error::TooLarge);
+            }
+            let mut weight = self.weigh(request);
+            if weight > most {
+                // The keys that make it heavy may be gone already.
+                self.barrier().await;
+                weight = self.weigh(request);
+            }
+            if weight > most {
+                return Err(Error::TooLarge);
+            }
+            let (units, (reply, answer)) = (weight.max(least), oneshot::channel());
+            self.queue.push(Waiting { bytes, units, reply }, matches!(request, Request::Renew(_)))?;
+            match answer.await.unwrap_or(Err(Error::Stopped)) {
+                Err(Error::Refused(Code::Short)) if units == most => return Err(Error::TooLarge),
+                Err(Error::Refused(Code::Short)) => least = most.min(2 * units),
+                result => return result,
+            }
+            self.metrics.shorts.inc();
+        }
+    }
+
+    /// The units of work that `request` would take in the mirror's state.
+    fn weigh(&self, request: &Request) -> u64 {
+        let (state, mut limits) = (self.mirror.latest(), Limits::none());
+        // Only the ledger may refuse the request, since the mirror may be behind.
+        let _ = execute(request, &state.head(), &state, &mut limits);
+        limits.used
+    }
+}
+
+/// Signs and submits bundles for as long as the store runs.
+pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
+    let (places, lost) = (Arc::new(Semaphore::new(MAX_FLIGHTS)), Arc::new(Semaphore::new(MAX_LOST)));
+    let mut tasks = JoinSet::new();
+    loop {
+        let place = places.clone().acquire_owned().await.expect("nobody closes the semaphore");
+        let (payload, replies) = shared.queue.next_bundle(&shared.facts).await;
+        shared.metrics.bundle_bytes.inc_by(payload.len() as u64);
+        let (id, bundle) = match ledger.sign_bundle(payload) {
+            Ok(signed) => signed,
+            Err(why) => return format!("the proxy cannot sign: {why}"),
+        };
+        shared.metrics.bundles.inc();
+        shared.metrics.requests.inc_by(replies.len() as u64);
+        let (landed, has_landed) = oneshot::channel();
+        lock(&shared.flights.0).insert(id, Flight { replies, _place: place, _landed: landed });
+
+        while tasks.try_join_next().is_some() {}
+        let (shared, ledger, lost) = (shared.clone(), ledger.clone(), lost.clone());
+        tasks.spawn(async move {
+            let expire = async {
+                if timeout(REQUEST_TIMEOUT, has_landed).await.is_err() {
+                    shared.flights.fail(id, Error::Timeout);
+                }
+            };
+            let submit = async {
+                match ledger.send(&bundle).await {
+                    Fate::Executed(height) => return shared.note_proven(height),
+                    Fate::Refused(error) => shared.flights.fail(id, error),
+                    Fate::Unknown => {}
+                }
+                if let Ok(_place) = lost.try_acquire() {
+                    ledger.give_up(&bundle).await;
+                }
+            };
+            tokio::join!(expire, submit);
+        });
+    }
+}

@@ -1,0 +1,85 @@
+//! Why a store did not start, or a request failed.
+
+use quorate_types::coord::Code;
+use quorate_types::roles::KeyRange;
+
+/// Why a read or write failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// `coord` refuses the request. It has changed nothing.
+    #[error("{}", refusal(*.0))]
+    Refused(Code),
+    /// The request, or the padding that pays for its work, exceeds `max-tx-bytes`.
+    #[error(
+        "the request is too large for one transaction; send smaller values, or change fewer keys at once"
+    )]
+    TooLarge,
+    /// The outcome is unknown. A write may have taken effect, or may still do so.
+    #[error("the ledger did not answer in time; a write may still take effect, so read before repeating it")]
+    Timeout,
+    /// A read could not be proven current.
+    #[error("too few replicas answer the proxy; to see which: quorate status")]
+    NoQuorum,
+    /// The proxy has no key.
+    #[error("the proxy has no key, so it can only read; start it with --key")]
+    ReadOnly,
+    /// The queue of writes is full. The request was not sent.
+    #[error("too many writes are waiting in the proxy; try again later")]
+    Busy,
+    /// The proxy's key has exhausted its budget.
+    #[error("the proxy's key has exhausted its budget; wait, or ask an operator for a larger one")]
+    OverBudget,
+    /// The store has stopped. A write may have taken effect.
+    #[error("the proxy is stopping; its log says why")]
+    Stopped,
+}
+
+fn refusal(code: Code) -> &'static str {
+    match code {
+        Code::Denied => "the proxy's key lacks a right; to see its rights: quorate client show",
+        Code::BadKey => "a key is empty or too long",
+        Code::TooManyOps => "the request has too many operations, or they nest too deep",
+        Code::DuplicateKey => "the request would change a key twice",
+        Code::KeyNotFound => "the key does not exist",
+        Code::BadLease => "the lease has the id 0, or its scope or note is invalid",
+        Code::BadTtl => "the TTL is too short or too long",
+        Code::LeaseNotFound => "the lease does not exist",
+        Code::LeaseExists => "a lease with this id exists",
+        Code::Renewed => "the lease was renewed",
+        Code::OutOfScope => "the key lies outside the lease's scope",
+        Code::LeaseFull => "the lease holds too many keys or bytes; use another lease",
+        Code::Compacted => "the revision is compacted",
+        Code::FutureRevision => "the revision lies in the future",
+        Code::NoSpace => "the application coord is full; delete keys",
+        _ => "the ledger refused the request for a reason that this proxy does not know; upgrade the proxy",
+    }
+}
+
+/// Why a store did not start.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// Operators have not added `coord` to the ledger.
+    #[error(
+        "the ledger does not run the application coord, in which the proxy keeps its data; to add it: \
+         {}quorate app add coord --key OPERATOR.pem",
+        if *needs_raise { "quorate rules raise --key OPERATOR.pem, and then " } else { "" }
+    )]
+    NoCoord {
+        /// Whether the ledger's rules are too old to add it.
+        needs_raise: bool,
+    },
+    /// The key may not write everywhere in this scope.
+    #[error(
+        "the proxy's key may not write all keys of its scope '{0}', so it could not grant leases; narrow \
+         --scope, or ask an operator for the right: quorate role allow ROLE write '{0}' --app coord"
+    )]
+    MayNotWrite(KeyRange),
+    /// The gateways do not answer, or do not let the client read.
+    #[error("the proxy cannot read the ledger: {0}")]
+    Ledger(String),
+    /// The mirror cannot reproduce the ledger's state.
+    #[error("{0}")]
+    Diverged(String),
+}

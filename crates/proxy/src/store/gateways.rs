@@ -1,0 +1,145 @@
+//! The [`Ledger`] behind the gateways of a [`Client`].
+
+use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State};
+use super::{Error, StartError, Store};
+use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, transaction_id};
+use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head};
+use quorate_types::roles::{KeyRange, Rights, RoleKey};
+use quorate_types::{
+    ErrorCode, Seq, Signature, SignedTransaction, StateKey, Transaction, TransactionId, TransactionResult,
+    raise, rules,
+};
+use std::time::Duration;
+
+/// The pause between two attempts to use up a bundle's number.
+const CANCEL_PAUSE: Duration = Duration::from_secs(5);
+
+/// Checks that the ledger runs `coord`, and that the client's key, if any, may write in `scope`.
+pub(super) async fn check(client: &Client, scope: &KeyRange) -> Result<(), StartError> {
+    let unreadable = |error: ClientError| StartError::Ledger(error.to_string());
+    let added = RoleKey::Application(APP).to_bytes();
+    let keys = [StateKey::Of("", &added[1..]), StateKey::RulesVersion(raise::LEDGER)];
+    let read = client.read_current(&keys).await.map_err(unreadable)?;
+    if read.leaf(0).is_none() {
+        let version = read.leaf(1).and_then(|leaf| leaf.try_into().ok()).map_or(1, u32::from_be_bytes);
+        let needs_raise = rules::rules(version).is_some_and(|rules| !rules.built_ins.contains(&APP));
+        return Err(StartError::NoCoord { needs_raise });
+    }
+    let Some(key) = client.public_key() else { return Ok(()) };
+    let rights = client.access().client_rights(key).await.map_err(unreadable)?;
+    if rights.may(APP, Rights::Write, &scope.behind(ENTRY)) {
+        Ok(())
+    } else {
+        Err(StartError::MayNotWrite(scope.clone()))
+    }
+}
+
+impl Ledger for Client {
+    type Feed = Blocks;
+    type Signed = SignedTransaction;
+
+    fn facts(&self) -> Facts {
+        let trust = self.trust();
+        let parameters = &trust.genesis().parameters;
+        let around_payload = Transaction::FIXED_BYTES + APP.len() + Signature::LEN;
+        Facts {
+            cluster_id: trust.ledger().0.first_chunk().copied().map_or(0, u64::from_be_bytes),
+            max_payload: (parameters.max_transaction_bytes as usize).saturating_sub(around_payload),
+            window: parameters.window,
+            gateways: self.endpoints().count(),
+            has_key: self.public_key().is_some(),
+        }
+    }
+
+    async fn current(&self) -> Result<Point, String> {
+        let read = self.read_current(&[StateKey::Of(APP, HEAD_KEY)]).await;
+        let read = read.map_err(|error| error.to_string())?;
+        let head = read.leaf(0).map_or(Ok(Head::EMPTY), Head::from_bytes);
+        let head = head.map_err(|_| "the head of coord has an unknown format; upgrade the proxy")?;
+        Ok(Point { height: read.state.header.height.get(), head })
+    }
+
+    async fn download(&self, not_before: u64) -> Result<State, String> {
+        let state = self.download_leaves(APP, Seq::new(not_before)).await;
+        let state = state.map_err(|error| error.to_string())?;
+        Ok(State { height: state.height.get(), leaves: state.leaves })
+    }
+
+    fn follow(&self, from: u64) -> Blocks {
+        self.blocks(from)
+    }
+
+    fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, SignedTransaction), String> {
+        let signed = self.sign_payload(APP, payload).map_err(|error| error.to_string())?;
+        Ok((transaction_id(&signed.transaction), signed))
+    }
+
+    async fn send(&self, bundle: &SignedTransaction) -> Fate {
+        match self.submit_within(bundle.clone(), Store::VALID_FOR).await {
+            Ok(Outcome::Committed(proven) | Outcome::Failed(proven)) => {
+                Fate::Executed(proven.verified.height.get())
+            }
+            Ok(Outcome::Unknown { .. }) => Fate::Unknown,
+            Ok(Outcome::Refused { code: ErrorCode::Busy, .. }) => Fate::Refused(Error::OverBudget),
+            // A gateway's refusal is no proof, so the callers learn only that the outcome is unknown.
+            Ok(outcome) => {
+                tracing::warn!("a bundle {outcome}");
+                Fate::Refused(Error::Timeout)
+            }
+            Err(error) => {
+                tracing::warn!("a bundle could not be submitted: {error}");
+                Fate::Unknown
+            }
+        }
+    }
+
+    async fn give_up(&self, bundle: &SignedTransaction) {
+        let Transaction { session, number, .. } = bundle.transaction;
+        while let Ok(outcome) = self.cancel(session, number).await {
+            let may_pass_later = matches!(
+                outcome,
+                Outcome::Unknown { .. }
+                    | Outcome::Expired(_)
+                    | Outcome::Refused { code: ErrorCode::Busy | ErrorCode::Expired, .. }
+            );
+            if !may_pass_later {
+                return;
+            }
+            tokio::time::sleep(CANCEL_PAUSE).await;
+        }
+    }
+}
+
+impl Feed for Blocks {
+    async fn next_block(&mut self) -> Result<Block, Gap> {
+        match self.next().await {
+            Ok(block) => Ok(Block {
+                height: block.header.height.get(),
+                bundles: block.transactions.into_iter().filter_map(executed).collect(),
+            }),
+            Err(error) if error.is_pruned() => Err(Gap::Pruned),
+            Err(error) => Err(Gap::Unavailable(error.to_string())),
+        }
+    }
+
+    fn leave_gateway(&mut self) {
+        self.change_gateway();
+    }
+}
+
+fn executed((id, signed, result): (TransactionId, SignedTransaction, TransactionResult)) -> Option<Executed> {
+    let transaction = signed.transaction;
+    let output = match result {
+        _ if transaction.app != APP => return None,
+        TransactionResult::Void { .. } => return None,
+        TransactionResult::Committed { output } => Ok(output),
+        TransactionResult::Failed { reason, operation, output } => {
+            Err(match Denial::of(&transaction, reason, operation, &output) {
+                Some(Denial::OverBudget) => Error::OverBudget,
+                Some(_) => Error::Refused(Code::Denied),
+                None => Error::Refused(Code::Unknown),
+            })
+        }
+    };
+    Some(Executed { id, payload: transaction.payload, output })
+}

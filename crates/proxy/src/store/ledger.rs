@@ -1,0 +1,105 @@
+//! What the store needs from a ledger. Everything that a [`Ledger`] returns is verified.
+
+use super::Error;
+use quorate_types::TransactionId;
+use quorate_types::coord::{Head, RULES};
+
+/// What does not change while the store runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Facts {
+    pub(crate) cluster_id: u64,
+    /// The maximum length of a bundle.
+    pub(crate) max_payload: usize,
+    /// Correct replicas have a certified state at most this many blocks behind the newest.
+    pub(crate) window: u64,
+    pub(crate) gateways: usize,
+    pub(crate) has_key: bool,
+}
+
+impl Facts {
+    /// The room for requests after the first byte of a bundle.
+    pub(super) fn max_request_bytes(&self) -> usize {
+        self.max_payload.saturating_sub(1)
+    }
+
+    /// The units of work of the longest bundle.
+    pub(super) fn max_units(&self) -> u64 {
+        self.max_payload as u64 / RULES.bytes_per_unit
+    }
+}
+
+/// A block, and the head of `coord` after it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Point {
+    pub(crate) height: u64,
+    pub(crate) head: Head,
+}
+
+/// The leaves of `coord` after a block.
+pub(crate) struct State {
+    pub(crate) height: u64,
+    pub(crate) leaves: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+/// The bundles that a block has executed. Void ones are left out, since they can still execute.
+#[derive(Clone)]
+pub(crate) struct Block {
+    pub(crate) height: u64,
+    pub(crate) bundles: Vec<Executed>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Executed {
+    pub(crate) id: TransactionId,
+    pub(crate) payload: Vec<u8>,
+    /// The output, or why the whole bundle has failed.
+    pub(crate) output: Result<Vec<u8>, Error>,
+}
+
+/// Why a [`Feed`] has no block.
+pub(crate) enum Gap {
+    /// The replicas no longer have it.
+    Pruned,
+    Unavailable(String),
+}
+
+/// What the gateways have said about a submitted bundle.
+pub(crate) enum Fate {
+    /// The block at this height has executed it.
+    Executed(u64),
+    /// Waiting for it is pointless. Its requests get this error.
+    Refused(Error),
+    Unknown,
+}
+
+pub(crate) trait Ledger: Clone + Send + Sync + 'static {
+    type Feed: Feed;
+    type Signed: Send + Sync + 'static;
+
+    fn facts(&self) -> Facts;
+
+    /// A point that includes every write that was acknowledged before the call.
+    fn current(&self) -> impl Future<Output = Result<Point, String>> + Send;
+
+    /// A state whose height is at least `not_before`.
+    fn download(&self, not_before: u64) -> impl Future<Output = Result<State, String>> + Send;
+
+    fn follow(&self, from: u64) -> Self::Feed;
+
+    fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String>;
+
+    fn send(&self, bundle: &Self::Signed) -> impl Future<Output = Fate> + Send;
+
+    /// Uses up the number of a bundle that was not executed. Later bundles would otherwise be
+    /// refused, once their numbers are too far above it.
+    fn give_up(&self, bundle: &Self::Signed) -> impl Future<Output = ()> + Send;
+}
+
+/// All blocks in order.
+pub(crate) trait Feed: Send + 'static {
+    /// Cancel safe.
+    fn next_block(&mut self) -> impl Future<Output = Result<Block, Gap>> + Send;
+
+    /// Takes the next blocks from another gateway.
+    fn leave_gateway(&mut self);
+}

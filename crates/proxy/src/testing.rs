@@ -1,0 +1,216 @@
+//! A ledger in memory, on which tests run a real [`Store`]. It executes each bundle at once, in a
+//! block of its own.
+
+use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State};
+use crate::{Error, Options, Store};
+use quorate_ledger::coord::Coord;
+use quorate_ledger::{Execution, TestLedger};
+use quorate_types::TransactionId;
+use quorate_types::coord::{Code, HEAD_KEY, Head, Request, encode_bundle};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::sync::watch;
+
+/// A little less than the default of `max-tx-bytes`.
+pub(crate) const MAX_PAYLOAD: usize = 255 << 10;
+
+/// A store on an empty ledger of its own.
+pub(crate) async fn store() -> Store {
+    Memory::new().store().await
+}
+
+/// What a test can do to the ledger. All are off at first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Switches {
+    /// No gateway sends blocks.
+    pub(crate) hold_blocks: bool,
+    /// The first gateway sends no blocks.
+    pub(crate) slow_gateway: bool,
+    /// Bundles wait before they are executed.
+    pub(crate) hold_bundles: bool,
+    /// Barriers have read the head, but their answers wait.
+    pub(crate) hold_answers: bool,
+    /// Barriers and bundles wait.
+    pub(crate) no_quorum: bool,
+    /// Every bundle fails with this error.
+    pub(crate) failure: Option<Error>,
+    /// The blocks up to this height are gone.
+    pub(crate) pruned: u64,
+}
+
+struct Chain {
+    ledger: TestLedger<Coord>,
+    blocks: Vec<Block>,
+}
+
+/// One proxy's connection to the ledger. Clones share the ledger and the switches.
+#[derive(Clone)]
+pub(crate) struct Memory {
+    pub(crate) facts: Facts,
+    chain: Arc<Mutex<Chain>>,
+    height: watch::Sender<u64>,
+    switches: watch::Sender<Switches>,
+    /// How many bundles were signed.
+    signed: Arc<AtomicU64>,
+    /// How many barriers have read the head through this connection.
+    reads: Arc<AtomicU64>,
+}
+
+impl Memory {
+    pub(crate) fn new() -> Self {
+        Self {
+            facts: Facts { cluster_id: 7, max_payload: MAX_PAYLOAD, window: 8, gateways: 4, has_key: true },
+            chain: Arc::new(Mutex::new(Chain { ledger: TestLedger::new(Coord), blocks: Vec::new() })),
+            height: watch::Sender::new(0),
+            switches: watch::Sender::default(),
+            signed: Arc::default(),
+            reads: Arc::default(),
+        }
+    }
+
+    /// Another connection to the same ledger, with switches of its own.
+    pub(crate) fn other(&self) -> Self {
+        Self { switches: watch::Sender::default(), reads: Arc::default(), ..self.clone() }
+    }
+
+    pub(crate) async fn store(&self) -> Store {
+        Store::start_on(self.clone(), Options::default()).await.unwrap()
+    }
+
+    pub(crate) fn switch(&self, change: impl FnOnce(&mut Switches)) {
+        self.switches.send_modify(change);
+    }
+
+    pub(crate) fn signed(&self) -> u64 {
+        self.signed.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn reads(&self) -> u64 {
+        self.reads.load(Ordering::SeqCst)
+    }
+
+    /// Executes a request of a client that bypasses all proxies. Returns the height.
+    pub(crate) fn execute(&self, request: &Request) -> u64 {
+        let payload = encode_bundle([&request.to_bytes()[..]], 4_096);
+        self.commit(self.next_id(), payload, None)
+    }
+
+    /// Appends a block with a committed payload that no mirror understands.
+    pub(crate) fn commit_unknown_payload(&self) {
+        let unknown = Executed { id: self.next_id(), payload: vec![2], output: Ok(Vec::new()) };
+        self.append(&mut self.chain.lock().unwrap(), unknown);
+    }
+
+    fn next_id(&self) -> TransactionId {
+        let number = self.signed.fetch_add(1, Ordering::SeqCst);
+        TransactionId(quorate_crypto::sha256(&number.to_be_bytes()).0)
+    }
+
+    fn commit(&self, id: TransactionId, payload: Vec<u8>, failure: Option<Error>) -> u64 {
+        let chain = &mut *self.chain.lock().unwrap();
+        let output = match failure.map_or_else(|| Ok(chain.ledger.execute(&payload)), Err) {
+            Ok(Execution::Committed { output }) => Ok(output),
+            Ok(Execution::Failed { .. }) => Err(Error::Refused(Code::Unknown)),
+            Err(error) => Err(error),
+        };
+        self.append(chain, Executed { id, payload, output })
+    }
+
+    fn append(&self, chain: &mut Chain, bundle: Executed) -> u64 {
+        let height = chain.blocks.len() as u64 + 1;
+        chain.blocks.push(Block { height, bundles: vec![bundle] });
+        self.height.send_replace(height);
+        height
+    }
+
+    async fn pass(&self, is_open: impl FnMut(&Switches) -> bool) -> Switches {
+        self.switches.subscribe().wait_for(is_open).await.unwrap().clone()
+    }
+}
+
+impl Ledger for Memory {
+    type Feed = MemoryFeed;
+    type Signed = (TransactionId, Vec<u8>);
+
+    fn facts(&self) -> Facts {
+        self.facts
+    }
+
+    async fn current(&self) -> Result<Point, String> {
+        self.pass(|now| !now.no_quorum).await;
+        let point = {
+            let chain = self.chain.lock().unwrap();
+            let head =
+                chain.ledger.get(HEAD_KEY).map_or(Head::EMPTY, |leaf| Head::from_bytes(&leaf).unwrap());
+            Point { height: chain.blocks.len() as u64, head }
+        };
+        self.reads.fetch_add(1, Ordering::SeqCst);
+        self.pass(|now| !now.hold_answers).await;
+        Ok(point)
+    }
+
+    /// A test ledger cannot list its leaves, so a mirror that replays all blocks names their keys.
+    async fn download(&self, not_before: u64) -> Result<State, String> {
+        use quorate_ledger::coord::View;
+        let (chain, mirror) = (self.chain.lock().unwrap(), crate::Mirror::new(0));
+        for bundle in chain.blocks.iter().flat_map(|block| &block.bundles) {
+            if let Ok(output) = &bundle.output {
+                mirror.apply(bundle.id, &bundle.payload, output).map_err(|error| error.to_string())?;
+            }
+        }
+        let latest = mirror.latest();
+        let after = |key: &Vec<u8>| latest.next_key(&[key, &[0][..]].concat());
+        let keys = std::iter::successors(Some(HEAD_KEY.to_vec()), after);
+        let leaves =
+            keys.filter_map(|key| chain.ledger.get(&key).map(|value| (key, value.to_vec()))).collect();
+        let height = chain.blocks.len() as u64;
+        if height < not_before {
+            Err("no state is new enough".to_owned())
+        } else {
+            Ok(State { height, leaves })
+        }
+    }
+
+    fn follow(&self, from: u64) -> MemoryFeed {
+        MemoryFeed { memory: self.clone(), next: from, gateway: 0 }
+    }
+
+    fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String> {
+        assert!(payload.len() <= self.facts.max_payload, "a bundle of {} bytes", payload.len());
+        let id = self.next_id();
+        Ok((id, (id, payload)))
+    }
+
+    async fn send(&self, (id, payload): &Self::Signed) -> Fate {
+        let switches = self.pass(|now| !now.no_quorum && !now.hold_bundles).await;
+        Fate::Executed(self.commit(*id, payload.clone(), switches.failure))
+    }
+
+    async fn give_up(&self, _: &Self::Signed) {
+        unreachable!("the ledger in memory executes every bundle");
+    }
+}
+
+pub(crate) struct MemoryFeed {
+    memory: Memory,
+    next: u64,
+    gateway: usize,
+}
+
+impl Feed for MemoryFeed {
+    async fn next_block(&mut self) -> Result<Block, Gap> {
+        let Self { memory, next, gateway } = self;
+        memory.height.subscribe().wait_for(|height| height >= next).await.map(drop).unwrap();
+        let switches = memory.pass(|now| !(now.hold_blocks || now.slow_gateway && *gateway == 0)).await;
+        if *next <= switches.pruned {
+            return Err(Gap::Pruned);
+        }
+        let block = memory.chain.lock().unwrap().blocks[usize::try_from(*next - 1).unwrap()].clone();
+        *next += 1;
+        Ok(block)
+    }
+
+    fn leave_gateway(&mut self) {
+        self.gateway = (self.gateway + 1) % self.memory.facts.gateways;
+    }
+}
