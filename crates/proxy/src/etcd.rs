@@ -1,0 +1,123 @@
+//! The protocol of etcd 3.6.
+
+mod checks;
+mod cluster;
+mod election;
+mod errors;
+mod json;
+mod kv;
+mod lease;
+mod lock;
+mod pb;
+mod queue;
+mod range;
+mod streams;
+mod txn;
+mod watch;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::header::{CONTENT_TYPE, HOST};
+use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::map_request;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use quorate_types::coord::Revision;
+use quorate_types::roles::KeyRange;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+use self::errors::status;
+use crate::{Error, Item, Store};
+
+/// The term in every header. The proxy hides the ledger's view changes.
+const TERM: u64 = 2;
+
+/// The id of the only member that clients see.
+const MEMBER_ID: u64 = 1;
+
+/// Serves etcd's gRPC services, their JSON form and `/version`. gRPC needs a listener that accepts
+/// HTTP/2.
+pub fn router(store: Store) -> Router {
+    let kv = kv::service(store.clone());
+    let mut router = Router::new()
+        .route_service("/etcdserverpb.Cluster/MemberList", cluster::members(store.clone()))
+        .route_service("/etcdserverpb.Maintenance/Status", cluster::maintenance(store.clone()))
+        .route_service("/etcdserverpb.Maintenance/Alarm", cluster::maintenance(store.clone()))
+        .route_service("/etcdserverpb.Watch/Watch", watch::service(store.clone()))
+        .route_service("/etcdserverpb.Lease/{method}", lease::service(store.clone()))
+        .route_service("/v3lockpb.Lock/{method}", lock::service(store.clone()))
+        .route_service("/v3electionpb.Election/{method}", election::service(store.clone()))
+        .route("/version", get(cluster::version));
+    for method in ["Range", "Put", "DeleteRange", "Txn", "Compact"] {
+        router = router.route_service(&format!("/etcdserverpb.KV/{method}"), kv.clone());
+    }
+    router.clone().merge(json::routes(&store, router)).fallback(missing).layer(map_request(name_host))
+}
+
+/// Answers every path that has no route.
+async fn missing(request: Request) -> Response {
+    let kind = request.headers().get(CONTENT_TYPE);
+    if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+        return errors::unimplemented(request.uri().path()).into_http::<Body>();
+    }
+    let text = "This port speaks etcd's API v3: gRPC, JSON under /v3/, and /version.\n";
+    (StatusCode::NOT_FOUND, text).into_response()
+}
+
+/// HTTP/2 has the dialled address in the URI, which gRPC services do not see. Copies it to `Host`.
+async fn name_host(mut request: Request) -> Request {
+    if let Some(Ok(host)) = request.uri().authority().map(|host| HeaderValue::from_str(host.as_str())) {
+        request.headers_mut().insert(HOST, host);
+    }
+    request
+}
+
+/// The header of an answer at `revision`.
+fn header(store: &Store, revision: Revision) -> Option<pb::ResponseHeader> {
+    Some(pb::ResponseHeader {
+        cluster_id: store.cluster_id(),
+        member_id: MEMBER_ID,
+        revision,
+        raft_term: TERM,
+    })
+}
+
+fn key_value(item: &Item) -> pb::KeyValue {
+    pb::KeyValue {
+        key: item.key.to_vec(),
+        create_revision: item.created,
+        mod_revision: item.modified,
+        version: item.version,
+        value: item.value.to_vec(),
+        lease: item.lease,
+    }
+}
+
+/// Reads etcd's notation: no end means only `key`, and a single zero byte means all keys from `key` on.
+fn key_range(key: &[u8], range_end: &[u8]) -> KeyRange {
+    match range_end {
+        [] => KeyRange::key(key),
+        [0] => KeyRange { from: key.to_vec(), to: None },
+        // An end before the start leaves the range empty.
+        end => KeyRange { from: key.to_vec(), to: Some(end.max(key).to_vec()) },
+    }
+}
+
+/// The longest gRPC message that the proxy reads. It lies above the limit for writes, so that most
+/// oversize writes get etcd's "request is too large", as they do from etcd.
+fn max_message_bytes(store: &Store) -> usize {
+    store.max_request_bytes().saturating_add(512 << 10).max(2 << 20)
+}
+
+/// Refuses at once if the client asked for a leader and the ledger has no quorum.
+fn require_leader(store: &Store, metadata: &MetadataMap) -> Result<(), Status> {
+    let required = metadata.get("hasleader").is_some_and(|value| value == "true");
+    if required && !*store.quorum().borrow() { Err(status(Error::NoQuorum)) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod fixtures;
+#[cfg(test)]
+mod tests;

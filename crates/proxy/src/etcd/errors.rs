@@ -1,0 +1,84 @@
+//! etcd's errors. Its clients recognise them by their exact code and text.
+
+use quorate_types::coord::{Code, RULES};
+use tonic::Status;
+
+use crate::Error;
+
+/// What etcd answers where the store gives `error`. Refusals that etcd lacks get their own text.
+pub(crate) fn status(error: Error) -> Status {
+    match error {
+        Error::Refused(code) => refusal(code),
+        Error::TooLarge => refusal(Code::Short),
+        Error::Timeout => Status::unavailable("etcdserver: request timed out"),
+        Error::NoQuorum => Status::unavailable("etcdserver: no leader"),
+        Error::Stopped => Status::unavailable("etcdserver: server stopped"),
+        Error::Busy => Status::resource_exhausted("etcdserver: too many requests"),
+        Error::ReadOnly => Status::permission_denied(format!("quorate: {error}")),
+        Error::OverBudget => Status::resource_exhausted(format!("quorate: {error}")),
+    }
+}
+
+/// What etcd answers where `coord` refuses a request with `code`.
+pub(crate) fn refusal(code: Code) -> Status {
+    match code {
+        Code::Short => invalid("request is too large"),
+        Code::TooManyOps => invalid("too many operations in txn request"),
+        Code::DuplicateKey => invalid("duplicate key given in txn request"),
+        Code::KeyNotFound => invalid("key not found"),
+        Code::Denied => Status::permission_denied("etcdserver: permission denied"),
+        Code::BadTtl => Status::out_of_range("etcdserver: too large lease TTL"),
+        Code::LeaseNotFound => Status::not_found("etcdserver: requested lease not found"),
+        Code::LeaseExists => Status::failed_precondition("etcdserver: lease already exists"),
+        Code::Compacted => Status::out_of_range("etcdserver: mvcc: required revision has been compacted"),
+        Code::FutureRevision => {
+            Status::out_of_range("etcdserver: mvcc: required revision is a future revision")
+        }
+        Code::NoSpace => Status::resource_exhausted("etcdserver: mvcc: database space exceeded"),
+        Code::BadKey => Status::invalid_argument(format!(
+            "quorate: a key must have 1 to {} bytes; use a shorter key",
+            RULES.max_key_bytes
+        )),
+        Code::BadLease => Status::invalid_argument(
+            "quorate: the ledger refused the lease's id or scope; check the proxy's --scope",
+        ),
+        Code::OutOfScope => Status::permission_denied(
+            "quorate: the key lies outside the lease's scope; get the lease from a proxy whose --scope \
+             includes the key",
+        ),
+        Code::LeaseFull => Status::resource_exhausted(
+            "quorate: the lease would hold more keys than one transaction can delete; spread the keys \
+             over more leases",
+        ),
+        _ => Status::unknown(format!(
+            "quorate: the ledger refused the request for a reason that this proxy does not expect \
+             ({code:?}); upgrade the proxy"
+        )),
+    }
+}
+
+/// One of etcd's errors for a malformed request.
+pub(super) fn invalid(text: &str) -> Status {
+    Status::invalid_argument(format!("etcdserver: {text}"))
+}
+
+/// The error for a gRPC method that the proxy lacks. `path` is `/package.Service/Method`.
+pub(crate) fn unimplemented(path: &str) -> Status {
+    let path = path.trim_start_matches('/');
+    let (what, instead) = match path.strip_prefix("etcdserverpb.").and_then(|path| path.split_once('/')) {
+        Some(("Auth", _)) => ("etcd's users and roles", "give the proxy's key a role with `quorate role`"),
+        Some(("Cluster", _)) => ("changes of members", "the ledger's operators change its replicas"),
+        Some(("KV", "RangeStream")) => ("streamed ranges", "read pages with Range and a limit"),
+        Some(("Maintenance", "Snapshot")) => ("snapshots", "use `quorate backup`"),
+        Some(("Maintenance", "Defragment")) => ("defragmentation", "the proxy has no file that needs it"),
+        Some(("Maintenance", "Hash" | "HashKV")) => {
+            ("hashes of the store", "the proxy already checks its state against every block")
+        }
+        Some(("Maintenance", "Downgrade")) => ("downgrades", "it always speaks version 3.6"),
+        Some(("Maintenance", "MoveLeader")) => ("moving the leader", "the replicas choose their primary"),
+        Some(("Maintenance", "Alarm")) => ("raising alarms", "watch its /health and /metrics"),
+        _ => ("this method", "it serves KV, Watch, Lease, Lock, Election, MemberList and Status"),
+    };
+    let path: String = path.chars().take(100).collect();
+    Status::unimplemented(format!("quorate: the proxy does not support {what} ({path}); {instead}"))
+}

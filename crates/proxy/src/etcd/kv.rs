@@ -1,0 +1,94 @@
+//! etcd's KV service.
+
+use quorate_types::coord::{self, Code};
+use tonic::{Request, Response, Status};
+
+use super::errors::{refusal, status};
+use super::pb::kv_server::{self, KvServer};
+use super::pb::{self, request_op::Request as Asked, response_op::Response as Answered};
+use super::{header, max_message_bytes, range, require_leader, txn};
+use crate::Store;
+
+/// Range, Put, DeleteRange, Txn and Compact.
+#[derive(Clone)]
+pub(crate) struct Kv(pub(crate) Store);
+
+pub(super) fn service(store: Store) -> KvServer<Kv> {
+    let limit = max_message_bytes(&store);
+    KvServer::new(Kv(store)).max_decoding_message_size(limit)
+}
+
+impl Kv {
+    fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
+        require_leader(&self.0, request.metadata())?;
+        Ok(request.into_inner())
+    }
+
+    /// Runs `op` as a txn of its own.
+    async fn alone(&self, op: Asked) -> Result<(Option<pb::ResponseHeader>, Option<Answered>), Status> {
+        let success = vec![pb::RequestOp { request: Some(op) }];
+        let mut response = txn::run(&self.0, pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
+        Ok((response.header, response.responses.pop().and_then(|op| op.response)))
+    }
+}
+
+#[tonic::async_trait]
+impl kv_server::Kv for Kv {
+    async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
+        let (store, request) = (&self.0, self.admit(request)?);
+        range::check(&request)?;
+        let now = if request.serializable {
+            store.mirror().latest()
+        } else {
+            store.current().await.map_err(status)?
+        };
+        let state = range::state_at(store.mirror(), &now, request.revision)?;
+        let response = range::bounded(move |budget| range::answer(&request, &state, budget)).await?;
+        Ok(Response::new(pb::RangeResponse { header: header(store, now.revision()), ..response }))
+    }
+
+    async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
+        let request = self.admit(request)?;
+        let lease = request.lease;
+        match self.alone(Asked::RequestPut(request)).await {
+            Ok((header, Some(Answered::ResponsePut(put)))) => {
+                Ok(Response::new(pb::PutResponse { header, ..put }))
+            }
+            Ok(_) => Err(txn::out_of_step()),
+            // Outside a txn, etcd looks for the lease before the key.
+            Err(error)
+                if lease != 0
+                    && error.message() == refusal(Code::KeyNotFound).message()
+                    && self.0.mirror().latest().lease(lease).is_none() =>
+            {
+                Err(refusal(Code::LeaseNotFound))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn delete_range(
+        &self,
+        request: Request<pb::DeleteRangeRequest>,
+    ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
+        match self.alone(Asked::RequestDeleteRange(self.admit(request)?)).await? {
+            (header, Some(Answered::ResponseDeleteRange(deletion))) => {
+                Ok(Response::new(pb::DeleteRangeResponse { header, ..deletion }))
+            }
+            _ => Err(txn::out_of_step()),
+        }
+    }
+
+    async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
+        txn::run(&self.0, self.admit(request)?).await.map(Response::new)
+    }
+
+    async fn compact(
+        &self,
+        request: Request<pb::CompactionRequest>,
+    ) -> Result<Response<pb::CompactionResponse>, Status> {
+        let request = coord::Request::Compact(self.admit(request)?.revision);
+        let written = self.0.write(request).await.map_err(status)?;
+        Ok(Response::new(pb::CompactionResponse { header: header(&self.0, written.after.revision()) }))
+    }
+}
