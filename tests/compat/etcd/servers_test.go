@@ -1,0 +1,83 @@
+package etcd
+
+import (
+	"context"
+	"net"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"quorate/tests/compat/harness"
+)
+
+// patience limits each wait for something that must happen.
+const patience = 60 * time.Second
+
+func within(t testing.TB, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func connect(t testing.TB, address string) *clientv3.Client {
+	t.Helper()
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
+	check(t, err)
+	t.Cleanup(func() { client.Close() })
+	_, err = client.Get(within(t, patience), "ready")
+	check(t, err)
+	return client
+}
+
+// realEtcd starts the program in ETCD_BINARY as a cluster of one, and returns its address.
+func realEtcd(t testing.TB) string {
+	t.Helper()
+	var listeners [2]net.Listener
+	for i := range listeners {
+		var err error
+		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
+		check(t, err)
+	}
+	address := listeners[0].Addr().String()
+	clients, peers := "http://"+address, "http://"+listeners[1].Addr().String()
+	for _, listener := range listeners {
+		listener.Close()
+	}
+	command := exec.Command(harness.Program(t, "ETCD_BINARY"), "--data-dir", t.TempDir(),
+		"--listen-client-urls", clients, "--advertise-client-urls", clients,
+		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
+		"--initial-cluster", "default="+peers, "--logger", "zap", "--log-level", "error")
+	// etcd reads settings from the environment.
+	command.Env = []string{}
+	harness.Start(t, command)
+	return address
+}
+
+// servers returns the addresses of `count` proxies of a new ledger, and a function that kills its
+// primary. With COMPAT_CONTROL=1 all addresses lead to one real etcd, which tests the tests.
+func servers(t testing.TB, count int) (addresses []string, killPrimary func()) {
+	t.Helper()
+	if os.Getenv("COMPAT_CONTROL") == "1" {
+		address := realEtcd(t)
+		for range count {
+			addresses = append(addresses, address)
+		}
+		return addresses, func() {}
+	}
+	ledger := harness.Ledger(t)
+	for range count {
+		addresses = append(addresses, ledger.Proxy(t).Etcd)
+	}
+	return addresses, func() { ledger.KillPrimary(t) }
+}
