@@ -5,18 +5,16 @@ use crate::commands::operate::verify;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
-use quorate_client::{Client, ClientError, ErrorCode};
+use quorate_client::{ClientError, ErrorCode, StateDownload};
 use quorate_crypto::header_hash;
-use quorate_crypto::sparse::parts::{hash_of, part_with, root_of};
-use quorate_ledger::transfer::Assembly;
-use quorate_ledger::{Machine, PartLeaves, StateProof, applications};
+use quorate_ledger::{Machine, StateProof, applications};
 use quorate_node::FileConfig;
 use quorate_proof::TrustRoot;
 use quorate_storage::backup::{Backup, BackupError};
 use quorate_storage::directory::has_running_node;
 use quorate_storage::state::{OpenedState, StateReader, is_damage, open_state};
 use quorate_storage::state_file::{self, StateFile};
-use quorate_types::{BlockCertificate, CertificateKind, Header, LedgerId, RegistryMode, Seq, StateParts};
+use quorate_types::{BlockCertificate, CertificateKind, Header, LedgerId, RegistryMode, Seq};
 use std::path::Path;
 
 /// Why the files of a node cannot be backed up.
@@ -57,7 +55,7 @@ pub(super) enum ProvenState {
     File(StateReader, Box<StateProof>),
     /// The state must be downloaded from gateways, in parts. The list of parts has already been
     /// verified.
-    Gateways(Box<Client>, Box<StateParts>),
+    Gateways(Box<StateDownload>),
 }
 
 /// Returns the highest certified height that any member reports, or zero if no member answers. This
@@ -123,26 +121,17 @@ impl ProvenState {
                 .fix("name such a key: --key FILE"));
         }
         let client = context.client(None).await?;
-        // The membership may have changed since this command read the node's files. Therefore, also
-        // accept a certificate from any later epoch that the client knows.
-        let later = client.trust();
-        let is_proven = |parts: &StateParts| {
-            let certificate = &parts.certificate;
-            certificate.kind == CertificateKind::Checkpoint
-                && certificate.header == header_hash(&parts.header)
-                && root_of(&parts.parts) == Some(parts.header.state_root)
-                && [trust, &*later].iter().any(|trust| trust.check_certificate(certificate).is_ok())
-        };
-        let parts = client.state_parts(Seq::ZERO, |parts| is_proven(&parts).then_some(parts)).await;
-        match parts {
-            Ok(parts) => Ok(Self::Gateways(Box::new(client), Box::new(parts))),
+        match client.download_checkpoint().await {
+            Ok(download) => Ok(Self::Gateways(Box::new(download))),
             // Every gateway keeps the state of the last checkpoint, so `NotFound` means that the
             // ledger has no checkpoint yet.
             Err(ClientError::NotFound(_)) => Ok(Self::None),
-            Err(ClientError::Unreachable(why)) => Err(Failure::new(ErrorCode::NotReady)
-                .what("no replica sent the state of the ledger")
-                .why(why)
-                .fix("correct this error, then run this command again")),
+            Err(ClientError::Unreachable(why) | ClientError::MayNotRead(why)) => {
+                Err(Failure::new(ErrorCode::NotReady)
+                    .what("no replica sent the state of the ledger")
+                    .why(why)
+                    .fix("correct this error, then run this command again"))
+            }
             Err(other) => Err(other.into()),
         }
     }
@@ -152,7 +141,7 @@ impl ProvenState {
         match self {
             Self::None | Self::WithoutProof => None,
             Self::File(state, _) => Some(state.position().0),
-            Self::Gateways(_, parts) => Some(parts.header.height),
+            Self::Gateways(download) => Some(download.header().height),
         }
     }
 
@@ -180,7 +169,7 @@ impl ProvenState {
                 copy(&state, *proof, (backup, trust), folder)?;
                 Ok(true)
             }
-            Self::Gateways(client, parts) => fetch(&client, *parts, (backup, trust)).await,
+            Self::Gateways(download) => fetch(*download, (backup, trust)).await,
         }
     }
 }
@@ -248,50 +237,19 @@ fn copy(
 /// Fetches the state from gateways, part by part. Returns `false` if the gateways no longer keep
 /// the requested state.
 async fn fetch(
-    client: &Client,
-    StateParts { header, certificate, parts }: StateParts,
+    mut download: StateDownload,
     (backup, trust): (&mut Backup, &TrustRoot),
 ) -> Result<bool, Unproven> {
-    check_block((&header, &certificate), (&*backup, trust))?;
-    let (height, depth) = (header.height, parts.len().trailing_zeros() as usize);
-    let mut slices =
-        Assembly::new(&header, parts.clone()).map_err(|error| Unproven::Invalid(error.to_string()))?;
+    check_block((download.header(), download.certificate()), (&*backup, trust))?;
     let mut draft = backup.begin_state()?;
-    for (index, part) in (0..).zip(&parts) {
-        let expected = hash_of(part);
-        let is_part = |leaves: &PartLeaves| {
-            let borrowed = leaves.iter().map(|(key, value)| (&key[..], &value[..]));
-            part_with(depth, index as usize, borrowed).is_some_and(|found| hash_of(&found) == expected)
-        };
-        if is_part(&PartLeaves::new()) {
-            continue;
-        }
-        let fetched = client
-            .state_leaves((height, index), |answer| {
-                let asked = (answer.height, answer.index) == (height, index);
-                (asked && is_part(&answer.leaves)).then_some(answer.leaves)
-            })
-            .await;
-        let refused = match fetched {
-            Ok(leaves) => {
-                draft.add(leaves).map_err(BackupError::from)?;
-                continue;
-            }
-            Err(error) => error,
-        };
-        // The part may be too large for one message.
-        while let Some(from) = slices.cursor(index as usize) {
-            let fetched = client.state_slice((height, index), from, |slice| {
-                let asked = (slice.height, slice.index) == (height, index);
-                (asked && slices.accept_slice(&slice).is_ok()).then_some(slice.leaves)
-            });
-            match (fetched.await, &refused) {
-                (Ok(leaves), _) => draft.add(leaves).map_err(BackupError::from)?,
-                (Err(ClientError::NotFound(_)), _) | (_, ClientError::NotFound(_)) => return Ok(false),
-                (Err(_), _) => return Err(refused.into()),
-            }
+    loop {
+        match download.next().await {
+            Ok(Some(leaves)) => draft.add(leaves).map_err(BackupError::from)?,
+            Ok(None) => break,
+            Err(ClientError::NotFound(_)) => return Ok(false),
+            Err(error) => return Err(error.into()),
         }
     }
-    backup.finish(draft, header_hash(&header), certificate)?;
+    backup.finish(draft, header_hash(download.header()), download.certificate().clone())?;
     Ok(true)
 }
