@@ -15,8 +15,10 @@ use quorate_crypto::{header_hash, null_batch_digest};
 use quorate_state::store::StoredState;
 use quorate_state::transfer::slices::in_hash_order;
 use quorate_state::tree::{Changes, Tree, TreeBuilder};
+use quorate_types::coord::{self, Head};
 use quorate_types::genesis::GenesisError;
 use quorate_types::mutants::{Mutant, mutant};
+use quorate_types::roles::RoleKey;
 use quorate_types::{Epoch, Genesis, Header, OperatorRecord, PublicKey, Seq, StateKey};
 use std::collections::BTreeSet;
 use std::io;
@@ -121,7 +123,7 @@ pub fn opening_header(
     if let Some((_, why)) = demands.into_iter().find(|(holds, _)| !holds) {
         return Err(OpeningError::Mismatch(why));
     }
-    let root = old.tree.changed(&changes(old, genesis, height))?.root();
+    let root = old.tree.changed(&changes(old, end, genesis, height)?)?.root();
     Ok(Header { height, parent: old.header_hash(), ..config.genesis_header(genesis.created, root) })
 }
 
@@ -140,7 +142,7 @@ pub fn open(
     mut progress: impl FnMut(u64, u64),
 ) -> Result<(Header, StoredState), OpeningError> {
     let header = opening_header(old, end, genesis, height)?;
-    let changes = changes(old, genesis, height);
+    let changes = changes(old, end, genesis, height)?;
     let (mut builder, mut done) = (TreeBuilder::beside(beside), 0);
     for leaves in in_hash_order(&old.tree, STEP_BYTES) {
         let mut leaves = leaves?;
@@ -170,7 +172,7 @@ pub fn is_opening(header: &Header, genesis: &Genesis) -> bool {
 
 /// O4: how the opening's state differs from `old`. Sessions, registered keys and their records,
 /// settings, roles, the versions of the rules and all applications with their keys stay.
-fn changes(old: &State, genesis: &Genesis, height: Seq) -> Changes {
+fn changes(old: &State, end: &Header, genesis: &Genesis, height: Seq) -> io::Result<Changes> {
     let dropped = [
         StateKey::MEMBER_SETS,
         StateKey::PROPOSALS,
@@ -198,7 +200,23 @@ fn changes(old: &State, genesis: &Genesis, height: Seq) -> Changes {
     if old.approvals() != genesis.approvals.max(1) {
         set(StateKey::Approvals, None);
     }
-    changes
+    if height.get() - end.height.get() >= GAP {
+        changes.extend(later_coord_head(old)?);
+    }
+    Ok(changes)
+}
+
+/// The head of `coord`, if the ledger runs it, with [`GAP`] revisions skipped and compacted. So lost
+/// revisions do not repeat, and watchers list the keys again.
+fn later_coord_head(old: &State) -> io::Result<Changes> {
+    if !old.leaves().contains_key(&RoleKey::Application(coord::APP).to_bytes()) {
+        return Ok(Changes::new());
+    }
+    let key = [&quorate_types::state::namespace(coord::APP), coord::HEAD_KEY].concat();
+    let head = old.tree.get(&key)?.map_or(Ok(Head::EMPTY), |leaf| Head::from_bytes(&leaf));
+    let head = head.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    let revision = head.revision + GAP.cast_signed();
+    Ok([(key, Some(Head { revision, compacted: revision, ..head }.to_bytes().into()))].into())
 }
 
 #[cfg(test)]

@@ -19,7 +19,12 @@ pub struct Limits<'a> {
 impl<'a> Limits<'a> {
     /// No limits, and all rights. A mirror replays and weighs requests with these.
     pub const fn none() -> Self {
-        Self { used: 0, units: u64::MAX, lease_weight: u64::MAX, stored_bytes: u64::MAX, rights: None }
+        Self::up_to(u64::MAX)
+    }
+
+    /// Like [`Limits::none`], but work beyond `units` gets [`Code::Short`].
+    pub const fn up_to(units: u64) -> Self {
+        Self { used: 0, units, lease_weight: u64::MAX, stored_bytes: u64::MAX, rights: None }
     }
 
     pub(super) fn of_bundle(
