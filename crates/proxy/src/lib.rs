@@ -6,6 +6,15 @@
 
 #![warn(missing_docs)]
 
+pub mod consul;
+pub mod etcd;
+pub mod kubernetes;
 mod mirror;
+mod serve;
+mod store;
+#[cfg(test)]
+mod testing;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
+pub use serve::{Address, Listener};
+pub use store::{Error, Options, StartError, Store};

@@ -2,6 +2,8 @@
 
 mod console;
 mod dev;
+#[cfg(feature = "trial-rules")]
+mod proxy;
 mod testnet;
 
 use crate::context::Context;
@@ -29,6 +31,15 @@ pub(crate) enum Command {
                       console --genesis genesis.toml --key client.pem --tls-trust ca.pem"
     )]
     Console(console::Console),
+    /// Serve the clients of etcd, Consul and Kubernetes Leases, without trusting any single replica
+    // Only the trial rules list `coord`.
+    #[cfg(feature = "trial-rules")]
+    #[command(
+        after_help = "Whoever reaches the proxy writes with its key. The ledger must run the application \
+                      coord: quorate app add coord\n\nExamples:\n  quorate proxy --etcd 127.0.0.1:2379\n  \
+                      quorate proxy --consul 127.0.0.1:8500 --kubernetes 127.0.0.1:8001"
+    )]
+    Proxy(proxy::Proxy),
 }
 
 /// The documents that these commands write.
@@ -41,5 +52,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Dev(options) => dev::run(context, &options),
         Command::Testnet(command) => testnet::run(context, command).map(|()| 0),
         Command::Console(options) => console::run(context, &options),
+        #[cfg(feature = "trial-rules")]
+        Command::Proxy(options) => proxy::run(context, &options),
     }
 }

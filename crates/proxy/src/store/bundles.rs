@@ -105,9 +105,10 @@ impl Shared {
         }
     }
 
-    /// The units of work that `request` would take in the mirror's state.
+    /// The units of work that `request` would take in the mirror's state. Stops counting once that
+    /// is more than any bundle has.
     fn weigh(&self, request: &Request) -> u64 {
-        let (state, mut limits) = (self.mirror.latest(), Limits::none());
+        let (state, mut limits) = (self.mirror.latest(), Limits::up_to(self.facts.max_units()));
         // Only the ledger may refuse the request, since the mirror may be behind.
         let _ = execute(request, &state.head(), &state, &mut limits);
         limits.used

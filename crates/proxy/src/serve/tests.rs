@@ -1,0 +1,58 @@
+use super::*;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+async fn serve(address: &str, is_shared: bool) -> Address {
+    let listener = Listener::bind(&address.parse().unwrap()).await.unwrap();
+    let address = listener.address().clone();
+    tokio::spawn(listener.serve(Router::new(), crate::testing::store().await, is_shared));
+    address
+}
+
+async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, path: &str, headers: &str) -> String {
+    let request = format!("GET {path} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    answer
+}
+
+#[tokio::test]
+async fn web_pages_are_turned_away() {
+    let addresses = [serve("127.0.0.1:0", false).await, serve("localhost:0", true).await];
+    for (headers, statuses) in [
+        ("Host: localhost:2379", ["200", "200"]),
+        ("Host: [::1]:2379", ["200", "200"]),
+        ("Host: 127.0.0.1.example", ["403", "200"]),
+        ("Host: etcd-endpoints\r\nContent-Type: application/grpc", ["200", "200"]),
+        ("Host: localhost\r\nOrigin: null", ["403", "403"]),
+        ("Host: localhost\r\nOrigin: null\r\nContent-Type: application/grpc", ["403", "403"]),
+    ] {
+        for (address, status) in addresses.iter().zip(statuses) {
+            let stream = tokio::net::TcpStream::connect(address.to_string()).await.unwrap();
+            assert_eq!(&ask(stream, "/metrics", headers).await[9..12], status, "{headers}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_an_abandoned_socket_is_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let (socket, file) = (dir.path().join("socket"), dir.path().join("file"));
+    std::fs::write(&file, "kept").unwrap();
+    assert!(Listener::bind(&Address::Unix(file.clone())).await.is_err());
+    assert_eq!(std::fs::read_to_string(file).unwrap(), "kept");
+
+    drop(UnixListener::bind(&socket).unwrap());
+    let address = serve(&format!("unix://{}", socket.display()), false).await;
+    assert!(Listener::bind(&address).await.is_err());
+    let answer = ask(UnixStream::connect(socket).await.unwrap(), "/health", "Host: any").await;
+    assert!(answer.contains(r#""health":"true""#), "{answer}");
+}
+
+#[test]
+fn only_loopback_and_unix_sockets_are_local() {
+    let is_local = |text: &str| text.parse::<Address>().map(|address| address.is_local()).ok();
+    assert_eq!(["http://127.0.0.1:1/", "[::1]:1", "unix:a"].map(is_local), [Some(true); 3]);
+    assert_eq!(["0.0.0.0:1", "[::]:1"].map(is_local), [Some(false); 2]);
+    assert_eq!(["2379", "unix:", "https://127.0.0.1:1"].map(is_local), [None; 3]);
+}
