@@ -191,7 +191,10 @@ fn when(key: &[u8], target: Target, success: Vec<Op>, failure: Vec<Op>) -> Txn {
 async fn set(store: &Store, key: &[u8], stored: Stored<'_>, cas: Option<Revision>) -> Result<bool, Failure> {
     let value = stored.to_bytes();
     let put = |lease| vec![Op::Put(Put { key: key.to_vec(), value: Some(value.clone()), lease })];
-    let overwrite = || vec![Op::Txn(when(key, Target::Value(value.clone()), vec![], put(None)))];
+    // Clients do not see the mark of a release, so a value with the mark is the same value.
+    let released = Stored { released: true, ..stored }.to_bytes();
+    let unless = |same: &[u8], ops| vec![Op::Txn(when(key, Target::Value(same.to_vec()), vec![], ops))];
+    let overwrite = || unless(&value, unless(&released, put(None)));
     let txn = match cas {
         None => when(key, Target::Modified(0), put(Some(0)), overwrite()),
         Some(0) => when(key, Target::Modified(0), put(Some(0)), vec![]),
@@ -199,10 +202,11 @@ async fn set(store: &Store, key: &[u8], stored: Stored<'_>, cas: Option<Revision
     };
     match store.write(Request::Txn(txn)).await {
         Ok(written) => Ok(cas.is_none() || written.branches.first() == Some(&true)),
-        // That txn holds the value up to three times. After a read, once is enough.
+        // That txn holds the value up to four times. After a read, once is enough.
         Err(Error::TooLarge) => {
             update(store, key, |_, item| {
                 let matches = cas.is_none_or(|index| index == item.map_or(0, |item| item.modified));
+                let value = if item.is_some_and(|item| item.value == released) { &released } else { &value };
                 Ok(matches.then(|| (value.clone(), item.map_or(0, |item| item.lease))))
             })
             .await

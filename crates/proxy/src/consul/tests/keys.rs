@@ -29,6 +29,20 @@ async fn an_entry_has_all_its_fields() {
 
 /// A large value takes another way than a small one.
 #[tokio::test]
+async fn an_equal_write_after_a_release_makes_no_revision() {
+    let client = Client::new().await;
+    let id = client.session("{}").await;
+    for value in ["1".to_owned(), "2".repeat(client.store.max_request_bytes() / 2)] {
+        for path in [format!("k?acquire={id}"), "k".to_owned(), format!("k?release={id}")] {
+            assert!(client.put(&path, &value).await);
+        }
+        let before = client.store.mirror().latest().revision();
+        assert!(client.put("k", &value).await);
+        assert_eq!(client.store.mirror().latest().revision(), before);
+    }
+}
+
+#[tokio::test]
 async fn cas_compares_and_an_equal_write_makes_no_revision() {
     let client = Client::new().await;
     for (key, size) in [("small", 1), ("large", client.store.max_request_bytes() * 3 / 4)] {
