@@ -34,12 +34,12 @@ pub(crate) struct Proxy {
     history_mib: usize,
 }
 
-/// A protocol's name, its address, and its routes.
-type Protocol<'a> = (&'static str, &'a Address, fn(Store) -> Router);
+type Routes = fn(Store) -> Router;
 
 impl Proxy {
-    fn protocols(&self) -> impl Iterator<Item = Protocol<'_>> {
-        let all: [(_, _, fn(Store) -> Router); 3] = [
+    /// The name, address and routes of each protocol to serve.
+    fn protocols(&self) -> impl Iterator<Item = (&'static str, &Address, Routes)> {
+        let all: [(_, _, Routes); 3] = [
             ("etcd", &self.etcd, etcd::router),
             ("consul", &self.consul, consul::router),
             ("kubernetes", &self.kubernetes, kubernetes::router),
