@@ -107,14 +107,14 @@ func (n *Network) Run(t testing.TB, args ...string) []byte {
 func (n *Network) KillPrimary(t testing.TB) {
 	t.Helper()
 	var status struct {
-		Nodes []struct{ Node, Primary string }
+		Nodes []struct{ Member, Primary *int }
 	}
 	output := n.Run(t, "-o", "json", "status")
 	if err := json.Unmarshal(output, &status); err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}
 	for number, replica := range status.Nodes {
-		if replica.Node != "" && replica.Node == replica.Primary {
+		if replica.Member != nil && replica.Primary != nil && *replica.Member == *replica.Primary {
 			n.Run(t, "testnet", "kill", strconv.Itoa(number))
 			return
 		}
