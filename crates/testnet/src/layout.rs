@@ -234,6 +234,9 @@ fn genesis(
         api: format!("http://{place}"),
         standby: false,
     });
+    // The replicas share one machine, and a block costs it n² signatures. With the usual timeouts,
+    // a large network would depose a healthy primary, and then finish no view change in time.
+    let (usual, slowness) = (Parameters::default(), u64::from(plan.n).pow(2).div_ceil(200).clamp(1, 60));
     Genesis {
         name: plan.name.clone(),
         created: LedgerTime(wall_ms()),
@@ -243,7 +246,9 @@ fn genesis(
         parameters: Parameters {
             checkpoint_every: plan.checkpoint_every,
             window: 2 * plan.checkpoint_every,
-            ..Parameters::default()
+            view_timeout_ms: usual.view_timeout_ms * slowness,
+            view_timeout_max_ms: usual.view_timeout_max_ms * slowness,
+            ..usual
         },
         members: members.collect(),
         clients: vec![NamedKey { name: "client".to_owned(), key: client.public_key() }],

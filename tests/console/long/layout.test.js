@@ -1,0 +1,9 @@
+// 31 replicas on one machine need an optimised program.
+import { after, test } from "node:test";
+import { launch } from "../support/browser.js";
+import { checkLayout } from "../support/layout.js";
+
+const browser = await launch();
+after(() => browser.close());
+
+test("nothing overflows or overlaps with 31 members", (t) => checkLayout(t, browser, 31));
