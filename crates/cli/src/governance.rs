@@ -9,6 +9,7 @@
 //!   with the state, and `fate` says how it ended.
 //! - `wait` waits until a change is in force.
 //! - `raising` collects the signatures that raise the rules.
+//! - `setup` gives a testnet the newest rules and `coord`.
 
 pub(crate) mod council;
 pub(crate) mod details;
@@ -18,6 +19,7 @@ pub(crate) mod raising;
 pub(crate) mod recent;
 pub(crate) mod roles;
 pub(crate) mod seats;
+pub(crate) mod setup;
 pub(crate) mod voters;
 pub(crate) mod wait;
 pub(crate) mod words;

@@ -17,4 +17,9 @@ mod testing;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
 pub use serve::{Address, Listener};
-pub use store::{Error, Options, StartError, Store};
+pub use store::{Error, Options, StartError, Store, receipts};
+
+/// Ignores poisoning: a panic in one of the store's tasks stops the store anyway.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -11,12 +11,13 @@ pub use snapshot::{Item, Snapshot};
 pub use watch::{Compacted, Watch};
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_types::TransactionId;
 use quorate_types::coord::{Code, Request, Revision};
 use quorate_types::roles::KeyRange;
 
+use crate::lock;
 use history::History;
 use watchers::Watchers;
 
@@ -144,10 +145,6 @@ impl fmt::Debug for Mirror {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Mirror").finish_non_exhaustive()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

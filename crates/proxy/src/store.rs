@@ -9,19 +9,22 @@ mod gateways;
 mod leases;
 pub(crate) mod ledger;
 mod metrics;
+mod mutants;
 mod patience;
 mod queue;
+mod receipts;
 #[cfg(test)]
 mod tests;
 mod timers;
 
 pub use error::{Error, StartError};
+pub use receipts::receipts;
 
-use crate::{Mirror, Snapshot, Written};
+use crate::{Mirror, Snapshot, Written, lock};
 use ledger::{Facts, Ledger, Point};
 use quorate_types::coord::{Code, Head, LeaseId, Request};
 use quorate_types::roles::KeyRange;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -165,6 +168,9 @@ impl Store {
     /// If no quorum answers within 7 s, or the store has stopped.
     pub async fn current(&self) -> Result<Snapshot, Error> {
         self.shared.running()?;
+        if mutants::is_on(mutants::NO_BARRIER) {
+            return Ok(self.shared.mirror.latest());
+        }
         let reached = timeout(REQUEST_TIMEOUT, self.shared.barrier()).await;
         self.shared.running()?;
         match reached {
@@ -178,7 +184,8 @@ impl Store {
     /// drops the future before the request is signed, it is never sent.
     ///
     /// # Errors
-    /// See [`Error`]. After [`Error::Timeout`], the request may still take effect.
+    /// See [`Error`]. After [`Error::Timeout`] and [`Error::Throttled`], the request may still take
+    /// effect.
     pub async fn write(&self, request: Request) -> Result<Written, Error> {
         self.shared.write(&request).await
     }
@@ -272,9 +279,4 @@ async fn until<T: Clone>(sender: &watch::Sender<T>, holds: impl FnMut(&T) -> boo
     let mut receiver = sender.subscribe();
     let value = receiver.wait_for(holds).await.map(|value| value.clone());
     value.expect("a channel is open while its sender is borrowed")
-}
-
-/// Ignores poisoning: a panic in one of the store's tasks stops the store anyway.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -245,15 +245,21 @@ const VERSION_4: RuleSet = RuleSet {
     ..VERSION_3
 };
 
-/// The trial version, which exists only for upgrade tests. No release includes it.
-#[cfg(feature = "trial-rules")]
 const VERSION_5: RuleSet = RuleSet {
     version: 5,
-    summary: "for tests: one more operation, and longer keys",
+    summary: "operators can add the application `coord`, which `quorate proxy` needs",
     built_ins: &[crate::operation::APP, crate::coord::APP],
+    ..VERSION_4
+};
+
+/// The trial version, which exists only for upgrade tests. No release includes it.
+#[cfg(feature = "trial-rules")]
+const VERSION_6: RuleSet = RuleSet {
+    version: 6,
+    summary: "for tests: one more operation, and longer keys",
     last_operation_kind: crate::operation::TRIAL_KIND,
     max_key_bytes: 2_048,
-    ..VERSION_4
+    ..VERSION_5
 };
 
 /// All versions, oldest first.
@@ -262,8 +268,9 @@ const TABLE: &[RuleSet] = &[
     VERSION_2,
     VERSION_3,
     VERSION_4,
-    #[cfg(feature = "trial-rules")]
     VERSION_5,
+    #[cfg(feature = "trial-rules")]
+    VERSION_6,
 ];
 
 impl RuleSet {

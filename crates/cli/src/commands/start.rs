@@ -2,7 +2,6 @@
 
 mod console;
 mod dev;
-#[cfg(feature = "trial-rules")]
 mod proxy;
 mod testnet;
 
@@ -16,7 +15,7 @@ pub(crate) enum Command {
     /// Run a temporary ledger on this machine, by default with four replicas; stopping the command
     /// deletes the ledger
     #[command(
-        after_help = "Examples:\n  quorate dev\n  quorate dev -n 7\n  quorate dev -- quorate kv put hello \
+        after_help = "Examples:\n  quorate dev\n  quorate dev -n 7\n  quorate dev --etcd 127.0.0.1:2379\n  quorate dev -- quorate kv put hello \
                       world"
     )]
     Dev(dev::Dev),
@@ -32,8 +31,6 @@ pub(crate) enum Command {
     )]
     Console(console::Console),
     /// Serve the clients of etcd, Consul and Kubernetes Leases, without trusting any single replica
-    // Only the trial rules list `coord`.
-    #[cfg(feature = "trial-rules")]
     #[command(
         after_help = "Whoever reaches the proxy writes with its key. The ledger must run the application \
                       coord: quorate app add coord\n\nExamples:\n  quorate proxy --etcd 127.0.0.1:2379\n  \
@@ -43,7 +40,7 @@ pub(crate) enum Command {
 }
 
 /// The documents that these commands write.
-pub(super) const DOCUMENTS: &[&[Document]] = &[testnet::DOCUMENTS, console::DOCUMENTS];
+pub(super) const DOCUMENTS: &[&[Document]] = &[testnet::DOCUMENTS, console::DOCUMENTS, proxy::DOCUMENTS];
 
 /// Call this on the main thread. `dev` and `testnet` start replicas, and the kernel kills a replica
 /// when the thread that started it ends.
@@ -52,7 +49,6 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Dev(options) => dev::run(context, &options),
         Command::Testnet(command) => testnet::run(context, command).map(|()| 0),
         Command::Console(options) => console::run(context, &options),
-        #[cfg(feature = "trial-rules")]
         Command::Proxy(options) => proxy::run(context, &options),
     }
 }

@@ -3,8 +3,8 @@
 use super::draft::{Draft, read_entry};
 use super::{Effect, Limits, View};
 use quorate_types::coord::{
-    Code, Compare, ENTRY, Ending, Entry, Head, LeaseGrant, LeaseId, LeaseRecord, Op, Put, Relation, Request,
-    Revision, Target, Txn, attached_key, entry_key,
+    Code, Compare, ENTRY, Ending, Entry, Head, LeaseGrant, LeaseId, LeaseRecord, Op, Put, Request, Revision,
+    Txn, attached_key, entry_key,
 };
 use quorate_types::roles::{KeyRange, Rights};
 
@@ -74,11 +74,10 @@ impl<V: View> Draft<'_, '_, V> {
     fn compare(&mut self, compare: &Compare) -> Result<bool, Code> {
         let mut holds = None;
         self.scan(&compare.range.behind(ENTRY), |draft, leaf| {
-            holds = draft.get(leaf)?.map(|value| relates(read_entry(&value), compare));
+            holds = draft.get(leaf)?.map(|value| compare.holds(Some(read_entry(&value))));
             Ok(holds == Some(true))
         })?;
-        let is_of_value = matches!(compare.target, Target::Value(_));
-        Ok(holds.unwrap_or_else(|| !is_of_value && relates(Entry::default(), compare)))
+        Ok(holds.unwrap_or_else(|| compare.holds(None)))
     }
 
     fn put(&mut self, put: &Put) -> Result<(), Code> {
@@ -160,23 +159,5 @@ impl<V: View> Draft<'_, '_, V> {
         })?;
         *self.lease_slot(id)? = None;
         Ok(())
-    }
-}
-
-fn relates(entry: Entry<'_>, compare: &Compare) -> bool {
-    let order = match &compare.target {
-        Target::Version(version) => entry.version.cmp(version),
-        Target::Created(revision) => entry.created.cmp(revision),
-        Target::Modified(revision) => entry.modified.cmp(revision),
-        Target::Value(value) => entry.value.cmp(value),
-        Target::Lease(id) => entry.lease.cmp(id),
-        _ => return false,
-    };
-    match compare.relation {
-        Relation::Equal => order.is_eq(),
-        Relation::Greater => order.is_gt(),
-        Relation::Less => order.is_lt(),
-        Relation::NotEqual => order.is_ne(),
-        _ => false,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::slice;
 
 use prost::Message;
-use quorate_types::coord::{Code, Compare, Op, Put, RULES, Relation, Request, Revision, Target, Txn};
+use quorate_types::coord::{Code, Compare, Entry, Op, Put, RULES, Relation, Request, Revision, Target, Txn};
 use tonic::Status;
 
 use super::errors::{refusal, status};
@@ -196,33 +196,15 @@ fn all_hold(compare: &Compare, state: &Snapshot, budget: &mut Budget) -> Result<
     let mut items = state.range(&compare.range).peekable();
     budget.step(1)?;
     if items.peek().is_none() {
-        return Ok(holds(compare, None));
+        return Ok(compare.holds(None));
     }
-    for item in items {
+    for Item { created, modified, version, lease, value, .. } in items {
         budget.step(weight)?;
-        if !holds(compare, Some(&item)) {
+        if !compare.holds(Some(Entry { created, modified, version, lease, value: &value })) {
             return Ok(false);
         }
     }
     Ok(true)
-}
-
-fn holds(compare: &Compare, item: Option<&Item>) -> bool {
-    let ordering = match (&compare.target, item) {
-        (Target::Version(version), _) => item.map_or(0, |item| item.version).cmp(version),
-        (Target::Created(revision), _) => item.map_or(0, |item| item.created).cmp(revision),
-        (Target::Modified(revision), _) => item.map_or(0, |item| item.modified).cmp(revision),
-        (Target::Lease(id), _) => item.map_or(0, |item| item.lease).cmp(id),
-        (Target::Value(value), Some(item)) => item.value[..].cmp(value),
-        _ => return false,
-    };
-    match compare.relation {
-        Relation::Equal => ordering.is_eq(),
-        Relation::Greater => ordering.is_gt(),
-        Relation::Less => ordering.is_lt(),
-        Relation::NotEqual => ordering.is_ne(),
-        _ => false,
-    }
 }
 
 /// Walks through a txn that has run, and answers each operation from the state that it met.

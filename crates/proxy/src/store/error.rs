@@ -30,6 +30,13 @@ pub enum Error {
     /// The proxy's key has exhausted its budget.
     #[error("the proxy's key has exhausted its budget; wait, or ask an operator for a larger one")]
     OverBudget,
+    /// Gateways say that the proxy's key has exhausted its budget. That is no proof, and one of them
+    /// may have passed the write on, so the outcome is unknown.
+    #[error(
+        "gateways say that the proxy's key has exhausted its budget; wait, or ask an operator for a larger \
+         one; the write may still take effect, so read before repeating it"
+    )]
+    Throttled,
     /// The store has stopped. A write may have taken effect.
     #[error("the proxy is stopping; its log says why")]
     Stopped,
@@ -61,20 +68,13 @@ fn refusal(code: Code) -> &'static str {
 #[non_exhaustive]
 pub enum StartError {
     /// Operators have not added `coord` to the ledger.
-    #[error(
-        "the ledger does not run the application coord, in which the proxy keeps its data; to add it: \
-         {}quorate app add coord --key OPERATOR.pem",
-        if *needs_raise { "quorate rules raise --key OPERATOR.pem, and then " } else { "" }
-    )]
+    #[error("the ledger does not run the application coord, in which the proxy keeps its data")]
     NoCoord {
         /// Whether the ledger's rules are too old to add it.
         needs_raise: bool,
     },
     /// The key may not write everywhere in this scope.
-    #[error(
-        "the proxy's key may not write all keys of its scope '{0}', so it could not grant leases; narrow \
-         --scope, or ask an operator for the right: quorate role allow ROLE write '{0}' --app coord"
-    )]
+    #[error("the proxy's key may not write all keys of its scope '{0}', so it could not grant leases")]
     MayNotWrite(KeyRange),
     /// The gateways do not answer, or do not let the client read.
     #[error("the proxy cannot read the ledger: {0}")]

@@ -1,6 +1,6 @@
 //! What a bundle can ask for.
 
-use super::{Code, CoordRules, Ending, LeaseId, Revision};
+use super::{Code, CoordRules, Ending, Entry, LeaseId, Revision};
 use crate::roles::KeyRange;
 
 /// One request of a bundle. It takes effect whole or not at all.
@@ -63,6 +63,26 @@ pub struct Compare {
     pub relation: Relation,
     /// The field, and what it is compared with.
     pub target: Target,
+}
+
+impl Compare {
+    /// Whether one key fulfils the comparison. `None` stands for a range without keys.
+    pub fn holds(&self, entry: Option<Entry<'_>>) -> bool {
+        let order = match (&self.target, entry.unwrap_or_default()) {
+            (Target::Value(_), _) if entry.is_none() => return false,
+            (Target::Value(value), entry) => entry.value.cmp(value),
+            (Target::Version(version), entry) => entry.version.cmp(version),
+            (Target::Created(revision), entry) => entry.created.cmp(revision),
+            (Target::Modified(revision), entry) => entry.modified.cmp(revision),
+            (Target::Lease(id), entry) => entry.lease.cmp(id),
+        };
+        match self.relation {
+            Relation::Equal => order.is_eq(),
+            Relation::Greater => order.is_gt(),
+            Relation::Less => order.is_lt(),
+            Relation::NotEqual => order.is_ne(),
+        }
+    }
 }
 
 /// How a key's field must relate to a [`Target`].

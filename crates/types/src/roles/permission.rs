@@ -70,8 +70,8 @@ pub struct Permission {
     pub app: Option<String>,
     /// What is allowed.
     pub verb: Verb,
-    /// In `kv`, a range of keys, topics or leases as clients name them. Elsewhere, a range of state
-    /// keys. `None` stands for the whole application.
+    /// In `kv`, a range of keys, topics or leases as clients name them. In `coord`, a range of users'
+    /// keys. Elsewhere, a range of state keys. `None` stands for the whole application.
     pub range: Option<KeyRange>,
 }
 
@@ -87,7 +87,7 @@ impl Permission {
             (verb, Some(operation::APP), Some(range)) => {
                 Some(verb.kinds().iter().map(|kind| grant(range.behind(*kind))).collect())
             }
-            (Verb::Read | Verb::Write, Some(app), Some(range)) if is_coord(app) => {
+            (Verb::Read | Verb::Write, Some(coord::APP), Some(range)) => {
                 Some(vec![grant(range.behind(coord::ENTRY))])
             }
             (Verb::Read | Verb::Write, _, Some(range)) => Some(vec![grant(range.clone())]),
@@ -103,8 +103,7 @@ impl Permission {
         for grant in grants {
             let range = match grant.app.as_deref() {
                 _ if grant.range == KeyRange::ALL => None,
-                Some(operation::APP) => grant.range.split_kind().map(|(_, range)| range),
-                Some(app) if is_coord(app) => grant.range.split_kind().map(|(_, range)| range),
+                Some(operation::APP | coord::APP) => grant.range.split_kind().map(|(_, range)| range),
                 _ => Some(grant.range.clone()),
             };
             for verb in Verb::ALL {
@@ -119,11 +118,6 @@ impl Permission {
         permissions.sort();
         (permissions, left.into_iter().cloned().collect())
     }
-}
-
-/// Whether `app` is the built-in `coord`, whose permissions name users' keys.
-fn is_coord(app: &str) -> bool {
-    app == coord::APP && crate::rules::newest().built_ins.contains(&app)
 }
 
 impl KeyRange {

@@ -42,11 +42,11 @@ pub(crate) enum App {
     },
     /// Add a built-in application to the ledger, for good
     ///
-    /// A ledger whose genesis names another application can thus gain keys, topics and locks. You
-    /// sign as an operator.
+    /// A ledger whose genesis names another application can thus gain keys, topics and locks (kv).
+    /// `quorate proxy` needs coord. You sign as an operator.
     #[command(after_help = "Example:\n  quorate app add kv --key operator.pem")]
     Add {
-        /// Name of a built-in application: kv
+        /// Name of a built-in application: kv or coord
         name: String,
         #[command(flatten)]
         wait: Wait,

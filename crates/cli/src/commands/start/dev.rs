@@ -1,15 +1,17 @@
 //! `quorate dev`: runs a temporary network of replicas, and deletes its files on exit.
 
+use super::proxy::{Protocols, Running};
 use crate::colour::{Line, Tone};
 use crate::console::{self, Console};
 use crate::context::{Context, cache_dir};
 use crate::failure::{Failure, Result};
-use crate::governance::raising::ready_with_newest_rules;
+use crate::governance::setup::ready_with_coord;
 use crate::guarded::{Rest, code, find_program, guarded};
 use crate::options::{Global, KeyUse, application};
 use crate::output::to_stderr;
 use clap::Args;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
+use quorate_proxy::{Address, Options};
 use quorate_testnet::supervisor::{Ended, Supervisor};
 use quorate_testnet::{DEV_MARKER, Plan, Testnet, control, create};
 use quorate_types::{ErrorCode, RegistryMode};
@@ -50,6 +52,8 @@ pub(crate) struct Dev {
     /// console and at most 10 replicas
     #[arg(long)]
     pub(crate) links: bool,
+    #[command(flatten)]
+    protocols: Protocols,
     /// Command to run once the network is ready; when the command ends, the network stops
     #[arg(last = true, value_name = "CMD")]
     pub(crate) command: Vec<String>,
@@ -77,6 +81,7 @@ const START_LIMIT: Duration = Duration::from_secs(2);
 /// Runs until Ctrl-C, or until `options.command` ends. Returns the exit code.
 pub(crate) fn run(context: &Context, options: &Dev) -> Result<u8> {
     let start = Instant::now();
+    options.protocols.need_local("listen on 127.0.0.1 or unix:PATH")?;
     let cache = cache_dir()?;
     remove_stale(&cache);
     let dir = make_dir(&cache)?;
@@ -101,8 +106,10 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
     let testnet = create(dir, &plan)?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
-    // The supervisor's thread carries the packets of all links, so the console gets its own threads.
-    let threads = options.has_console().then(|| crate::runtime::new(console::THREADS)).transpose()?;
+    // The supervisor's thread carries the packets of all links, so the console and the proxy get their
+    // own threads.
+    let needs_threads = options.has_console() || !options.protocols.is_empty();
+    let threads = needs_threads.then(|| crate::runtime::new(console::THREADS)).transpose()?;
     let done = runtime.block_on(async {
         let supervisor = Supervisor::start(dir, &testnet, &[], options.has_links()).await?;
         match supervisor.serve(session(context, options, dir, &testnet, threads.as_ref(), start)).await {
@@ -117,23 +124,53 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
     done
 }
 
-/// Starts the console on `threads`, for the network in `dir`, whichever ledger the user's options name.
-async fn start_console(context: &Context, dir: &Path, port: u16, threads: &Runtime) -> Result<Console> {
+/// A context for the network in `dir`, whichever ledger the user's options name.
+fn own_context(context: &Context, dir: &Path, key_use: KeyUse) -> Context {
     let global = Global {
         genesis: Some(dir.join("genesis.toml").display().to_string()),
         key: Some(dir.join("keys/client.pem")),
-        key_use: KeyUse::Reads,
+        key_use,
         endpoint: Vec::new(),
         tls_trust: None,
         tls_identity: None,
         passphrase_file: None,
         ..context.global.clone()
     };
-    let context = Context { global, output: context.output };
+    Context { global, output: context.output }
+}
+
+async fn start_console(context: &Context, dir: &Path, port: u16, threads: &Runtime) -> Result<Console> {
+    let context = own_context(context, dir, KeyUse::Reads);
     threads
         .spawn(async move { console::start(&context, port).await })
         .await
         .expect("the console must not panic")
+}
+
+async fn start_proxy(
+    context: &Context,
+    dir: &Path,
+    protocols: Protocols,
+    threads: &Runtime,
+) -> Result<Running> {
+    let context = own_context(context, dir, KeyUse::Signs);
+    threads
+        .spawn(async move { Running::start(&context, &protocols, Options::default(), false).await })
+        .await
+        .expect("the proxy must not panic")
+}
+
+/// The variable that leads the command line of `protocol` to `address`.
+fn client_variable((protocol, address): &(&str, Address)) -> Option<(&'static str, String)> {
+    let name = match *protocol {
+        "etcd" => "ETCDCTL_ENDPOINTS",
+        "consul" => "CONSUL_HTTP_ADDR",
+        _ => return None,
+    };
+    Some(match address {
+        Address::Unix(path) => (name, format!("unix://{}", path.display())),
+        _ => (name, address.to_string()),
+    })
 }
 
 /// Waits until the ledger is ready, then runs `options.command`. Without a command, waits for ever.
@@ -142,16 +179,31 @@ async fn session(
     options: &Dev,
     dir: &Path,
     testnet: &Testnet,
-    console_threads: Option<&Runtime>,
+    threads: Option<&Runtime>,
     start: Instant,
 ) -> Result<u8> {
-    let client = ready_with_newest_rules(dir, READY_LIMIT).await?;
-    let console = match console_threads {
+    let client = ready_with_coord(dir, READY_LIMIT).await?;
+    let proxy = match threads.filter(|_| !options.protocols.is_empty()) {
+        Some(threads) => Some(start_proxy(context, dir, options.protocols.clone(), threads).await?),
+        None => None,
+    };
+    let console = match threads.filter(|_| options.has_console()) {
         Some(threads) => Some(start_console(context, dir, options.console_port, threads).await?),
         None => None,
     };
     if !context.output.quiet {
         announce(context, dir, testnet, client.trust().members().quorums());
+    }
+    if let Some(proxy) = &proxy {
+        context.output.note("");
+        proxy
+            .addresses
+            .iter()
+            .for_each(|(name, address)| context.output.note(format!("  {name:<11}{address}")));
+        // Standard output belongs to the command, if there is one.
+        if context.output.is_json() && options.command.is_empty() {
+            context.output.event(&proxy.document(), String::new);
+        }
     }
     if let Some(Console { url, document }) = &console {
         context.output.note("");
@@ -166,7 +218,8 @@ async fn session(
         std::fs::write(path, text).map_err(|error| Failure::io(path, &error))?;
     }
     let Some(program) = options.command.first() else {
-        return std::future::pending().await;
+        let Some(proxy) = proxy else { return std::future::pending().await };
+        return Err(proxy.failure().await);
     };
     if find_program(program).is_none() {
         return Err(Failure::input(format!("{program} cannot be run"), "there is no such program")
@@ -176,6 +229,7 @@ async fn session(
         .env("QUORATE_ENDPOINTS", testnet.endpoints().join(","))
         .env("QUORATE_GENESIS", dir.join("genesis.toml"))
         .env("QUORATE_KEY", dir.join("keys/client.pem"))
+        .envs(proxy.iter().flat_map(|proxy| &proxy.addresses).filter_map(client_variable))
         .status()
         .await
         .map_err(|error| {

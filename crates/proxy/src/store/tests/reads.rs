@@ -112,10 +112,3 @@ async fn the_tasks_end_with_the_last_clone() {
     drop(store);
     eventually(|| shared.strong_count() == 0).await;
 }
-
-#[test]
-fn a_missing_application_names_the_commands() {
-    let [old, new] = [true, false].map(|needs_raise| StartError::NoCoord { needs_raise }.to_string());
-    assert!(old.contains("quorate rules raise") && old.contains("quorate app add coord"), "{old}");
-    assert!(!new.contains("quorate rules raise") && new.contains("quorate app add coord"), "{new}");
-}

@@ -59,8 +59,14 @@ pub(super) fn run(context: &Context, asked: &Reopen) -> Result {
     let mut document: Value =
         serde_json::from_slice(&report).ok().filter(Value::is_object).unwrap_or_else(|| json!({}));
     let archive = exchange(&dir, &mut testnet)?;
-    let options =
-        UpTestnet { dir: asked.dir.clone(), detach: true, wait: asked.wait, only: Vec::new(), links };
+    let options = UpTestnet {
+        dir: asked.dir.clone(),
+        detach: true,
+        wait: asked.wait,
+        only: Vec::new(),
+        links,
+        supervise_only: false,
+    };
     up::run(context, &absolute(&dir)?, &options)?;
     document["schema"] = json!("quorate.testnet.reopen.v1");
     document["dir"] = json!(dir.display().to_string());

@@ -3,7 +3,7 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::raising::ready_with_newest_rules;
+use crate::governance::setup::ready_with_coord;
 use crate::options::{duration, replica};
 use clap::Args;
 use quorate_testnet::control::{self, Request, ask};
@@ -31,6 +31,9 @@ pub(crate) struct UpTestnet {
     /// `testnet chaos` can disturb them
     #[arg(long)]
     pub(crate) links: bool,
+    /// Leave the rules and applications to the process that has started this one
+    #[arg(long, hide = true)]
+    pub(crate) supervise_only: bool,
 }
 
 /// The delay between attempts to reach the new supervisor.
@@ -49,10 +52,10 @@ pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result 
         context.output.note(addresses(dir, &testnet, &options.only));
         let output = context.output;
         let (directory, limit, start) = (dir.to_owned(), options.wait, Instant::now());
-        let all = options.only.is_empty();
+        let sets_up = options.only.is_empty() && !options.supervise_only;
         tokio::spawn(async move {
-            let ready = match all {
-                true => ready_with_newest_rules(&directory, limit).await,
+            let ready = match sets_up {
+                true => ready_with_coord(&directory, limit).await,
                 false => ready(&directory, limit).await.map_err(Failure::from),
             };
             match ready {
@@ -92,7 +95,7 @@ fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     // With `--only`, too few replicas may be running to form a quorum, so do not wait for a commit.
     let all = options.only.is_empty();
     if all {
-        runtime().block_on(ready_with_newest_rules(dir, options.wait))?;
+        runtime().block_on(ready_with_coord(dir, options.wait))?;
     }
     let ended: Vec<String> = ask(dir, &Request::Status)?
         .nodes
@@ -112,7 +115,7 @@ fn spawn_supervisor(dir: &Path, log_path: &Path, options: &UpTestnet) -> Result<
     let log = std::fs::File::create(log_path).map_err(|error| Failure::io(log_path, &error))?;
     let program = std::env::current_exe().map_err(|error| Failure::io(dir, &error))?;
     let mut command = std::process::Command::new("setsid");
-    command.arg(program).args(["testnet", "up"]).arg(dir);
+    command.arg(program).args(["testnet", "up"]).arg(dir).arg("--supervise-only");
     if !options.only.is_empty() {
         let only: Vec<String> = options.only.iter().map(ToString::to_string).collect();
         command.arg("--only").arg(only.join(","));
