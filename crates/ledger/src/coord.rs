@@ -16,7 +16,9 @@ pub use requests::execute;
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;
 use quorate_types::FailReason;
-use quorate_types::coord::{APP, Code, HEAD_KEY, Head, Outcome, Output, RULES, Request, decode_bundle};
+use quorate_types::coord::{
+    APP, Code, HEAD_KEY, Head, LeaseId, Outcome, Output, RULES, Request, decode_bundle,
+};
 use std::sync::{Arc, LazyLock};
 
 /// The instance that ledgers run. A genesis may name a custom application `coord`, so the ledger
@@ -64,13 +66,18 @@ pub struct Effect {
     pub ends: Vec<usize>,
 }
 
+/// The longest key of a leaf, which is one that lists a user's key under its lease.
+const LONGEST_KEY: usize = 1 + size_of::<LeaseId>() + RULES.max_key_bytes;
+
 impl View for Namespace<'_> {
     fn get(&self, leaf: &[u8]) -> Option<Arc<[u8]>> {
         Namespace::get(self, leaf)
     }
 
     fn next_key(&self, from: &[u8]) -> Option<Vec<u8>> {
-        Namespace::next_key(self, from)
+        // The block remembers where a search began, and later searches copy that key without paying
+        // for it. No key tells `from` apart from its beginning, if that is longer than every key.
+        Namespace::next_key(self, &from[..from.len().min(LONGEST_KEY + 1)])
     }
 
     fn get_paid(

@@ -182,6 +182,16 @@ fn a_bundle_pays_for_its_work_with_its_length() {
 }
 
 #[test]
+fn a_search_may_begin_at_a_key_of_any_length() {
+    let [first, second] = ["a", "b"].map(|letter| letter.repeat(RULES.max_key_bytes));
+    let leased = [&first, &second].map(|key| sized(key, 1, 1));
+    let mut ledger = Ledger::with(&[grant(1, "", Ending::Detach), all(leased.into()), revoke(1)]);
+    let from = [first.as_bytes(), &[0; 100_000]].concat();
+    ledger.run(&[Op::Delete(KeyRange { from, to: None }).into()]);
+    assert_eq!((ledger.numbers(&first), ledger.numbers(&second)), (Some([2, 3, 2, 0]), None));
+}
+
+#[test]
 fn one_bundle_can_revoke_the_heaviest_lease() {
     let most = quorate_types::limits::MAX_TRANSACTION_BYTES as usize;
     let mut ledger = Ledger::with(&[grant(1, "", Ending::Detach)]);
