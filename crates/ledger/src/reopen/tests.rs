@@ -6,6 +6,8 @@ use crate::{Application, Execution, Machine, Namespace, Program, TransactionCont
 use quorate_crypto::{genesis_ledger_id, transaction_id};
 use quorate_state::testing::{MemoryLog, all_leaves};
 use quorate_state::tree::TreeSizes;
+use quorate_types::coord::{Code, Op, Output, Request, encode_bundle};
+use quorate_types::roles::LedgerChange;
 use quorate_types::{
     AccessChange, AccessRequest, Change, FailReason, GenesisMember, Governance, Lease, LedgerTime, NamedKey,
     Operation, Operations, Ready, Refusal, RegistryMode, Signature, StoreId, TransactionId,
@@ -341,6 +343,40 @@ fn o5_the_opening_skips_the_heights_that_the_old_ledger_could_have_reached() {
     for above in [1 << 42, u64::MAX] {
         assert_eq!(height(false, Some(above)), Err(OpeningError::TooHigh));
     }
+}
+
+/// Sends a bundle to `coord`.
+fn bundle(chain: &mut Chain, requests: &[Request]) -> Output {
+    let requests: Vec<_> = requests.iter().map(Request::to_bytes).collect();
+    match chain.send(1, coord::APP, encode_bundle(requests.iter().map(Vec::as_slice), 0)).1 {
+        TransactionResult::Committed { output } => Output::from_bytes(&output).unwrap(),
+        other => panic!("not committed: {other:?}"),
+    }
+}
+
+#[test]
+fn o5_the_opening_skips_and_compacts_the_revisions_that_coord_could_have_reached() {
+    let mut old = Chain::kv(5);
+    let key = [&quorate_types::state::namespace(coord::APP), coord::HEAD_KEY].concat();
+    assert_eq!(old.reopen().ledger.snapshot().tree.get(&key).unwrap(), None);
+    let added = LedgerChange::to_payload(&[LedgerChange::AddApplication(coord::APP.to_owned())]);
+    let proposal = old.govern(10, added).0;
+    assert_eq!(old.approve(proposal), None);
+    let skipped = Head { revision: 1_000_000_001, compacted: 1_000_000_001, ..Head::EMPTY };
+    assert_eq!(bundle(&mut old.reopen(), &[]).head, skipped);
+
+    let put = Op::Put(coord::Put { key: b"k".to_vec(), value: Some(Vec::new()), lease: Some(0) });
+    let head = bundle(&mut old, &[put.into(), Request::Skip, Request::Compact(2)]).head;
+    let reads = [3, 1_000_000_002, 1_000_000_003].map(|revision| Op::CheckRevision(revision).into());
+    let after = bundle(&mut old.reopen(), &reads);
+    assert_eq!(after.head, Head { revision: 1_000_000_003, compacted: 1_000_000_003, ..head });
+    let codes: Vec<_> = after.outcomes.iter().map(|outcome| outcome.code).collect();
+    assert_eq!(codes, [Code::Compacted, Code::Compacted, Code::Done]);
+
+    // A clone loses nothing.
+    let genesis = old.genesis_after(&successor(old.ledger.time() + 1)).unwrap();
+    let height = opening_height(&old.end, &genesis, true, None).unwrap();
+    assert!(!changes(&old.ledger.machine.state(), &old.end, &genesis, height).unwrap().contains_key(&key));
 }
 
 #[test]
