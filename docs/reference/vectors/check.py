@@ -330,6 +330,112 @@ def usage() -> None:
         equal("wait", max(0, (left - budget * DAY) // budget + 1) if budget else None, vector["wait_ms"])
 
 
-for part in (statements, transactions, results, blocks, view_changes, state, pair, ranges, permissions, roles, usage):
+def i64(number: int) -> bytes:
+    return struct.pack(">q", number)
+
+
+def optional(field: bytes | None) -> bytes:
+    return b"\0" if field is None else b"\1" + field
+
+
+def coord_range(text: str) -> bytes:
+    start, end = key_range(text)
+    return long(start) + optional(end and long(end))
+
+
+def coord_payloads() -> list[bytes]:
+    def txn(*lists: list[bytes]) -> bytes:
+        return b"".join(u32(len(one)) + b"".join(one) for one in (*lists, [], [])[:3])
+
+    def only(*operations: bytes) -> bytes:
+        return b"\1" + txn([], list(operations))
+
+    def put(key: bytes, lease: int | None = 0, value: bytes | None = b"v") -> bytes:
+        return b"\1" + long(key) + optional(value and long(value)) + optional(None if lease is None else i64(lease))
+
+    def lease(number: int, ttl: int = 5, scope: str = "*", ending: int = 0) -> bytes:
+        return b"\2" + i64(number) + i64(ttl) + coord_range(scope) + bytes([ending]) + long(b"note")
+
+    def revoke(number: int, serial: int | None = None) -> bytes:
+        return b"\4" + i64(number) + optional(serial and u64(serial))
+
+    def bundle(*requests: bytes, length: int = 0) -> bytes:
+        return (b"\1" + b"".join(requests)).ljust(length, b"\0")
+
+    delete_all, check = b"\2" + coord_range("*"), b"\4" + i64(3)
+    tests = [b"\0\0" + i64(1), b"\1\1" + i64(1), b"\2\2" + i64(4), b"\0\3" + long(b"v"), b"\3\4" + i64(7)]
+    inner = b"\3" + txn([coord_range("c") + tests[0]], [], [b"\2" + coord_range("a1")])
+    outer = txn([coord_range("a*") + test for test in tests], [check, put(b"c"), inner], [delete_all])
+    deep = put(b"d")
+    for _ in range(16):
+        deep = b"\3" + txn([], [deep])
+    joins = only(put(b"b1", -2), put(b"b2", 7), put(b"c", 7, None)), only(put(b"b1", None, b"w"), put(b"b2", -2))
+    refused = [only(put(b"")), only(deep), only(put(b"d"), delete_all), only(put(b"d", 0, None)), lease(0)]
+    refused += [lease(8, 1), b"\3" + i64(8), lease(7), revoke(7, 1), only(put(b"d", -2)), only(check), b"\5" + i64(8)]
+    return [
+        bundle(),
+        bundle(only(put(b"a1")), only(put(b"a2"))),
+        bundle(b"\1" + outer, length=320),
+        bundle(lease(7), lease(-2, 60, "b*", 1), *joins, b"\3" + i64(7)),
+        bundle(b"\6", b"\5" + i64(4)),
+        bundle(*refused),
+        bundle(revoke(-2), revoke(7, 3), b"\6", length=7 * 16 - 1),
+        bundle(revoke(7, 3), length=3 * 16),
+        bundle(lease(7), only(put(b"a2", 7))),
+    ]
+
+
+def coord_steps() -> list[list[tuple]]:
+    """For each request of each bundle: its code, then the revision, compacted revision, serial and changes."""
+
+    def entry(key: bytes, created: int, last: int, version: int, lease: int = 0, value: bytes = b"v") -> tuple:
+        return b"\1" + key, i64(created) + i64(last) + i64(version) + i64(lease) + value
+
+    def lease(number: int, serial: int, weight: int) -> tuple:
+        ttl, scope, ending = (5, "*", b"\0") if number == 7 else (60, "b*", b"\1")
+        return b"\2" + i64(number), i64(ttl) + u64(serial) + u64(weight) + coord_range(scope) + ending + long(b"note")
+
+    def listed(number: int, key: bytes, value: bytes | None = b"") -> tuple:
+        return b"\3" + i64(number) + key, value
+
+    join = [entry(b"b1", 5, 5, 1, -2), listed(-2, b"b1"), entry(b"b2", 5, 5, 1, 7), listed(7, b"b2")]
+    join += [entry(b"c", 4, 5, 2, 7), listed(7, b"c"), lease(-2, 2, 1), lease(7, 1, 2)]
+    move = [entry(b"b1", 5, 6, 2, -2, b"w"), entry(b"b2", 5, 6, 2, -2), listed(7, b"b2", None), listed(-2, b"b2")]
+    move += [lease(-2, 2, 2), lease(7, 1, 1)]
+    detach = [entry(b"b1", 5, 8, 3, 0, b"w"), listed(-2, b"b1", None), entry(b"b2", 5, 8, 3), listed(-2, b"b2", None)]
+    return [
+        [],
+        [(0, 2, -1, 0, [entry(b"a1", 2, 2, 1)]), (0, 3, -1, 0, [entry(b"a2", 3, 3, 1)])],
+        [(0, 4, -1, 0, [entry(b"c", 4, 4, 1), (b"\1a1", None)])],
+        [(0, 4, -1, 1, [lease(7, 1, 0)]), (0, 4, -1, 2, [lease(-2, 2, 0)]), (0, 5, -1, 2, join), (0, 6, -1, 2, move)]
+        + [(0, 6, -1, 3, [lease(7, 3, 1)])],
+        [(0, 7, -1, 3, []), (0, 7, 4, 3, [])],
+        [(code, 7, 4, 3, []) for code in (3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 14, 15)],
+        [(0, 8, 4, 3, [*detach, (b"\2" + i64(-2), None)]), (1, 8, 4, 3, []), (1, 8, 4, 3, [])],
+        [(0, 9, 4, 3, [(b"\1c", None), listed(7, b"c", None), (b"\2" + i64(7), None)])],
+        [(0, 9, 4, 4, [lease(7, 4, 0)]), (0, 10, 4, 4, [entry(b"a2", 3, 10, 2, 7), listed(7, b"a2"), lease(7, 4, 1)])],
+    ]
+
+
+def coord() -> None:
+    file = load("coord.json")
+    leaves, running, numbers = {}, bytes(32), i64(1) + i64(-1) + u64(0)
+    for payload, steps, vector in zip(coord_payloads(), coord_steps(), file["bundles"], strict=True):
+        equal(vector["what"], payload, vector["payload"])
+        outcomes = b""
+        for code, revision, compacted, serial, changes in steps:
+            if changes:
+                written = (long(key) + optional(None if value is None else long(value)) for key, value in changes)
+                running = h(tag("quorate/coord-changes/v1") + running + b"".join(written))
+            leaves = {key: value for key, value in (leaves | dict(changes)).items() if value is not None}
+            numbers = i64(revision) + i64(compacted) + u64(serial)
+            outcomes += bytes([code]) + i64(revision)
+        head = numbers + u64(sum(len(key) + len(value) + 256 for key, value in leaves.items())) + running
+        equal(vector["what"] + ": output", head + outcomes, vector["output"])
+    ours = [{"key": key.hex(), "value": value.hex()} for key, value in sorted((leaves | {b"\0": head}).items())]
+    equal("leaves of coord", ours, file["leaves"])
+
+
+for part in (statements, transactions, results, blocks, view_changes, state, pair, ranges, permissions, roles, usage, coord):
     part()
 print("the vectors are what docs/reference/formats.md says")

@@ -1,4 +1,4 @@
-// Judges every file of docs/reference/vectors. It has no `node:` imports, so browsers run it too.
+// Judges the files of docs/reference/vectors. It has no `node:` imports, so browsers run it too.
 import { concat, utf8 } from "../../src/format/bytes.js";
 import { tag, u8, u16, u32, u64 } from "../../src/format/layout.js";
 import * as leaves from "../../src/format/leaves.js";
