@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,6 +53,7 @@ func realConsul(t *testing.T) string {
 
 // A side is Consul or the proxies, with the ids and indexes that it has chosen.
 type side struct {
+	client    *http.Client
 	addresses []string
 	sessions  [3]string
 	// The last ModifyIndex that was read from each key.
@@ -100,7 +102,7 @@ func (s *side) send(t *testing.T, turn int, c call) answer {
 	path := strings.NewReplacer("{session}", id, "{index}", fmt.Sprint(s.seen[c.key])).Replace(c.path)
 	url := "http://" + s.addresses[turn%len(s.addresses)] + "/v1/" + path
 	request := must(http.NewRequestWithContext(t.Context(), c.method, url, strings.NewReader(c.body)))(t)
-	response := must(http.DefaultClient.Do(request))(t)
+	response := must(s.client.Do(request))(t)
 	defer response.Body.Close()
 	body := must(io.ReadAll(response.Body))(t)
 	a := answer{status: response.StatusCode, text: strings.TrimSpace(string(body))}
@@ -142,32 +144,41 @@ func (s *side) send(t *testing.T, turn int, c call) answer {
 // TestSameAnswersAsConsul sends random requests to Consul, and in turn to two proxies.
 // CONSUL_BINARY names Consul 1.7. COMPAT_SEEDS and COMPAT_REQUESTS set the size.
 func TestSameAnswersAsConsul(t *testing.T) {
-	if os.Getenv("COMPAT_SEEDS") == "" {
-		t.Skip("set COMPAT_SEEDS to run it. Known failure: in seed 1, request 477 finds a ModifyIndex that rose only in the proxy")
-	}
-	seeds := must(strconv.ParseUint(os.Getenv("COMPAT_SEEDS"), 10, 64))(t)
+	seeds := must(strconv.ParseUint(cmp.Or(os.Getenv("COMPAT_SEEDS"), "2"), 10, 64))(t)
 	requests := must(strconv.Atoi(cmp.Or(os.Getenv("COMPAT_REQUESTS"), "500")))(t)
 	original := []string{realConsul(t)}
 	ledger := harness.Ledger(t)
 	proxies := []string{ledger.Proxy(t).Consul, ledger.Proxy(t).Consul}
+	// Each seed has its own keys and sessions, so they all run at once.
+	var group sync.WaitGroup
 	for seed := range seeds {
-		theirs := side{addresses: original, seen: map[string]uint64{}}
-		ours := side{addresses: proxies, seen: map[string]uint64{}}
-		random := rand.New(rand.NewPCG(seed, 0))
-		matched := map[uint64]uint64{}
-		for turn := range requests {
-			c := randomCall(random, fmt.Sprintf("seed%d/", seed))
-			want, got := theirs.send(t, turn, c), ours.send(t, turn, c)
-			agree := got.status == want.status && got.text == want.text
-			for i := 0; agree && i < len(want.indexes); i++ {
-				for their, our := range matched {
-					agree = agree && cmp.Compare(want.indexes[i], their) == cmp.Compare(got.indexes[i], our)
-				}
-				matched[want.indexes[i]] = got.indexes[i]
+		group.Go(func() {
+			t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { compare(t, seed, requests, original, proxies) })
+		})
+	}
+	group.Wait()
+}
+
+func compare(t *testing.T, seed uint64, requests int, original, proxies []string) {
+	client := &http.Client{Transport: &http.Transport{}, Timeout: patience}
+	defer client.CloseIdleConnections()
+	theirs := side{client: client, addresses: original, seen: map[string]uint64{}}
+	ours := side{client: client, addresses: proxies, seen: map[string]uint64{}}
+	random := rand.New(rand.NewPCG(seed, 0))
+	matched := map[uint64]uint64{}
+	for turn := range requests {
+		c := randomCall(random, fmt.Sprintf("seed%d/", seed))
+		want, got := theirs.send(t, turn, c), ours.send(t, turn, c)
+		agree := got.status == want.status && got.text == want.text
+		for i := 0; agree && i < len(want.indexes); i++ {
+			for their, our := range matched {
+				agree = agree && cmp.Compare(want.indexes[i], their) == cmp.Compare(got.indexes[i], our)
 			}
-			if !agree {
-				t.Fatalf("seed %d, request %d: %+v\nproxy:  %+v\nConsul: %+v", seed, turn, c, got, want)
-			}
+			matched[want.indexes[i]] = got.indexes[i]
+		}
+		if !agree {
+			t.Fatalf("request %d: %+v\nproxy:  %+v\nConsul: %+v", turn, c, got, want)
 		}
 	}
+	t.Logf("%d requests, %d indexes", requests, len(matched))
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,18 +32,28 @@ func setting(t *testing.T, name string, fallback int) int {
 // the size, and COMPAT_FIRST_SEED the start.
 func TestAnswersErrorsAndEventsEqualEtcds(t *testing.T) {
 	first := setting(t, "COMPAT_FIRST_SEED", 1)
+	// A seed mostly waits for answers, but it needs a ledger and an etcd of its own.
+	running := make(chan struct{}, 5)
+	var group sync.WaitGroup
 	for seed := first; seed < first+setting(t, "COMPAT_SEEDS", 2); seed++ {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			addresses, _ := servers(t, 1)
-			c := &comparison{
-				t:         t,
-				generator: generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), revision: 1},
-				ours:      connect(t, addresses[0]).ActiveConnection(),
-				theirs:    connect(t, realEtcd(t)).ActiveConnection(),
-			}
-			c.run(setting(t, "COMPAT_REQUESTS", 500))
+		running <- struct{}{}
+		group.Go(func() {
+			defer func() { <-running }()
+			t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { compareWithEtcd(t, seed) })
 		})
 	}
+	group.Wait()
+}
+
+func compareWithEtcd(t *testing.T, seed int) {
+	addresses, _ := servers(t, 1)
+	c := &comparison{
+		t:         t,
+		generator: generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), revision: 1},
+		ours:      connect(t, addresses[0]).ActiveConnection(),
+		theirs:    connect(t, realEtcd(t)).ActiveConnection(),
+	}
+	c.run(setting(t, "COMPAT_REQUESTS", 500))
 }
 
 type comparison struct {
