@@ -76,10 +76,6 @@ func Ledger(t testing.TB) *Network {
 		}
 	})
 	n.Run(t, "testnet", "up", "--detach", "--wait", "90s")
-	output, err := n.Command("app", "add", "coord", "--wait", "--key", "keys/operator.pem").CombinedOutput()
-	if err != nil && !bytes.Contains(output, []byte("already")) {
-		t.Fatalf("coord was not added: %v\n%s", err, output)
-	}
 	return n
 }
 
