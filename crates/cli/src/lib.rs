@@ -33,6 +33,7 @@
 mod archive;
 mod args;
 mod budget;
+mod bundles;
 mod checks;
 mod clock;
 mod colour;

@@ -2,7 +2,7 @@
 //! trust.
 
 use crate::archive::{note_way, or_way};
-use crate::commands::ledger::tx::operation_text;
+use crate::commands::ledger::tx::operation_texts;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -202,9 +202,7 @@ fn text(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> String {
     for (id, signed, result) in &block.transactions {
         lines.push(format!("  {id}  {}", result_text(result)));
         lines.push(format!("    by {}", names.beside(&signed.transaction.sender)));
-        for operation in signed.transaction.operations().unwrap_or_default().0.iter().take(4) {
-            lines.push(format!("    {}", operation_text(operation)));
-        }
+        lines.extend(operation_texts(&signed.transaction, result).take(4).map(|text| format!("    {text}")));
     }
     lines.join("\n")
 }

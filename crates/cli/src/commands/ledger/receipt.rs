@@ -1,6 +1,6 @@
 //! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
 
-use crate::commands::ledger::tx::operation_text;
+use crate::commands::ledger::tx::{executed_document, operation_texts};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::{Failure, Result};
@@ -413,7 +413,7 @@ fn show(context: &Context, path: &Path) -> Result {
     found["ledger"] = json!(receipt.header.ledger.to_string());
     found["links"] = json!(receipt.links.len());
     found["certificate_height"] = json!(receipt.certificate.height.get());
-    found["operations"] = crate::commands::ledger::tx::operations_document(transaction);
+    found["operations"] = executed_document(transaction, &receipt.result);
     // The sender's name comes from the genesis. If no genesis is available, omit the name.
     let names = context.trust().map(|trust| KeyNames::in_genesis(&trust, [transaction.sender]));
     let names = names.unwrap_or_default();
@@ -431,9 +431,7 @@ fn show(context: &Context, path: &Path) -> Result {
             format!("sender   {}", names.beside(&transaction.sender)),
             format!("signers  {}, of block {}", done.verified.signers.len(), receipt.certificate.height),
         ];
-        for operation in transaction.operations().unwrap_or_default().0 {
-            lines.push(format!("op       {}", operation_text(&operation)));
-        }
+        lines.extend(operation_texts(transaction, &receipt.result).map(|text| format!("op       {text}")));
         lines.join("\n")
     });
     Ok(())

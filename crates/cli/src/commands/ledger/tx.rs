@@ -1,6 +1,7 @@
 //! `quorate tx`: submits, looks up and cancels transactions.
 
 use crate::archive::{if_sealed, or_way, with_way};
+use crate::bundles;
 use crate::checks::has_keys;
 use crate::commands::ledger::bench::{self, Bench};
 use crate::context::Context;
@@ -17,7 +18,7 @@ use crate::transaction_file;
 use crate::values;
 use clap::Subcommand;
 use quorate_client::{Client, ErrorCode, Operation, OperationOutput, Operations, Outcome, ProvenOutcome};
-use quorate_types::{Number, SessionId, SignedTransaction, Transaction};
+use quorate_types::{Number, SessionId, SignedTransaction, Transaction, TransactionResult};
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -280,7 +281,7 @@ async fn show(context: &Context, id: &str) -> Result {
     shown_document["number"] = json!(transaction.number.get());
     shown_document["valid_until"] = json!(time(transaction.valid_until.0));
     shown_document["app"] = json!(transaction.app);
-    shown_document["operations"] = operations_document(transaction);
+    shown_document["operations"] = executed_document(transaction, &done.verified.result);
     context.output.data(&shown_document, || text(done, &names));
     Ok(())
 }
@@ -296,6 +297,24 @@ pub(crate) fn is_pruned(outcome: &Outcome) -> bool {
 pub(crate) fn operations_document(transaction: &Transaction) -> serde_json::Value {
     let Some(operations) = transaction.operations() else { return json!(null) };
     operations.0.iter().map(operation_document).collect()
+}
+
+/// Like [`operations_document`], but also describes the requests of a bundle.
+pub(crate) fn executed_document(transaction: &Transaction, result: &TransactionResult) -> serde_json::Value {
+    match &bundles::requests(transaction, result)[..] {
+        [] => operations_document(transaction),
+        requests => requests.iter().map(bundles::Described::document).collect(),
+    }
+}
+
+/// One line for each operation of `kv`, or for each request of a bundle.
+pub(crate) fn operation_texts(
+    transaction: &Transaction,
+    result: &TransactionResult,
+) -> impl Iterator<Item = String> + use<> {
+    let operations = transaction.operations().unwrap_or_default().0.into_iter();
+    let requests = bundles::requests(transaction, result).into_iter();
+    operations.map(|operation| operation_text(&operation)).chain(requests.map(|request| request.text()))
 }
 
 fn operation_document(operation: &Operation) -> serde_json::Value {
@@ -343,9 +362,7 @@ fn text(done: &ProvenOutcome, names: &KeyNames) -> String {
         format!("valid until  {}", time(transaction.valid_until.0)),
         format!("signed by    {} members", verified.signers.len()),
     ];
-    for operation in transaction.operations().unwrap_or_default().0 {
-        lines.push(format!("operation    {}", operation_text(&operation)));
-    }
+    lines.extend(operation_texts(transaction, &verified.result).map(|text| format!("operation    {text}")));
     lines.join("\n")
 }
 
