@@ -31,9 +31,10 @@ struct Flight {
 pub(super) struct Flights(Mutex<HashMap<TransactionId, Flight>>);
 
 impl Flights {
-    /// Answers the requests of the bundle `id`, if this proxy has sent it.
+    /// Answers the requests of the bundle `id`, if this proxy has sent it. Nobody waits for the
+    /// first result, which is that of the opening.
     pub(super) fn answer(&self, id: TransactionId, results: impl Iterator<Item = Result<Written, Code>>) {
-        for (reply, result) in self.take(id).into_iter().zip(results) {
+        for (reply, result) in self.take(id).into_iter().zip(results.skip(1)) {
             let _ = reply.send(result.map_err(Error::Refused));
         }
     }

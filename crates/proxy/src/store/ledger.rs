@@ -1,6 +1,7 @@
 //! What the store needs from a ledger. Everything that a [`Ledger`] returns is verified.
 
 use super::Error;
+use super::queue::OPENING;
 use quorate_types::TransactionId;
 use quorate_types::coord::{Head, RULES};
 
@@ -17,9 +18,9 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// The room for requests after the first byte of a bundle.
+    /// The room for requests after the first byte and the opening of a bundle.
     pub(super) fn max_request_bytes(&self) -> usize {
-        self.max_payload.saturating_sub(1)
+        self.max_payload.saturating_sub(1 + OPENING.len())
     }
 
     /// The units of work of the longest bundle.

@@ -3,14 +3,18 @@
 use super::ledger::Facts;
 use super::{Error, lock};
 use crate::Written;
-use quorate_types::coord::{MAX_REQUESTS, RULES, encode_bundle};
+use quorate_types::coord::{MAX_REQUESTS, RULES, Request, Txn, encode_bundle};
 use std::collections::VecDeque;
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 use tokio::sync::{Notify, oneshot};
 
 /// How many requests, and how many of their bytes, may wait in each lane.
 const MAX_WAITING: usize = 32_768;
 const MAX_WAITING_BYTES: usize = 64 << 20;
+
+/// The first request of every bundle: an empty txn. Its outcome names the revision before the bundle.
+/// Without that, a receipt could not show whether the comparisons of the next request held.
+pub(super) static OPENING: LazyLock<Vec<u8>> = LazyLock::new(|| Request::Txn(Txn::default()).to_bytes());
 
 pub(super) type Reply = oneshot::Sender<Result<Written, Error>>;
 
@@ -67,7 +71,8 @@ impl Queue {
             let (requests, units) = self.take(facts);
             if !requests.is_empty() {
                 let length = usize::try_from(units * RULES.bytes_per_unit).unwrap_or(facts.max_payload);
-                let payload = encode_bundle(requests.iter().map(|request| &request.bytes[..]), length);
+                let bytes = requests.iter().map(|request| &request.bytes[..]);
+                let payload = encode_bundle(std::iter::once(&OPENING[..]).chain(bytes), length);
                 return (payload, requests.into_iter().map(|request| request.reply).collect());
             }
             self.arrived.notified().await;
@@ -77,7 +82,7 @@ impl Queue {
     fn take(&self, facts: &Facts) -> (Vec<Waiting>, u64) {
         let (mut taken, mut bytes, mut units) = (Vec::new(), 0, 0);
         for lane in lock(&self.lanes).iter_mut() {
-            while taken.len() < MAX_REQUESTS {
+            while 1 + taken.len() < MAX_REQUESTS {
                 lane.drop_cancelled();
                 let fits = |next: &Waiting| {
                     bytes + next.bytes.len() <= facts.max_request_bytes()
