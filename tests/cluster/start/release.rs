@@ -29,6 +29,7 @@ fn a_release_has_everything_that_a_machine_needs() {
         "LICENSE-APACHE",
         "LICENSE-MIT",
         "systemd/quorate@.service",
+        "systemd/quorate-proxy@.service",
         "prometheus/alerts.yml",
         "completions/quorate.bash",
         "completions/_quorate",

@@ -217,24 +217,36 @@ fn the_lock_file_keeps_minimum_versions() {
     }
 }
 
-/// Runs `systemd-analyze verify` on the unit file. The test replaces the path of `quorate` with
+fn unit(name: &str) -> String {
+    std::fs::read_to_string(root().join(format!("deploy/systemd/{name}@.service"))).unwrap()
+}
+
+/// Runs `systemd-analyze verify` on the unit files. The test replaces the path of `quorate` with
 /// `/bin/true`, because the program in a unit must exist.
 #[test]
-fn systemd_accepts_the_unit() {
+fn systemd_accepts_the_units() {
     if needs::lacks(&["systemd-analyze"]) {
         return;
     }
-    let unit = std::fs::read_to_string(root().join("deploy/systemd/quorate@.service")).unwrap();
-    assert!(unit.contains("ExecStart=/usr/local/bin/quorate node run --dir"));
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("quorate@alice.service");
-    std::fs::write(&path, unit.replace("/usr/local/bin/quorate", "/bin/true")).unwrap();
-    let verify =
-        std::process::Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output();
-    let output = verify.unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    let about_unit: Vec<&str> = errors.lines().filter(|line| line.contains("quorate")).collect();
-    assert!(output.status.success() && about_unit.is_empty(), "{errors}");
+    for (name, command) in [("quorate", "node run --dir"), ("quorate-proxy", "proxy")] {
+        let unit = unit(name);
+        assert!(unit.contains(&format!("ExecStart=/usr/local/bin/quorate {command} ")));
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(format!("{name}@alice.service"));
+        std::fs::write(&path, unit.replace("/usr/local/bin/quorate", "/bin/true")).unwrap();
+        let verify =
+            std::process::Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output();
+        let output = verify.unwrap();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let about_unit: Vec<&str> = errors.lines().filter(|line| line.contains("quorate")).collect();
+        assert!(output.status.success() && about_unit.is_empty(), "{errors}");
+    }
+}
+
+#[test]
+fn the_proxy_is_as_confined_as_a_node() {
+    let confinement = |name| unit(name).split_once("\nNoNewPrivileges=").unwrap().1.to_owned();
+    assert_eq!(confinement("quorate-proxy"), confinement("quorate"));
 }
 
 /// The word with which the ids of each section in `docs/internals/known-failures.md` begin, and the
