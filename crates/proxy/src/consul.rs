@@ -3,6 +3,7 @@
 mod delays;
 mod failure;
 mod kv;
+mod listing;
 mod params;
 mod query;
 mod record;
@@ -11,7 +12,7 @@ mod session;
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, Uri, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::routing::{any, get, put};
 use axum::{Json, Router};
 use serde_json::{Value, json};
@@ -67,6 +68,9 @@ pub fn router(store: Store) -> Router {
         .route("/v1/agent/self", get(agent))
         .route("/v1/status/leader", get(leader))
         .route("/v1/status/peers", get(async |headers: HeaderMap| Json(json!([dialled(&headers)]))))
+        .method_not_allowed_fallback(async |method: Method| {
+            Failure(StatusCode::METHOD_NOT_ALLOWED, format!("method {method} not allowed"))
+        })
         .fallback(refuse)
         .with_state(Arc::new(Consul { store, delays, keepers, follower }))
 }

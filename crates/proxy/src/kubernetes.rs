@@ -8,12 +8,14 @@ mod status;
 
 use std::time::Duration;
 
-use axum::extract::{Path, Query, Request, State};
+use axum::extract::{FromRequestParts, Query, Request, State};
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri, header};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use quorate_types::coord::{self, Compare, Op, Put, Relation, Revision, Target, Txn};
 use quorate_types::roles::KeyRange;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -44,6 +46,18 @@ pub fn router(store: Store) -> Router {
         })
         .fallback(async |uri: Uri| Status::missing(StatusCode::NOT_FOUND, "NotFound", uri.path()))
         .with_state(store)
+}
+
+/// The names in a path. One that does not decode gets a `Status` too.
+struct Path<T>(T);
+
+impl<T: DeserializeOwned + Send> FromRequestParts<Store> for Path<T> {
+    type Rejection = Status;
+
+    async fn from_request_parts(parts: &mut Parts, store: &Store) -> Result<Self, Status> {
+        let path = axum::extract::Path::<T>::from_request_parts(parts, store).await;
+        path.map(|path| Self(path.0)).map_err(|error| Status::bad(error.body_text()))
+    }
 }
 
 /// Where one Lease is stored.

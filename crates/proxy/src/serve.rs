@@ -4,9 +4,9 @@
 use crate::Store;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::uri::Authority;
+use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -167,9 +167,10 @@ async fn converse(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, 
 /// The first kind has an `Origin`, and the second a foreign `Host`.
 async fn guard(State(any_host): State<bool>, request: Request, next: Next) -> Response {
     let headers = request.headers();
-    // The authority of gRPC need not be an address, and a page cannot send gRPC without an `Origin`.
-    let is_grpc =
-        headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+    // The authority of gRPC need not be an address, and a page cannot POST without an `Origin`. It can
+    // GET without one, and with any content type.
+    let is_grpc = request.method() == Method::POST
+        && headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
     let host = request.uri().authority().cloned().or_else(|| headers.get(HOST)?.as_bytes().try_into().ok());
     let why = if headers.contains_key(ORIGIN) {
         "The proxy refuses web pages: the request has an Origin header. Call it from a program.\n"

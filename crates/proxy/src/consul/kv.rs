@@ -17,15 +17,12 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::failure::Failure;
+use super::listing::Listing;
 use super::params::{self, Params};
 use super::query::{Query, answer};
 use super::record::{self, PREFIX, Session, Stored};
 use super::{Consul, Shared};
 use crate::{Error, Item, Snapshot, Store};
-
-/// Bounds the memory of one listing. Each key counts [`ENTRY_BYTES`] more.
-const MAX_LISTING_BYTES: usize = 128 << 20;
-const ENTRY_BYTES: usize = 100;
 
 /// How long a write starts again while others keep changing its key.
 const PATIENCE: Duration = Duration::from_secs(7);
@@ -101,8 +98,8 @@ pub(super) async fn get(
         let body = match item {
             Some(item) if params.has("raw") => raw(&item)?,
             Some(item) => Json([Entry::new(&snapshot, &item)?]).into_response(),
-            None if params.has("keys") => names(&snapshot, &range, params.text("separator"))?,
-            None if is_prefix => entries(&snapshot, &range)?,
+            None if params.has("keys") => names(snapshot, range, params.text("separator")).await?,
+            None if is_prefix => entries(snapshot, range).await?,
             None => StatusCode::NOT_FOUND.into_response(),
         };
         return Ok(answer(store, index, body));
@@ -119,42 +116,43 @@ fn raw(item: &Item) -> Result<Response, Failure> {
     Ok((headers, Stored::of(item)?.value.to_vec()).into_response())
 }
 
-fn entries(snapshot: &Snapshot, range: &KeyRange) -> Result<Response, Failure> {
-    let mut room = MAX_LISTING_BYTES;
-    let mut entries = Vec::new();
-    for item in snapshot.range(range) {
-        spend(&mut room, item.key.len() + item.value.len())?;
-        entries.push(Entry::new(snapshot, &item)?);
-    }
-    Ok(if entries.is_empty() { StatusCode::NOT_FOUND.into_response() } else { Json(entries).into_response() })
+async fn entries(snapshot: Snapshot, range: KeyRange) -> Result<Response, Failure> {
+    let (entries, ()) = Listing::of(move |entries| {
+        snapshot.range(&range).try_for_each(|item| {
+            entries.step()?;
+            entries.push(&Entry::new(&snapshot, &item)?)
+        })
+    })
+    .await?;
+    Ok(if entries.is_empty() { StatusCode::NOT_FOUND.into_response() } else { entries.into_response() })
 }
 
 /// The names in `range`, each cut after the first `separator` that follows the prefix.
-fn names(snapshot: &Snapshot, range: &KeyRange, separator: Option<&str>) -> Result<Response, Failure> {
-    let separator = separator.filter(|separator| !separator.is_empty());
+async fn names(snapshot: Snapshot, range: KeyRange, separator: Option<&str>) -> Result<Response, Failure> {
+    // Searching for a separator takes time in its length, and a longer one is in no key.
+    let separator = separator.filter(|text| (1..=RULES.max_key_bytes).contains(&text.len()));
+    let separator = separator.map(str::to_owned);
     let start = range.from.len() - PREFIX.len();
-    let mut room = MAX_LISTING_BYTES;
-    let mut names = Vec::<String>::new();
-    for item in snapshot.range(range) {
-        let name = record::name(&item)?;
-        let end = separator.and_then(|text| Some(start + name.get(start..)?.find(text)? + text.len()));
-        let name = end.and_then(|end| name.get(..end)).unwrap_or(name);
-        if names.last().is_none_or(|last| last != name) {
-            spend(&mut room, name.len())?;
-            names.push(name.to_owned());
+    let (names, ()) = Listing::of(move |names| {
+        let mut last = None::<String>;
+        for item in snapshot.range(&range) {
+            names.step()?;
+            let name = record::name(&item)?;
+            let end = separator
+                .as_deref()
+                .and_then(|text| Some(start + name.get(start..)?.find(text)? + text.len()));
+            let name = end.and_then(|end| name.get(..end)).unwrap_or(name);
+            if last.as_deref() != Some(name) {
+                names.push(&name)?;
+                last = Some(name.to_owned());
+            }
         }
-    }
+        Ok(())
+    })
+    .await?;
     // In Consul the root exists even when it is empty.
     let absent = names.is_empty() && start > 0;
-    Ok(if absent { StatusCode::NOT_FOUND.into_response() } else { Json(names).into_response() })
-}
-
-fn spend(room: &mut usize, bytes: usize) -> Result<(), Failure> {
-    *room = room.checked_sub(bytes + ENTRY_BYTES).ok_or_else(|| {
-        let text = format!("The listing exceeds {} MiB: ask for a longer prefix", MAX_LISTING_BYTES >> 20);
-        Failure(StatusCode::PAYLOAD_TOO_LARGE, text)
-    })?;
-    Ok(())
+    Ok(if absent { StatusCode::NOT_FOUND.into_response() } else { names.into_response() })
 }
 
 /// The index in `?cas`. One that no revision can reach becomes -1, which matches no key.

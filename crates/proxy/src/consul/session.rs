@@ -9,16 +9,18 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use quorate_types::coord::{Code, Ending, LeaseGrant, LeaseId, RULES, Request, Revision};
+use quorate_types::roles::KeyRange;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::delays::lease_id;
 use super::failure::Failure;
+use super::listing::Listing;
 use super::params::{self, Params, duration};
 use super::query::{Query, answer};
-use super::record::Session;
+use super::record::{PREFIX, Session};
 use super::{NODE, Shared};
 use crate::{Error, Snapshot, Store};
 
@@ -201,8 +203,8 @@ pub(super) async fn info(
     Path(id): Path<String>,
     params: Params,
 ) -> Result<Response, Failure> {
-    read(&consul.store, &params, |snapshot| {
-        Ok(Session::find(snapshot, &id)?.iter().map(|(_, session)| describe(session)).collect())
+    read(&consul.store, &params, move |snapshot, sessions| {
+        Session::find(snapshot, &id)?.map_or(Ok(()), |(_, session)| sessions.push(&describe(&session)))
     })
     .await
 }
@@ -212,43 +214,75 @@ pub(super) async fn node(
     Path(node): Path<String>,
     params: Params,
 ) -> Result<Response, Failure> {
-    read(&consul.store, &params, |snapshot| if node == NODE { all(snapshot) } else { Ok(Vec::new()) }).await
+    read(
+        &consul.store,
+        &params,
+        move |snapshot, sessions| if node == NODE { all(snapshot, sessions) } else { Ok(()) },
+    )
+    .await
 }
 
 pub(super) async fn list(State(consul): Shared, params: Params) -> Result<Response, Failure> {
     read(&consul.store, &params, all).await
 }
 
-fn all(snapshot: &Snapshot) -> Result<Vec<Value>, Failure> {
-    let sessions = snapshot.leases().filter_map(|(id, lease)| Session::of_record(id, &lease).transpose());
-    sessions.map(|session| Ok(describe(&session?))).collect()
+fn all(snapshot: &Snapshot, sessions: &mut Listing) -> Result<(), Failure> {
+    let keys = KeyRange::prefix(PREFIX.as_bytes());
+    for (id, lease) in snapshot.leases() {
+        sessions.step()?;
+        match Session::of_record(id, &lease) {
+            Ok(Some(session)) => sessions.push(&describe(&session))?,
+            // Whoever may write any key can grant a lease. That must not break the list for Consul.
+            Err(failure) if keys.contains(&lease.scope.from) || lease.scope.contains(&keys.from) => {
+                return Err(failure);
+            }
+            Ok(None) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 /// An index that is the same on all proxies and rises whenever a lease begins or ends. A grant adds
 /// 2 - 1, a renewal 2, and an end 1.
-fn index(snapshot: &Snapshot) -> u64 {
-    (2 * snapshot.head().serial + 1).saturating_sub(snapshot.leases().count() as u64).max(1)
+async fn index(snapshot: Snapshot) -> Result<u64, Failure> {
+    let serial = snapshot.head().serial;
+    let count =
+        Listing::of(move |work| snapshot.leases().try_fold(0, |count, _| work.step().map(|()| count + 1)));
+    Ok((2 * serial + 1).saturating_sub(count.await?.1).max(1))
 }
 
 async fn read(
     store: &Store,
     params: &Params,
-    select: impl Fn(&Snapshot) -> Result<Vec<Value>, Failure>,
+    select: impl Fn(&Snapshot, &mut Listing) -> Result<(), Failure> + Clone + Send + Sync + 'static,
 ) -> Result<Response, Failure> {
+    let look = |snapshot: Snapshot| {
+        let select = select.clone();
+        Listing::of(move |sessions| select(&snapshot, sessions))
+    };
     let query = Query::new(params)?;
     let mut snapshot = query.snapshot(store).await?;
-    let first = select(&snapshot)?;
-    let mut sessions = first.clone();
-    let known = index(&snapshot);
-    while query.blocks(known) && sessions == first {
-        query.wait(store, sleep(LOOK_EVERY)).await?;
-        let latest = store.mirror().latest();
+    let (mut sessions, ()) = look(snapshot.clone()).await?;
+    let mut known = index(snapshot.clone()).await?;
+    let (first, mut pause) = (snapshot.head(), LOOK_EVERY);
+    while query.blocks(known) {
+        query.wait(store, sleep(pause)).await?;
+        let (latest, begun) = (store.mirror().latest(), Instant::now());
         if latest.head() != snapshot.head() {
-            sessions = select(&latest)?;
             snapshot = latest;
+            let (now, ()) = look(snapshot.clone()).await?;
+            if !now.equals(&sessions) {
+                sessions = now;
+                break;
+            }
+            // A query spends at most a tenth of its time looking.
+            pause = LOOK_EVERY.max(10 * begun.elapsed());
         }
     }
-    Ok(answer(store, index(&snapshot), Json(sessions)))
+    if snapshot.head() != first {
+        known = index(snapshot).await?;
+    }
+    Ok(answer(store, known, sessions))
 }
 
 fn describe(session: &Session) -> Value {

@@ -1,7 +1,7 @@
 //! etcd's Election service.
 
 use futures_util::stream;
-use quorate_types::coord::{Op, Put, Revision};
+use quorate_types::coord::{Op, Put, Revision, Target};
 use quorate_types::roles::KeyRange;
 use tonic::{Request, Response, Status};
 
@@ -36,7 +36,8 @@ async fn proclaim(store: &Store, leader: &pb::LeaderKey, value: Vec<u8>) -> Resu
     }
     let put =
         Put { key: leader.key.clone(), value: Some(value), lease: Some(leader.lease).filter(|id| *id != 0) };
-    let (done, written) = queue::if_created(store, &leader.key, leader.rev, Op::Put(put)).await?;
+    let (done, written) =
+        queue::if_equal(store, &leader.key, Target::Created(leader.rev), Op::Put(put)).await?;
     if done { Ok(written.after.revision()) } else { Err(Status::unknown(NOT_LEADER)) }
 }
 
@@ -50,13 +51,9 @@ impl election_server::Election for Elections {
     ) -> Result<Response<pb::CampaignResponse>, Status> {
         let guard = LeaderGuard::new(&self.0, request.metadata())?;
         let pb::CampaignRequest { name, lease, value } = request.into_inner();
-        let queue::Front { item, mut revision } =
-            queue::join(&self.0, guard, &name, lease, value.clone(), NOT_LEADER).await?;
+        let queue::Front { item, revision } =
+            queue::join(&self.0, guard, &name, lease, value, NOT_LEADER).await?;
         let leader = pb::LeaderKey { name, key: item.key.to_vec(), rev: item.created, lease: item.lease };
-        // The key is from an earlier campaign with the same lease.
-        if item.value != value {
-            revision = proclaim(&self.0, &leader, value).await?;
-        }
         Ok(Response::new(pb::CampaignResponse { header: header(&self.0, revision), leader: Some(leader) }))
     }
 
@@ -76,7 +73,7 @@ impl election_server::Election for Elections {
     ) -> Result<Response<pb::LeaderResponse>, Status> {
         require_leader(&self.0, request.metadata())?;
         let state = self.0.current().await.map_err(status)?;
-        let leader = queue::first(&state, &queue::keys(&request.get_ref().name)).await?;
+        let leader = queue::first(&state, &queue::keys(&request.get_ref().name)?).await?;
         let leader = leader.ok_or_else(|| Status::unknown("election: no leader"))?;
         Ok(Response::new(announcement(&self.0, &leader, state.revision())))
     }
@@ -86,7 +83,7 @@ impl election_server::Election for Elections {
         request: Request<pb::LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
         let guard = LeaderGuard::new(&self.0, request.metadata())?;
-        let (store, range) = (self.0.clone(), queue::keys(&request.get_ref().name));
+        let (store, range) = (self.0.clone(), queue::keys(&request.get_ref().name)?);
         let state = store.current().await.map_err(status)?;
         let watch = store.mirror().watch(range.clone(), state.revision() + 1);
         let observer = Observer { store, range, watch, unread: Some(state), leader: None };
@@ -101,7 +98,8 @@ impl election_server::Election for Elections {
     ) -> Result<Response<pb::ResignResponse>, Status> {
         require_leader(&self.0, request.metadata())?;
         let pb::LeaderKey { key, rev, .. } = required(request.into_inner().leader)?;
-        let (_, written) = queue::if_created(&self.0, &key, rev, Op::Delete(KeyRange::key(&key))).await?;
+        let (_, written) =
+            queue::if_equal(&self.0, &key, Target::Created(rev), Op::Delete(KeyRange::key(&key))).await?;
         Ok(Response::new(pb::ResignResponse { header: header(&self.0, written.after.revision()) }))
     }
 }

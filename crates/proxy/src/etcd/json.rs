@@ -17,6 +17,7 @@ use futures_util::stream::{self, StreamExt};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Status};
@@ -76,7 +77,11 @@ pub(super) fn routes(store: &Store, grpc: Router) -> Router {
     let descriptors = DescriptorPool::decode(pb::DESCRIPTORS).expect("a test checks the descriptors");
     // Base64 and field names make a request longer.
     let max_body_bytes = store.max_request_bytes().saturating_mul(2).saturating_add(64 << 10);
-    let router = Router::new().route("/v3/{*path}", post(answer)).route("/v3beta/{*path}", post(answer));
+    let calls = post(answer).fallback(async || {
+        let error = Status::unimplemented("Method Not Allowed: requests under /v3/ must use POST");
+        failure(&error, false)
+    });
+    let router = Router::new().route("/v3/{*path}", calls.clone()).route("/v3beta/{*path}", calls);
     router.with_state(Gateway { grpc, descriptors, max_body_bytes })
 }
 
@@ -111,7 +116,8 @@ impl Gateway {
     ) -> Result<Response, Status> {
         let (head, body) = request.into_parts();
         let body = to_bytes(body, self.max_body_bytes).await.map_err(|_| status(Error::TooLarge))?;
-        let requests = stream::iter(requests(&method, &body)?);
+        let asked = method.clone();
+        let requests = stream::iter(convert(body, move |body| requests(&asked, &body)).await?);
         let request = tonic::Request::from_parts(metadata(&head.headers), Extensions::new(), requests);
         // The services limit their own answers.
         let mut client = tonic::client::Grpc::new(self.grpc).max_decoding_message_size(usize::MAX);
@@ -119,26 +125,49 @@ impl Gateway {
             client.streaming(request, PathAndQuery::from_static(path), Raw).await?.into_inner();
 
         let output = method.output();
-        let to_json = move |bytes: Bytes| match DynamicMessage::decode(output.clone(), bytes) {
-            Ok(message) => Ok(transcode::to_json(&message)),
-            Err(error) => Err(Status::internal(format!("quorate: an answer does not decode: {error}"))),
+        let to_json = move |bytes: Bytes| {
+            let output = output.clone();
+            convert(bytes, move |bytes| match DynamicMessage::decode(output, bytes) {
+                Ok(message) => Ok(transcode::to_json(&message).to_string()),
+                Err(error) => Err(Status::internal(format!("quorate: an answer does not decode: {error}"))),
+            })
         };
         // An error before the first response decides the HTTP status.
         let first = responses.message().await?;
         let body = if method.is_server_streaming() {
-            let lines = stream::iter(first.map(Ok)).chain(responses).map(move |response| {
-                let line = match response.and_then(&to_json) {
-                    Ok(result) => json!({ "result": result }),
-                    Err(error) => stream_error(&error),
-                };
-                Ok::<_, Infallible>(format!("{line}\n"))
+            let lines = stream::iter(first.map(Ok)).chain(responses).then(move |response| {
+                let result = response.map(&to_json);
+                async move {
+                    Ok::<_, Infallible>(match async { result?.await }.await {
+                        Ok(result) => format!("{{\"result\":{result}}}\n"),
+                        Err(error) => format!("{}\n", stream_error(&error)),
+                    })
+                }
             });
             Body::from_stream(lines)
         } else {
-            Body::from(to_json(first.unwrap_or_default())?.to_string())
+            Body::from(to_json(first.unwrap_or_default()).await?)
         };
         Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
     }
+}
+
+/// Converts a large message on another thread, a few at a time. That takes many times its size in
+/// memory, and long enough to delay the renewals of leases.
+async fn convert<T: Send + 'static>(
+    message: Bytes,
+    conversion: impl FnOnce(Bytes) -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    static LARGE: Semaphore = Semaphore::const_new(2);
+    if message.len() <= 32 << 10 {
+        return conversion(message);
+    }
+    let permit = LARGE.acquire().await;
+    let task = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        conversion(message)
+    });
+    task.await.map_err(|error| Status::internal(format!("quorate: a conversion did not finish: {error}")))?
 }
 
 /// The encoded requests in `body`. An empty body is an empty request.

@@ -209,3 +209,9 @@ async fn refusals_name_what_is_missing() {
     let events = "/api/v1/namespaces/ns/events";
     assert!(refused(call(store, "POST", events, &json!({})).await, 404, "NotFound").contains(events));
 }
+
+#[tokio::test]
+async fn a_name_that_is_no_text_gets_a_status() {
+    let reply = call(&testing::store().await, "GET", &format!("{ALL}/%ff"), &Value::Null).await;
+    assert!(refused(reply, 400, "BadRequest").contains("UTF-8"));
+}

@@ -124,9 +124,13 @@ impl History {
     }
 
     pub(super) fn last_change(&self, range: &KeyRange) -> Revision {
+        self.changes(range).fold(self.start(), Revision::max)
+    }
+
+    /// The last change of each key in `range` that the records have an event for.
+    fn changes(&self, range: &KeyRange) -> impl Iterator<Item = Revision> {
         let onwards = self.changed.range::<[u8], _>((Bound::Included(&range.from[..]), Bound::Unbounded));
-        let inside = onwards.take_while(|(key, _)| range.contains(key));
-        inside.map(|(_, revision)| *revision).fold(self.start(), Revision::max)
+        onwards.take_while(|(key, _)| range.contains(key)).map(|(_, revision)| *revision)
     }
 
     /// The events of `revisions` that lie in `range`, in order.
@@ -135,7 +139,13 @@ impl History {
         revisions: RangeInclusive<Revision>,
         range: &KeyRange,
     ) -> impl Iterator<Item = &Event> {
-        let records = revisions.map_while(|revision| self.record(revision));
+        // Watches of quiet keys come back with old revisions, thousands at a time. If only a few keys
+        // of the range have changed, the search ends at their last change.
+        let (start, end) = revisions.into_inner();
+        let mut changes = self.changes(range);
+        let last = changes.by_ref().take(8).max().unwrap_or(0);
+        let end = if changes.next().is_none() { end.min(last) } else { end };
+        let records = (start..=end).map_while(|revision| self.record(revision));
         records.flat_map(|record| &record.events).filter(|event| range.contains(&event.key))
     }
 

@@ -8,8 +8,8 @@ async fn serve(address: &str, is_shared: bool) -> Address {
     address
 }
 
-async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, path: &str, headers: &str) -> String {
-    let request = format!("GET {path} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n");
+async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, call: &str, headers: &str) -> String {
+    let request = format!("{call} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
@@ -23,14 +23,19 @@ async fn web_pages_are_turned_away() {
         ("Host: localhost:2379", ["200", "200"]),
         ("Host: [::1]:2379", ["200", "200"]),
         ("Host: 127.0.0.1.example", ["403", "200"]),
-        ("Host: etcd-endpoints\r\nContent-Type: application/grpc", ["200", "200"]),
+        ("Host: etcd-endpoints\r\nContent-Type: application/grpc", ["403", "200"]),
         ("Host: localhost\r\nOrigin: null", ["403", "403"]),
         ("Host: localhost\r\nOrigin: null\r\nContent-Type: application/grpc", ["403", "403"]),
     ] {
         for (address, status) in addresses.iter().zip(statuses) {
             let stream = tokio::net::TcpStream::connect(address.to_string()).await.unwrap();
-            assert_eq!(&ask(stream, "/metrics", headers).await[9..12], status, "{headers}");
+            assert_eq!(&ask(stream, "GET /metrics", headers).await[9..12], status, "{headers}");
         }
+    }
+    let grpc = "Host: etcd-endpoints\r\nContent-Type: application/grpc";
+    for (origin, status) in [("", "404"), ("\r\nOrigin: null", "403")] {
+        let stream = tokio::net::TcpStream::connect(addresses[0].to_string()).await.unwrap();
+        assert_eq!(&ask(stream, "POST /a.B/C", &format!("{grpc}{origin}")).await[9..12], status);
     }
 }
 
@@ -45,7 +50,7 @@ async fn only_an_abandoned_socket_is_replaced() {
     drop(UnixListener::bind(&socket).unwrap());
     let address = serve(&format!("unix://{}", socket.display()), false).await;
     assert!(Listener::bind(&address).await.is_err());
-    let answer = ask(UnixStream::connect(socket).await.unwrap(), "/health", "Host: any").await;
+    let answer = ask(UnixStream::connect(socket).await.unwrap(), "GET /health", "Host: any").await;
     assert!(answer.contains(r#""health":"true""#), "{answer}");
 }
 

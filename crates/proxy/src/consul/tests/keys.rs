@@ -138,7 +138,7 @@ async fn malformed_and_oversize_requests_change_nothing() {
     ] {
         client.call(method, path, "v").await.refused(400, text);
     }
-    client.call("POST", "kv/a", "v").await.refused(405, "");
+    client.call("POST", "kv/a", "v").await.refused(405, "method POST not allowed");
     let limit = client.store.max_request_bytes();
     client.call("PUT", "kv/a", &"v".repeat(limit + 1)).await.refused(413, "max size");
     client.call("PUT", "kv/a", &"v".repeat(limit)).await.refused(413, "");

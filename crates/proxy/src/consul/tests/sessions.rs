@@ -203,3 +203,13 @@ async fn other_leases_are_no_sessions_and_a_broken_note_gives_500() {
         client.get(path).await.refused(500, "The note of lease 2 is no session");
     }
 }
+
+#[tokio::test]
+async fn a_broken_note_from_a_scope_without_consuls_keys_leaves_the_list_alone() {
+    let client = Client::new().await;
+    let id = client.session(MINUTE).await;
+    let (scope, note) = (KeyRange::prefix(b"acme/"), [NOTE_TAG, b"{"].concat());
+    let grant = LeaseGrant { id: 1, ttl_s: 9_000_000_000, scope, ending: Ending::Delete, note };
+    client.store.write(Request::Grant(grant)).await.unwrap();
+    assert_eq!(client.get("session/list").await.json()[0]["ID"], id);
+}

@@ -50,3 +50,15 @@ async fn a_proclamation_needs_a_leader() {
     }
     assert_eq!(store.mirror().latest().revision(), 1);
 }
+
+#[tokio::test]
+async fn an_oversize_campaign_leaves_no_lease() {
+    let store = testing::store().await;
+    let mut client = ElectionClient::new(router(store.clone()));
+    let before = store.mirror().latest().head();
+    for (name, value) in [(1_023, 0), (100_000, 0), (1, store.max_request_bytes())] {
+        let request = pb::CampaignRequest { name: vec![b'e'; name], lease: 0, value: vec![0; value] };
+        assert_eq!(client.campaign(request).await.unwrap_err().code(), tonic::Code::InvalidArgument);
+    }
+    assert_eq!(store.current().await.unwrap().head(), before);
+}

@@ -100,3 +100,24 @@ fn every_served_method_has_a_path() {
         }
     }
 }
+
+#[tokio::test]
+async fn only_large_messages_are_converted_on_another_thread() {
+    let here = std::thread::current().id();
+    for (bytes, stays) in [(100, true), (100_000, false)] {
+        let thread = convert(vec![0; bytes].into(), |_| Ok(std::thread::current().id())).await.unwrap();
+        assert_eq!(thread == here, stays);
+    }
+    let (store, value) = (testing::store().await, "A".repeat(100_000));
+    assert_eq!(ask(&store, "kv/put", &json!({ "key": "YQ==", "value": value }).to_string()).await.0, 200);
+    assert!(ask(&store, "kv/range", r#"{"key": "YQ=="}"#).await.1["kvs"][0]["value"] == value);
+}
+
+#[tokio::test]
+async fn another_method_than_post_gets_an_error_in_json() {
+    let request = Request::get("/v3/kv/range").body(Body::empty()).unwrap();
+    let response = router(testing::store().await).call(request).await.unwrap();
+    assert_eq!(response.status(), StatusCode::NOT_IMPLEMENTED);
+    let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+    assert_eq!(serde_json::from_slice::<Value>(&body).unwrap()["code"], 12);
+}

@@ -1,9 +1,10 @@
+use futures_util::FutureExt;
 use quorate_types::coord;
 use tokio::task::JoinHandle;
 
 use super::lock_server::Lock;
 use super::*;
-use crate::etcd::fixtures::{soon, until_key};
+use crate::etcd::fixtures::{put, soon, until_key, write};
 use crate::etcd::lease::grant;
 use crate::testing;
 
@@ -59,4 +60,33 @@ async fn a_lock_needs_a_living_lease_or_none() {
     let lease = state.item(&key).unwrap().lease;
     assert_eq!(state.lease(lease).unwrap().ttl_s, 60);
     assert_eq!(soon(lock(lease)).await.unwrap().into_inner().key, key);
+}
+
+#[tokio::test]
+async fn a_call_that_was_given_up_does_not_take_the_lock_from_its_repetition() {
+    let store = testing::store().await;
+    grant(&store, 1, 600).await.unwrap();
+    let locks = Locks(store.clone());
+    let lock = || locks.lock(Request::new(pb::LockRequest { name: "l".into(), lease: 1 }));
+    assert!(lock().now_or_never().is_none());
+    let key = soon(lock()).await.unwrap().into_inner().key;
+    // Writes keep their order, so the first call has cleaned up before this one ends.
+    write(&store, vec![put("other", "")]).await;
+    assert!(store.mirror().latest().item(&key).is_some());
+
+    assert!(lock().now_or_never().is_none());
+    for _ in 0..2 {
+        write(&store, vec![put("other", "")]).await;
+    }
+    assert!(store.mirror().latest().item(&key).is_some());
+}
+
+#[tokio::test]
+async fn of_two_keys_from_one_txn_only_one_has_the_lock() {
+    let store = testing::store().await;
+    write(&store, vec![put("l/1", ""), put("l/2", "")]).await;
+    let second = enqueue(&store, 2).await;
+    let first = soon(enqueue(&store, 1).await).await.unwrap().unwrap();
+    let released = unlock(&store, first.key).await;
+    assert_eq!(soon(second).await.unwrap().unwrap().header.unwrap().revision, released);
 }
