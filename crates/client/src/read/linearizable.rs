@@ -26,6 +26,8 @@ use tokio::sync::oneshot;
 const MARK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the client asks all members again, if too few have answered.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// If a read takes this long, the client checks whether a member has inflated the read index.
+const DOUBT_DELAY: Duration = Duration::from_millis(250);
 
 type Answer = Result<ProvenRead, ClientError>;
 
@@ -43,10 +45,10 @@ pub(crate) struct ReadBatcher {
     waiting: Mutex<Vec<Waiting>>,
     /// The caller that holds this lock runs the round for all waiting reads.
     round: tokio::sync::Mutex<()>,
-    /// Set after a read failed because no gateway had executed blocks up to the read index. Such a
-    /// failure suggests that a member reported a height that is too high. Later rounds wait for
-    /// more than a quorum of reports, so that the client can discard the highest ones and still
-    /// have a quorum.
+    /// Set after no gateway had executed blocks up to the read index, or a later index was lower.
+    /// Both suggest that a member reported a height that is too high. Later rounds wait for more
+    /// than a quorum of reports, so that the client can discard the highest ones and still have a
+    /// quorum.
     wait_for_all: AtomicBool,
 }
 
@@ -106,7 +108,7 @@ impl ReadBatcher {
 
     async fn read_group(&self, reads: Vec<Waiting>, height: u64, waited_for_all: bool) {
         let keys: Vec<Vec<u8>> = reads.iter().flat_map(|read| read.keys.clone()).collect();
-        let read = |height| read_keys(&self.pool, Vec::clone(&keys), Freshness { height, max_age: None });
+        let read = |height| self.read_from(&keys, height);
         let mut found = read(height).await;
         let is_too_old = |found: &Answer| matches!(found, Err(ClientError::TooOld(_)));
         if self.pool.is_pair() {
@@ -137,6 +139,30 @@ impl ReadBatcher {
                 Err(error) => Err(error.for_shared_read()),
             };
             let _ = reply.send(answer);
+        }
+    }
+
+    /// Reads at `height`, or at a lower read index if one turns up first. A member that inflates
+    /// the index and then stays silent would otherwise hold the read until its request times out.
+    async fn read_from(&self, keys: &[Vec<u8>], mut height: u64) -> Answer {
+        loop {
+            let read = read_keys(&self.pool, keys.to_vec(), Freshness { height, max_age: None });
+            tokio::select! {
+                biased;
+                found = read => return found,
+                lower = self.index_below(height), if !self.pool.is_pair() => height = lower,
+            }
+            self.wait_for_all.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Asks all members again and again, until they give a read index below `height`.
+    async fn index_below(&self, height: u64) -> u64 {
+        loop {
+            tokio::time::sleep(DOUBT_DELAY).await;
+            if let Some(lower) = try_read_index(&self.pool, true).await.filter(|index| *index < height) {
+                return lower;
+            }
         }
     }
 }
