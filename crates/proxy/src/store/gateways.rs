@@ -80,8 +80,8 @@ impl Ledger for Client {
                 Fate::Executed(proven.verified.height.get())
             }
             Ok(Outcome::Unknown { .. }) => Fate::Unknown,
-            Ok(Outcome::Refused { code: ErrorCode::Busy, .. }) => Fate::Refused(Error::OverBudget),
-            // A gateway's refusal is no proof, so the callers learn only that the outcome is unknown.
+            // A gateway's refusal is no proof, so the callers learn that the outcome is unknown.
+            Ok(Outcome::Refused { code: ErrorCode::Busy, .. }) => Fate::Refused(Error::Throttled),
             Ok(outcome) => {
                 tracing::warn!("a bundle {outcome}");
                 Fate::Refused(Error::Timeout)

@@ -1,7 +1,7 @@
 //! Ends the leases whose timers have run out.
 
 use super::timers::GRACE;
-use super::{Error, Shared, until};
+use super::{Error, Shared, mutants, until};
 use quorate_types::coord::{Code, LeaseId, Request};
 use quorate_types::roles::KeyRange;
 use std::sync::Arc;
@@ -55,14 +55,15 @@ pub(super) async fn end_expired(shared: Arc<Shared>) -> String {
 
 /// Names the serial, so that a renewal that overtakes the revocation saves the lease.
 async fn revoke(shared: Arc<Shared>, id: LeaseId, serial: u64) {
-    match shared.write(&Request::Revoke { id, serial: Some(serial) }).await {
+    let serial = (!mutants::is_on(mutants::NO_SERIAL)).then_some(serial);
+    match shared.write(&Request::Revoke { id, serial }).await {
         Ok(_) => _ = shared.metrics.expiries.inc(),
         Err(Error::Refused(Code::Renewed | Code::LeaseNotFound)) => {}
         Err(Error::Refused(Code::Denied)) => {
             tracing::error!("{}", missing_right(id, &shared.scope));
             shared.timers.retry(id, DENIED_PAUSE, true);
         }
-        Err(Error::OverBudget) => shared.timers.retry(id, DENIED_PAUSE, false),
+        Err(Error::OverBudget | Error::Throttled) => shared.timers.retry(id, DENIED_PAUSE, false),
         Err(_) => shared.timers.retry(id, RETRY_PAUSE, false),
     }
 }
