@@ -9,8 +9,10 @@
 //! | `receipt`, `wire` | a receipt, or edits of a valid one | verification accepts only the content of the valid receipt |
 //! | `log` | edits of a log's files | opening fails, or returns a prefix of the written records with all synced ones |
 //! | `store` | edits of a node's log and block files | the start fails, or the node continues from a prefix of the written data |
+//! | `bundle` | a payload of `coord` | as for an encoding; a replay gives the same leaves, whose sums are right; the work is paid for |
 //! | `core` | a sequence of inputs of one member | no panic, no contradicting statements |
 
+mod bundle;
 mod core;
 mod cursor;
 mod decoders;
@@ -26,6 +28,7 @@ mod texts;
 #[cfg(feature = "transport")]
 mod transport;
 
+pub use bundle::bundle;
 pub use core::core;
 pub use decoders::{layouts, message, record, vocabulary};
 pub use log::log;
@@ -49,6 +52,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("receipt", receipt),
     ("log", log),
     ("store", store),
+    ("bundle", bundle),
     ("core", core),
     #[cfg(feature = "transport")]
     ("preface", preface),

@@ -3,7 +3,7 @@
 
 use crate::mutate::Random;
 use crate::store::samples;
-use crate::{member, receipt};
+use crate::{bundle, member, receipt};
 use quorate_codec::{encode, encode_message, encode_record};
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proof::genesis_file;
@@ -29,6 +29,7 @@ pub fn all() -> Vec<Seed> {
     fixed_layouts(&mut seeds);
     texts(&mut seeds);
     sequences(&mut seeds);
+    seeds.extend(bundle::samples().map(|(name, payload)| ("bundle", name.to_owned(), payload)));
     regressions(&mut seeds);
     #[cfg(feature = "transport")]
     network_inputs(&mut seeds);

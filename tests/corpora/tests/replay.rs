@@ -87,6 +87,7 @@ targets! {
     receipt: 1_500,
     log: 1_500,
     store: 100,
+    bundle: 6_000,
     core: 150,
 }
 
