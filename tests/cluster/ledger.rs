@@ -13,6 +13,7 @@ mod lost_rights;
 mod many_clients;
 mod narrow_readers;
 pub(crate) mod outcomes;
+mod proxy;
 mod pruned;
 mod readers;
 mod reads;

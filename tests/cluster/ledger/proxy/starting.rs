@@ -1,0 +1,66 @@
+//! How the proxy starts: with `dev`, on a testnet, and on a ledger that lacks `coord`.
+
+use super::{Process, Proxy, ask, words};
+use crate::support::harness::{Net, Place};
+use std::process::Stdio;
+
+#[test]
+fn dev_leads_its_command_to_a_proxy() {
+    let place = Place::beside_others(78);
+    let mut dev = place
+        .command(&words("-q dev --port 0 --address 127.77.78.1 --etcd 127.0.0.1:0 --consul 127.0.0.1:0"));
+    dev.args(["--", "sh", "-c", "echo $ETCDCTL_ENDPOINTS $CONSUL_HTTP_ADDR; cat"]).stdin(Stdio::piped());
+    let (mut dev, line) = Process::start(&mut dev);
+    let [etcd, consul] = words(&line)[..] else { panic!("{line}") };
+    assert_eq!(ask(etcd, "POST /v3/kv/put", r#"{"key":"YQ=="}"#).json()["header"]["revision"], "2");
+    assert_eq!(ask(consul, "PUT /v1/kv/a", "1").json(), true);
+    // This closes the command's standard input.
+    assert!(dev.0.wait().unwrap().success());
+}
+
+#[test]
+fn an_address_that_others_can_reach_needs_shared() {
+    let place = Place::beside_others(79);
+    for (command, fix) in [("proxy", "--shared"), ("dev", "127.0.0.1")] {
+        let error = place.fail(&[command, "--consul", "0.0.0.0:0"], 2);
+        assert!(error["what"] == "--consul is not a local address" && error["fix"].to_string().contains(fix));
+    }
+    // With the option, the command warns, and gets as far as looking for the ledger.
+    let shared = place.run(&words("proxy --consul 0.0.0.0:0 --shared --genesis missing.toml"));
+    let said = String::from_utf8(shared.stderr).unwrap();
+    assert!(said.contains("warning: whoever reaches 0.0.0.0:0") && said.contains("missing.toml"), "{said}");
+}
+
+#[test]
+fn a_ledger_without_coord_gets_the_commands_that_add_it() {
+    let place = Place::beside_others(188);
+    let net = place.testnet_with_first_rules(&[]);
+    let fixes = || net.fail(&words("proxy --etcd 127.0.0.1:0"), 3)["fix"].to_string();
+    let said = fixes();
+    assert!(said.contains("quorate rules raise") && said.contains("quorate app add coord"), "{said}");
+    net.succeed(&words("--timeout 60s rules raise"));
+    let said = fixes();
+    assert!(!said.contains("rules raise") && said.contains("quorate app add coord"), "{said}");
+    net.json(&words("app add coord"));
+    assert_eq!(Proxy::start(&net, "").put("a", "1"), 2);
+}
+
+/// The transactions that operators have sent, in all blocks.
+fn of_operators(net: &Net<'_>) -> usize {
+    let blocks = net.json(&words("block list --from-block 1 --limit 1000"));
+    let transactions = blocks["blocks"].as_array().unwrap().iter().map(|block| &block["transactions"]);
+    let senders = transactions.flat_map(|list| list.as_array().unwrap()).map(|one| &one["sender_name"]);
+    senders.filter(|name| name.as_str().is_some_and(|name| name.starts_with("operator"))).count()
+}
+
+#[test]
+fn a_testnet_with_several_operators_adds_coord_once() {
+    let place = Place::beside_others(189);
+    let net = place.testnet(&["--operators", "2"]);
+    assert_eq!(Proxy::start(&net, "").put("a", "1"), 2);
+    let sent = of_operators(&net);
+    assert!(sent >= 2, "one operator proposes, and the other approves");
+    net.succeed(&["testnet", "down"]);
+    net.up();
+    assert_eq!(of_operators(&net), sent);
+}
