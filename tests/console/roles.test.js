@@ -153,7 +153,7 @@ test("the page of data appears once operators add kv", async (t) => {
   )(change.addApplication("kv"));
   await shows(tab, "h2", "Set a key");
   await go(tab, "roles");
-  await shows(tab, ".card:has(.verified)", "tokensin the genesiskvadded by operators");
+  await shows(tab, ".card:has(.verified)", "tokensin the genesiscoordadded by operatorskvadded by operators");
   assert.deepEqual(tab.faults, []);
   await tab.close();
 });

@@ -73,7 +73,7 @@ async fn http_serves_an_added_kv_beside_the_application_of_the_genesis() {
     let client = net.client().await;
     let address = client.endpoints().next().unwrap().trim_start_matches("http://");
     for (path, part) in [
-        ("/v1/applications?", r#"["tokens","kv"]"#),
+        ("/v1/applications?", r#"["tokens","coord","kv"]"#),
         ("/v1/kv/issuer?", "nobody"),
         ("/v1/kv?", "nobody"),
         ("/v1/topics/log?", r#""entry":"first""#),

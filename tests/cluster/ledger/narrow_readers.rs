@@ -206,7 +206,7 @@ async fn http_shows_roles_refusals_and_budgets() {
         names.sort();
         names
     };
-    assert_eq!(get("/v1/applications")["applications"], json!(["kv"]));
+    assert_eq!(get("/v1/applications")["applications"], json!(["kv", "coord"]));
     assert_eq!(pages("/v1/roles?limit=1", "roles"), ["a/b", "default", "other"]);
     assert_eq!(pages("/v1/roles/a/b?limit=1", "holders"), ["a/b", "other"]);
     let role = json!({

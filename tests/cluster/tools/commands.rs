@@ -178,6 +178,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.insert("app add".to_owned());
     // The tests in start/console.rs cover `console`, and check its document.
     run.insert("console".to_owned());
+    // The tests in ledger/proxy.rs cover `proxy`.
+    run.insert("proxy".to_owned());
     // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());
     // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.

@@ -16,11 +16,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Runtime;
 
 /// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
-/// `dev` and `testnet` sign, but only through the nodes that they have started.
+/// `dev` and `testnet` sign, but only through the nodes that they have started. tests/compat/faults
+/// lies to `proxy`.
 const OTHERS: &str = "app get, app list, backup, block, client list, client show, completions, console, debug, \
     dev, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
-    node check, node downgrade, node init, node run, node set-aside, node status, receipt, reopen, \
-    role list, role show, rules show, schema, status, testnet, tls, topic history, topic list, topic read, \
+    node check, node downgrade, node init, node run, node set-aside, node status, proxy, receipt, \
+    reopen, role list, role show, rules show, schema, status, testnet, tls, topic history, topic list, topic read, \
     topic watch, tx show, verify, version, why";
 const FIRST: &str = "--key net/keys/operator.pem";
 const SECOND: &str = "--key net/keys/operator2.pem";

@@ -10,12 +10,12 @@ test("the calls of kv work once operators have added it, and a call needs its ri
   t.after(() => net.stop());
   const [ledger, propose] = [await net.connect(), await operatorOf(net)];
   const writer = ledger.writer();
-  assert.deepEqual((await ledger.applications()).applications, ["tokens"]);
+  assert.deepEqual((await ledger.applications()).applications, ["tokens", "coord"]);
   await assert.rejects(ledger.put("a", "1"), { name: "InputError", message: /"tokens".*quorate app add kv/ });
   await assert.rejects(writer.put("a", "1"), { name: "NotSentError", message: /quorate app add kv/ });
 
   await propose(change.addApplication("kv"));
-  assert.deepEqual((await ledger.applications()).applications, ["tokens", "kv"]);
+  assert.deepEqual((await ledger.applications()).applications, ["tokens", "coord", "kv"]);
   const { height } = await ledger.put("a", "1");
   await writer.put("b", "2");
   assert.equal(text(await ledger.lock("job", () => ledger.value("b"))), "2");

@@ -16,7 +16,7 @@ test("a ledger without roles allows everything", async () => {
   const rights = await world.direct.rightsOf(world.net.key.publicKey);
   assert.deepEqual([texts(rights), rights.budget, rights.isExhausted], [["write --all-apps"], null, false]);
   assert.deepEqual((await world.direct.roles()).roles, rights.roles);
-  assert.deepEqual((await world.direct.applications()).applications, ["kv"]);
+  assert.deepEqual((await world.direct.applications()).applications, ["kv", "coord"]);
   assert.deepEqual((await world.direct.role("nobody")).grants, []);
   for (const name of ["", "x".repeat(65), 7]) await assert.rejects(world.direct.role(name), InputError);
 });

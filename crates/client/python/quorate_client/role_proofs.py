@@ -84,8 +84,8 @@ async def applications(reading: Reading, height: int) -> Listing[str]:
 
     async def prove(gateway: Gateway) -> Listing[str]:
         page = (await access_pages(gateway, None, "", height))[0]
-        # Always ask for `kv`, so that the gateway cannot hide it.
-        names = sorted({"kv", *page.applications} - {first})
+        # Always ask for the built-in ones, so that the gateway cannot hide them.
+        names = sorted({"coord", "kv", *page.applications} - {first})
         if len(names) > _LEAVES_AT_ONCE:
             raise ProofError("it lists too many applications")
         proven, leaves = await _leaves(reading, [application_key(name) for name in names] or [REGISTRY_LEAF], height)

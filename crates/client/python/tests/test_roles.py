@@ -93,7 +93,7 @@ def test_rights_are_proven_and_predict_what_the_ledger_does(net: Net) -> None:
         assert (role.permissions, role.other_grants, role.budget) == (permissions, (), 100_000)
         assert role in acme.roles() and acme.role("nobody") == Role("nobody", 0, ())
         assert (rights.client, rights.roles, rights.budget) == (first.public, (Role("default", 1_000, ()), role), 100_000)
-        assert acme.applications() == ["kv"] and not rights.may_call("tokens")
+        assert acme.applications() == ["kv", "coord"] and not rights.may_call("tokens")
         assert acme.rights_of(Key.read(net.directory / "keys/operator.pem")).budget == 64 << 20
         operations = [Put(b"acme/a", b""), Put(b"acme0", b""), Get(b"prices/a"), Get(b"other"), Cas(b"prices/a", None, b"")]
         operations += [Append(b"orders", b""), Append(b"orders2", b""), Holds(b"prices/a"), Holds(b"acme/a")]
@@ -166,13 +166,13 @@ def test_a_gateway_cannot_change_a_role(net: Net, lie: Callable[[Any], None]) ->
 
 def test_a_gateway_cannot_invent_roles_budgets_or_applications(net: Net) -> None:
     def invent(answer: Any) -> None:
-        answer.applications.append("tokens")
+        answer.applications[:] = ["tokens"]
         for role in answer.roles:
             role.budget = 7
         answer.roles.add(name="zzz")
 
     with lying(gateways(net)[0], "GetAccess", invent) as liar, connect(net, "client", endpoints=[liar.address]) as client:
-        assert client.applications() == ["kv"] and client.role("default").budget == 1_000
+        assert client.applications() == ["kv", "coord"] and client.role("default").budget == 1_000
         with pytest.raises(ClientError, match="a role that the certified state lacks"):
             client.roles()
 
@@ -294,12 +294,12 @@ def test_kv_works_once_operators_have_added_it(net: Net, tmp_path: Path, monkeyp
                 ClientError, match=r"runs the application 'tokens', not 'kv': use execute_payload\('tokens', …\)$"
             ):
                 call()
-        assert early.applications() == ["tokens"]
+        assert early.applications() == ["tokens", "coord"]
         operator.propose(
             [AddApplication("kv"), *revoke("default", EVERYTHING), *allow("default", Permission("write"))]
         ).committed()
         early.put("a", "1").committed()
-        assert early.applications() == ["tokens", "kv"] and early.value("a") == b"1"
+        assert early.applications() == ["tokens", "coord", "kv"] and early.value("a") == b"1"
         with pytest.raises(MissingRightError, match="lack the right to call the application 'tokens'"):
             early.execute_payload("tokens", b"").committed()
 

@@ -195,18 +195,20 @@ export async function provenRightsOf(core, key, freshness, signal) {
   return { ...rights, firstKey, roles: held, ...permissionsOf(held.flatMap((role) => role.grants)), budget, ...use };
 }
 
+const BUILT_IN = ["coord", "kv"];
+
 /**
- * The application of the genesis, and those that operators have added. `kv` is always looked for, so a gateway can hide
- * only the applications of later rules.
+ * The application of the genesis, and those that operators have added. `BUILT_IN` is always looked for, so a gateway
+ * can hide only the applications of later rules.
  * @param {Core} core @param {Freshness} freshness @param {AbortSignal} signal
  */
 export async function provenApplications(core, freshness, signal) {
-  const read = await readState(core, [roles.applicationKey("kv")], freshness, signal);
+  const read = await readState(core, BUILT_IN.map(roles.applicationKey), freshness, signal);
   const [place, first] = [placeOf(core, read, freshness), core.trust.genesis.app];
   /** @param {Gateway} gateway @param {AbortSignal} signal */
   async function ask(gateway, signal) {
     const { applications } = await gateway.call("GetAccess", {}, signal);
-    const others = [...new Set(applications)].filter((name) => name !== first && name !== "kv");
+    const others = [...new Set(applications)].filter((name) => name !== first && !BUILT_IN.includes(name));
     for (let at = 0; at < others.length; at += MAX_PROVEN_KEYS) {
       const keys = others.slice(at, at + MAX_PROVEN_KEYS).map(roles.applicationKey);
       const { state } = await askState(core, gateway, keys, { atLeast: place.height }, signal);
@@ -214,7 +216,7 @@ export async function provenApplications(core, freshness, signal) {
         throw gateway.error("ABORTED", "it lists an application that is not in the certified state");
       }
     }
-    return read?.state.leaves[0].value ? [...others, "kv"] : others;
+    return [...others, ...BUILT_IN.filter((_, at) => read?.state.leaves[at].value)];
   }
   const added = read ? await core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS }) : [];
   return { applications: [first, ...added.sort()], ...place };
