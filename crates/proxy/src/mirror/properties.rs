@@ -1,17 +1,23 @@
 //! Random bundles give the mirror the ledger's leaves, and watches the differences between them.
 
+mod replicas;
+
+use std::cell::RefCell;
+
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
-use proptest::sample::select;
+use proptest::sample::{Index, select};
 use quorate_ledger::coord::View;
 use quorate_types::coord::{
-    Compare, Ending, HEAD_KEY, Head, LeaseGrant, LeaseId, Op, Put, Relation, Request, Target, Txn,
+    APP, Code, Compare, Ending, HEAD_KEY, Head, LeaseGrant, LeaseId, Op, Put, Relation, Request, Target, Txn,
+    encode_bundle,
 };
-use quorate_types::roles::KeyRange;
+use quorate_types::roles::{KeyRange, Permission, Verb};
 
-use super::fixture::{KEYS, LEASES, PLENTY, Pair};
-use super::{Event, Snapshot};
+use super::fixture::{Committed, KEYS, LEASES, PLENTY, Pair};
+use super::{Event, Mirror, Snapshot};
+use replicas::{CLIENTS, Replicas};
 
 fn key() -> impl Strategy<Value = Vec<u8>> {
     select(&KEYS[..]).prop_map(<[u8]>::to_vec)
@@ -81,6 +87,17 @@ fn leaves(snapshot: &Snapshot) -> Vec<(Vec<u8>, Vec<u8>)> {
     keys.map(|key| (key.clone(), snapshot.get(&key).unwrap().to_vec())).collect()
 }
 
+/// Checks that `mirror` has exactly the `expected` leaves, which include any head.
+fn assert_has(mirror: &Mirror, mut expected: Vec<(Vec<u8>, Vec<u8>)>) {
+    let head = if expected.first().is_some_and(|(key, _)| key == HEAD_KEY) {
+        Head::from_bytes(&expected.remove(0).1).unwrap()
+    } else {
+        Head::EMPTY
+    };
+    let latest = mirror.latest();
+    assert_eq!((latest.head(), leaves(&latest)), (head, expected));
+}
+
 /// The events that lead from `before` to `after`, by key.
 fn differences(before: &Snapshot, after: &Snapshot) -> impl Iterator<Item = Event> {
     let revision = after.revision();
@@ -115,14 +132,7 @@ proptest! {
             for written in pair.run(requests, *length).into_iter().flatten() {
                 events.extend(differences(&written.before, &written.after));
             }
-            let mut expected = pair.leaves();
-            let head = if expected.first().is_some_and(|(key, _)| key == HEAD_KEY) {
-                Head::from_bytes(&expected.remove(0).1).unwrap()
-            } else {
-                Head::EMPTY
-            };
-            let latest = pair.mirror.latest();
-            assert_eq!((latest.head(), leaves(&latest)), (head, expected));
+            assert_has(&pair.mirror, pair.leaves());
             for (_, watch, seen) in watches.iter_mut().filter(|_| *poll) {
                 seen.extend(watch.poll(500).unwrap());
             }
@@ -135,5 +145,61 @@ proptest! {
             let expected: Vec<_> = events.iter().filter(|event| range.contains(&event.key)).cloned().collect();
             assert_eq!((seen, watch.synced()), (expected, pair.mirror.latest().revision()));
         }
+    }
+}
+
+/// The verbs and ranges that one client has in `coord`.
+fn role() -> impl Strategy<Value = Vec<(Verb, KeyRange)>> {
+    let range =
+        prop_oneof![Just(KeyRange::ALL), range().prop_filter("it has keys", |range| !range.is_empty())];
+    vec((select(vec![Verb::Read, Verb::Write, Verb::Write]), range), 1..4)
+}
+
+fn payload() -> impl Strategy<Value = Vec<u8>> {
+    bundle().prop_map(|(requests, length)| {
+        let requests: Vec<_> = requests.iter().map(Request::to_bytes).collect();
+        encode_bundle(requests.iter().map(Vec::as_slice), length)
+    })
+}
+
+#[test]
+fn the_mirror_has_the_leaves_of_real_machines_with_roles() {
+    let refusals = RefCell::new(Vec::new());
+    proptest!(|(
+        roles in vec(role(), usize::from(CLIENTS)),
+        blocks in vec(vec((0..CLIENTS, payload()), 1..5), 1..8),
+        start in any::<Index>(),
+    )| {
+        let grants_of = |role: &Vec<(Verb, KeyRange)>| {
+            let permission = |(verb, range)| Permission { app: Some(APP.into()), verb, range: Some(range) };
+            role.iter().cloned().flat_map(|allowed| permission(allowed).grants().unwrap()).collect()
+        };
+        let mut replicas = Replicas::new(&roles.iter().map(grants_of).collect::<Vec<_>>());
+        let (missed, followed) = blocks.split_at(start.index(blocks.len()));
+        for block in missed {
+            replicas.commit(APP, block.clone());
+        }
+        let mirror = Mirror::new(PLENTY);
+        mirror.reset(replicas.leaves.clone()).unwrap();
+
+        for block in followed {
+            for ((sender, _), committed) in block.iter().zip(replicas.commit(APP, block.clone())) {
+                let may_write = |event: Event| {
+                    let mut role = roles[usize::from(*sender)].iter();
+                    role.any(|(verb, range)| *verb == Verb::Write && range.contains(&event.key))
+                };
+                let Committed { id, payload, output } = committed;
+                for (request, result) in mirror.apply(id, &payload, &output).unwrap() {
+                    match result {
+                        Ok(done) => assert!(differences(&done.before, &done.after).all(may_write), "{request:?}"),
+                        Err(code) => refusals.borrow_mut().push(code),
+                    }
+                }
+            }
+            assert_has(&mirror, replicas.leaves.clone());
+        }
+    });
+    for code in [Code::Short, Code::Denied] {
+        assert!(refusals.borrow().contains(&code), "no request got the code {code:?}");
     }
 }

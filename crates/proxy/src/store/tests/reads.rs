@@ -1,8 +1,8 @@
 //! The start, the stream of blocks, and the barrier.
 
 use super::{MOMENT, eventually, metric, put, value};
+use crate::Error;
 use crate::testing::Memory;
-use crate::{Error, StartError};
 use quorate_types::roles::KeyRange;
 use std::pin::pin;
 use tokio::time::timeout;
