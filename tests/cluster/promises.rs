@@ -1,5 +1,6 @@
 //! Tests that the programs, data and installations of released versions keep working.
 
+mod bundles_for_released_clients;
 mod migration;
 mod old_installation;
 mod pairs;

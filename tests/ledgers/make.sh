@@ -21,6 +21,9 @@
 # The archive in rules-4 fixes what version 4 of the rules computes. It is from the commit "Store a
 # ledger with both sums of usage", and is made in the same way.
 #
+# The archive in rules-5 does the same for version 5. It is from the commit "Store a ledger with
+# bundles of coord".
+#
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.
 #
@@ -33,7 +36,7 @@ export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
 export HOME=$work
-trap 'cd /; for net in whole pruned panicked paged roles; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+trap 'cd /; for net in whole pruned panicked paged roles coord; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -101,6 +104,27 @@ if [ "$1" = rules-4 ]; then
   operator role budget acme unlimited
   for number in $(seq 8); do q --key acme.pem kv put acme/count "$number"; done
   pack roles
+  exit
+fi
+
+# A ledger with bundles of `coord`, some of them from a client with a narrow role and a budget.
+if [ "$1" = rules-5 ]; then
+  cd "$work"
+  q testnet new coord -n 1 --allow-crash-only --address 127.77.255.1 --base-port 18550 --checkpoint-every 8
+  q testnet up coord --detach
+  cd coord
+  operator() { q --key keys/operator.pem "$@"; }
+  operator client add acme "$("$quorate" -q key new --out acme.pem)"
+  operator role allow acme write 'acme/*' --app coord
+  operator role allow admin write '*' --app coord
+  operator role give acme acme
+  operator role give admin client
+  operator role budget acme 1MiB
+  operator role budget admin 1GiB
+  operator role revoke default all
+  operator role budget default 1KiB
+  python3 -B "$here/bundles.py" "$quorate"
+  pack coord
   exit
 fi
 

@@ -38,7 +38,7 @@ pub(super) fn old_command(net: &Net<'_>, arguments: &[&str]) -> Command {
 }
 
 /// Builds a command that runs `script` with the old version of the Python client.
-fn old_python(net: &Net<'_>, script: &str) -> Command {
+pub(super) fn old_python(net: &Net<'_>, script: &str) -> Command {
     let python = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/python/bin/python");
     let mut command = Command::new(python);
     command.args(["-c", script]).current_dir(net.dir()).env("PYTHONPATH", program("QUORATE_OLD_PYTHON"));

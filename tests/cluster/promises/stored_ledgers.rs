@@ -133,3 +133,14 @@ fn a_ledger_with_roles_replays_to_the_same_headers_and_keeps_its_roles() {
     net.succeed(&["testnet", "down"]);
     net.succeed(&["verify", "node0", "--replay"]);
 }
+
+/// The ledger has bundles with every request, and every code but that of a full store. Some come from a
+/// client with a narrow role and a budget. So this test fails if version 5 of the rules computes anything
+/// else, such as another weight.
+#[test]
+fn a_ledger_with_bundles_replays_to_the_same_headers() {
+    let place = Place::beside_others(255);
+    let verified = unpacked(&place, "rules-5", "coord").json(&["verify", "node0", "--replay"]);
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &62.into()));
+    assert_eq!(verified["head"], "73b07d1c387583be5ffd079e10167cea42b0fb4619e98005c7fe82de28ff779f");
+}
