@@ -9,12 +9,16 @@ use quorate_types::TransactionId;
 use quorate_types::coord::{Code, RULES, Request};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// How many bundles may be signed but unanswered. Whatever arrives meanwhile forms the next.
 pub(super) const MAX_FLIGHTS: usize = 4;
+/// A further bundle costs the replicas a further block. So while one is in flight, the next leaves only
+/// when it is full, or this long after the last.
+const GATHER: Duration = Duration::from_millis(50);
 /// For how many lost bundles at once the store tries to use up their numbers. Beyond that, the
 /// client begins a new session when it has to.
 const MAX_LOST: usize = 64;
@@ -96,7 +100,10 @@ impl Shared {
                 return Err(Error::TooLarge);
             }
             let (units, (reply, answer)) = (weight.max(least), oneshot::channel());
-            self.queue.push(Waiting { bytes, units, reply }, matches!(request, Request::Renew(_)))?;
+            // Renewals of leases that do not exist must not crowd out the others.
+            let is_renewal =
+                matches!(request, Request::Renew(id) if self.mirror.latest().lease(*id).is_some());
+            self.queue.push(Waiting { bytes, units, reply }, is_renewal, &self.facts)?;
             match answer.await.unwrap_or(Err(Error::Stopped)) {
                 Err(Error::Refused(Code::Short)) if units == most => return Err(Error::TooLarge),
                 Err(Error::Refused(Code::Short)) => least = most.min(2 * units),
@@ -119,10 +126,18 @@ impl Shared {
 /// Signs and submits bundles for as long as the store runs.
 pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
     let (places, lost) = (Arc::new(Semaphore::new(MAX_FLIGHTS)), Arc::new(Semaphore::new(MAX_LOST)));
-    let mut tasks = JoinSet::new();
+    let (mut tasks, mut last_left) = (JoinSet::new(), Instant::now());
+    let other_places = u32::try_from(MAX_FLIGHTS - 1).expect("they are few");
     loop {
         let place = places.clone().acquire_owned().await.expect("nobody closes the semaphore");
+        tokio::select! {
+            biased;
+            _ = places.acquire_many(other_places) => {}
+            () = shared.queue.until_full(&shared.facts) => {}
+            () = sleep_until(last_left + GATHER) => {}
+        }
         let (payload, replies) = shared.queue.next_bundle(&shared.facts).await;
+        last_left = Instant::now();
         shared.metrics.bundle_bytes.inc_by(payload.len() as u64);
         let (id, bundle) = match ledger.sign_bundle(payload) {
             Ok(signed) => signed,

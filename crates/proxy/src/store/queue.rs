@@ -38,6 +38,10 @@ impl Lane {
         self.waiting.pop_front().inspect(|first| self.bytes -= first.bytes.len())
     }
 
+    fn fills_a_bundle(&self, facts: &Facts) -> bool {
+        self.waiting.len() >= MAX_REQUESTS || self.bytes >= facts.max_request_bytes()
+    }
+
     /// Drops the leading requests whose callers have left. Timeouts end the oldest ones first.
     fn drop_cancelled(&mut self) {
         while self.pop_if(|first| first.reply.is_closed()).is_some() {}
@@ -50,10 +54,11 @@ pub(super) struct Queue {
     /// The renewals, then all others.
     lanes: Mutex<[Lane; 2]>,
     arrived: Notify,
+    filled: Notify,
 }
 
 impl Queue {
-    pub(super) fn push(&self, request: Waiting, is_renewal: bool) -> Result<(), Error> {
+    pub(super) fn push(&self, request: Waiting, is_renewal: bool, facts: &Facts) -> Result<(), Error> {
         let lane = &mut lock(&self.lanes)[usize::from(!is_renewal)];
         lane.drop_cancelled();
         if lane.waiting.len() >= MAX_WAITING || lane.bytes + request.bytes.len() > MAX_WAITING_BYTES {
@@ -62,7 +67,17 @@ impl Queue {
         lane.bytes += request.bytes.len();
         lane.waiting.push_back(request);
         self.arrived.notify_one();
+        if lane.fills_a_bundle(facts) {
+            self.filled.notify_one();
+        }
         Ok(())
+    }
+
+    /// Waits until more requests would not make the next bundle larger.
+    pub(super) async fn until_full(&self, facts: &Facts) {
+        while !lock(&self.lanes).iter().any(|lane| lane.fills_a_bundle(facts)) {
+            self.filled.notified().await;
+        }
     }
 
     /// Waits for requests, and returns the padded payload of as many as fit, with their replies.

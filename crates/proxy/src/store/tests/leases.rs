@@ -12,7 +12,7 @@ use tokio::time::{Instant, interval, timeout};
 
 const TTL: Duration = Duration::from_secs(2);
 
-fn grant(id: LeaseId, scope: KeyRange) -> Request {
+pub(super) fn grant(id: LeaseId, scope: KeyRange) -> Request {
     Request::Grant(LeaseGrant { id, ttl_s: 2, scope, ending: Ending::Delete, note: Vec::new() })
 }
 

@@ -1,5 +1,6 @@
 //! Bundles, their padding, and the queue before them.
 
+use super::leases::grant;
 use super::{MOMENT, eventually, fill_flights, metric, put, value};
 use crate::Error;
 use crate::testing::{self, MAX_PAYLOAD, Memory};
@@ -89,6 +90,7 @@ async fn a_request_that_is_cancelled_before_it_is_signed_is_dropped() {
 async fn a_full_queue_refuses_writes_but_not_renewals() {
     let memory = Memory::new();
     let store = memory.store().await;
+    store.write(grant(1, KeyRange::ALL)).await.unwrap();
     fill_flights(&memory, &store).await;
     let large = put("a", vec![0; MAX_PAYLOAD - 100]);
     let mut waiting = Vec::new();
