@@ -1,6 +1,8 @@
 //! Listens for the clients of one protocol, over HTTP/1 and HTTP/2 without TLS. Adds `/health` and
 //! `/metrics`, and turns web pages away.
 
+mod unsent;
+
 use crate::Store;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -10,6 +12,8 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures_util::TryFutureExt;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -24,6 +28,7 @@ use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
+use unsent::Unsent;
 
 /// Further connections wait in the system's backlog.
 const MAX_CONNECTIONS: usize = 16_384;
@@ -31,6 +36,11 @@ const MAX_CONNECTIONS: usize = 16_384;
 const MAX_STREAMS: u32 = 16_384;
 /// How long a connection may be silent before the proxy pings it, and how long the answer may take.
 const PING_EVERY: Duration = Duration::from_secs(60);
+/// How long a connection of HTTP/1 may wait for a request's headers. Go's clients close an idle
+/// connection after 90 s, so they do not race with this.
+const HEADER_TIME: Duration = Duration::from_secs(120);
+/// How many bytes of answers may wait for the clients of one listener: four of the largest listings.
+const MAX_UNSENT: usize = 1 << 30;
 
 /// Where the proxy listens: `HOST:PORT` or `unix:PATH`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,9 +137,9 @@ impl Listener {
         match self.socket {
             Socket::Tcp(socket) => {
                 use axum::serve::ListenerExt;
-                accept(socket.tap_io(|tcp| drop(tcp.set_nodelay(true))), routes).await;
+                accept(socket.tap_io(|tcp| drop(tcp.set_nodelay(true))), routes, MAX_UNSENT).await;
             }
-            Socket::Unix(socket) => accept(socket, routes).await,
+            Socket::Unix(socket) => accept(socket, routes, MAX_UNSENT).await,
         }
     }
 }
@@ -141,10 +151,10 @@ async fn is_abandoned(path: &Path) -> bool {
             .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
-async fn accept(mut listener: impl axum::serve::Listener, routes: Router) {
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+async fn accept(mut listener: impl axum::serve::Listener, routes: Router, max_unsent: usize) {
+    let (places, unsent) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), Unsent::new(max_unsent));
     while let Ok(place) = places.clone().acquire_owned().await {
-        let connection = converse(listener.accept().await.0, routes.clone());
+        let connection = converse(listener.accept().await.0, routes.clone(), unsent.clone());
         tokio::spawn(async move {
             connection.await;
             drop(place);
@@ -152,14 +162,26 @@ async fn accept(mut listener: impl axum::serve::Listener, routes: Router) {
     }
 }
 
-async fn converse(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, routes: Router) {
+async fn converse(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    routes: Router,
+    unsent: Arc<Unsent>,
+) {
+    let (routes, (account, closed)) = (TowerToHyperService::new(routes), unsent.open());
+    let service = service_fn(move |request| {
+        let account = account.clone();
+        routes.call(request).map_ok(|response: Response| response.map(|body| account.count(body)))
+    });
     let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIME);
     let mut http2 = builder.http2();
     http2.timer(TokioTimer::new()).max_concurrent_streams(MAX_STREAMS);
     http2.keep_alive_interval(PING_EVERY).keep_alive_timeout(PING_EVERY);
-    let served = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes)).await;
-    if let Err(error) = served {
-        tracing::debug!(%error, "a client's connection failed");
+    tokio::select! {
+        served = builder.serve_connection(TokioIo::new(stream), service) => if let Err(error) = served {
+            tracing::debug!(%error, "a client's connection failed");
+        },
+        _ = closed => {}
     }
 }
 

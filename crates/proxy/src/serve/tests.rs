@@ -54,6 +54,32 @@ async fn only_an_abandoned_socket_is_replaced() {
     assert!(answer.contains(r#""health":"true""#), "{answer}");
 }
 
+#[tokio::test]
+async fn the_client_with_the_most_unread_answers_is_cut_off() {
+    const MIB: usize = 1 << 20;
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("socket");
+    let zeros = get(|axum::extract::Path(mib): axum::extract::Path<usize>| async move { vec![0; mib * MIB] });
+    tokio::spawn(accept(UnixListener::bind(&path).unwrap(), Router::new().route("/{mib}", zeros), 20 * MIB));
+    // The first byte shows that the proxy has made the answer.
+    let begin = async |mib: usize| {
+        let mut stream = UnixStream::connect(&path).await.unwrap();
+        stream
+            .write_all(format!("GET /{mib} HTTP/1.1\r\nConnection: close\r\n\r\n").as_bytes())
+            .await
+            .unwrap();
+        stream.read_u8().await.unwrap();
+        stream
+    };
+    let rest = async |mut stream: UnixStream| stream.read_to_end(&mut Vec::new()).await.unwrap() / MIB;
+
+    let [small, large, medium] = [begin(4).await, begin(12).await, begin(8).await];
+    assert!(rest(large).await < 12);
+    assert_eq!([rest(small).await, rest(medium).await], [4, 8]);
+    // What was read or cut off no longer counts.
+    assert_eq!(rest(begin(20).await).await, 20);
+}
+
 #[test]
 fn only_loopback_and_unix_sockets_are_local() {
     let is_local = |text: &str| text.parse::<Address>().map(|address| address.is_local()).ok();
