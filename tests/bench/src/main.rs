@@ -40,7 +40,8 @@ struct Options {
     #[arg(long, global = true)]
     quorate: Option<PathBuf>,
     /// Write the table of results into this file, between the lines `<!-- begin NAME -->` and
-    /// `<!-- end NAME -->`. NAME is the subcommand, or `busy` for `soak --busy`
+    /// `<!-- end NAME -->`. NAME is the subcommand, or `busy` for `soak --busy`. For `peers` with the
+    /// system `proxy` it is `proxy`, and with `--reads` it is `reads`
     #[arg(long, global = true)]
     into: Option<PathBuf>,
     #[command(subcommand)]
@@ -122,7 +123,7 @@ enum Command {
         roles: usize,
     },
     /// Compare write performance with etcd and CometBFT under the same load, with and without
-    /// joined writes. `tests/bench/install-peers` builds their programs
+    /// joined writes, or `quorate proxy` with etcd. `tests/bench/install-peers` builds their programs
     Peers(peers::Plan),
     /// Fill ledgers with keys, and measure the costs that may grow with the number of keys: memory,
     /// startup, membership changes, checkpoints, backups, key listings and state transfer
@@ -139,7 +140,8 @@ enum Command {
     /// view change occurs
     Soak(soak::Plan),
     /// Execute the costliest valid blocks on a state on disk, without a testnet. Fail if one takes
-    /// over 4 times the CPU time of a full block of small puts, or over 256 MiB above the cache
+    /// over 4 times the CPU time of a full block of small puts (twice, for a block of `coord`), or
+    /// over 256 MiB above the cache
     Worst(worst::Plan),
 }
 
@@ -224,7 +226,7 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Peers(plan) => {
             let report = peers::run(&program(options)?, plan)?;
             broken = report.broken;
-            ("peers", report.text)
+            (plan.section(), report.text)
         }
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),

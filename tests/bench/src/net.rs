@@ -168,7 +168,17 @@ impl Net<'_> {
     }
 
     pub(crate) fn plain_command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(self.program);
+        self.in_place(Command::new(self.program), arguments)
+    }
+
+    /// Like [`Net::command`], for a process that ends at the latest with the calling thread.
+    pub(crate) fn bound_command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new("setpriv");
+        command.args(["--pdeathsig", "KILL"]).arg(self.program).args(["-o", "json", "-q"]);
+        self.in_place(command, arguments)
+    }
+
+    fn in_place(&self, mut command: Command, arguments: &[&str]) -> Command {
         command.current_dir(self.place.path()).stdin(Stdio::null()).args(arguments);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUORATE_")) {
             command.env_remove(name);

@@ -10,6 +10,7 @@ mod cometbft;
 mod etcd;
 mod joining;
 mod programs;
+mod proxy;
 mod results;
 mod rpc;
 mod systems;
@@ -42,7 +43,11 @@ pub(crate) struct Plan {
     /// The systems to measure
     #[arg(long, value_delimiter = ',', default_value = "etcd,etcd-txn,cometbft,quorate,writer")]
     systems: Vec<Kind>,
-    /// Also measure this older `quorate`, in each of the chosen systems `quorate` and `writer`
+    /// Measure linearizable reads of one key each, instead of writes. Only for `etcd` and `proxy`
+    #[arg(long, conflicts_with_all = ["check", "svg"])]
+    reads: bool,
+    /// Also measure this older `quorate`, in each of the chosen systems `quorate`, `writer` and
+    /// `proxy`
     #[arg(long, value_name = "PROGRAM")]
     old: Option<PathBuf>,
     /// The server of etcd. `etcdctl` must be in the same place
@@ -68,7 +73,8 @@ pub(crate) struct Plan {
     /// Fail if the writer misses a target in a measured case. With 128 bytes, its median must be
     /// 1.7 times that of `etcd` with 256 clients, and 2.5 times with 1,000. With 1,024 bytes, it
     /// must reach that of `etcd` from 256 clients on. With one client, it must reach that of
-    /// `quorate`; to allow for noise, 90 % of the slowest run of `quorate` is enough
+    /// `quorate`; to allow for noise, 90 % of the slowest run of `quorate` is enough. Also fail
+    /// if the median of `proxy` is below that of `etcd` from 256 clients on
     #[arg(long)]
     check: bool,
 }
@@ -80,6 +86,15 @@ pub(crate) struct Report {
 }
 
 impl Plan {
+    /// The name of the table, for `--into`.
+    pub(crate) fn section(&self) -> &'static str {
+        match (self.reads, self.systems.contains(&Kind::Proxy)) {
+            (true, _) => "reads",
+            (false, true) => "proxy",
+            (false, false) => "peers",
+        }
+    }
+
     fn cases(&self) -> Vec<Case> {
         let of_size = |size| self.clients.iter().map(move |&clients| Case { clients, size });
         self.size
@@ -92,7 +107,10 @@ impl Plan {
 
     /// The chosen systems. Fails if one of their programs is missing.
     fn systems(&self, quorate: &Path) -> Result<Vec<System>, String> {
-        let mut systems = Vec::new();
+        if self.reads && self.systems.iter().any(|kind| !matches!(kind, Kind::Etcd | Kind::Proxy)) {
+            return Err("--reads measures only etcd and the proxy: pass --systems etcd,proxy".to_owned());
+        }
+        let (mut systems, reads) = (Vec::new(), self.reads);
         for &kind in
             <Kind as clap::ValueEnum>::value_variants().iter().filter(|kind| self.systems.contains(kind))
         {
@@ -100,20 +118,23 @@ impl Plan {
                 Kind::Etcd => (Program::etcd(&self.etcd)?, Vec::new()),
                 Kind::EtcdTxn => (Program::etcd(&self.etcd)?, self.txn_depth.clone()),
                 Kind::Cometbft => (Program::cometbft(&self.cometbft)?, self.gossip_sleep.clone()),
-                Kind::Quorate | Kind::Writer => (Program::quorate(quorate)?, Vec::new()),
+                Kind::Quorate | Kind::Writer | Kind::Proxy => (Program::quorate(quorate)?, Vec::new()),
             };
-            systems.push(System { kind, old: false, program, settings });
-            if let (Some(old), Kind::Quorate | Kind::Writer) = (&self.old, kind) {
+            systems.push(System { kind, old: false, reads, program, settings });
+            if let (Some(old), Kind::Quorate | Kind::Writer | Kind::Proxy) = (&self.old, kind) {
                 systems.push(System {
                     kind,
                     old: true,
+                    reads,
                     program: Program::quorate(old)?,
                     settings: Vec::new(),
                 });
             }
         }
         if self.old.is_some() && !systems.iter().any(|system| system.old) {
-            return Err("--old has nothing to measure: add `quorate` or `writer` to --systems".to_owned());
+            return Err(
+                "--old has nothing to measure: add `quorate`, `writer` or `proxy` to --systems".to_owned()
+            );
         }
         Ok(systems)
     }
@@ -133,7 +154,8 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
     if plan.check {
         targets::can_be_checked(&cases, &plan.systems)?;
     }
-    let etcd = systems.iter().find(|system| system.kind == Kind::Etcd).filter(|_| !plan.no_etcdctl);
+    let etcd =
+        systems.iter().find(|system| system.kind == Kind::Etcd).filter(|_| !plan.no_etcdctl && !plan.reads);
     let etcdctl = etcd.map(|_| Program::etcdctl(&plan.etcd)).transpose()?;
 
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
@@ -141,7 +163,10 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
     for case in cases {
         rows.extend(measure(&runtime, &systems, case, &plan.runs)?);
     }
-    let mut text = format!("{}\n{}", results::table(&rows), results::guarantees(&systems));
+    let mut text = results::table(&rows, if plan.reads { "reads" } else { "writes" });
+    if !plan.reads {
+        text += &format!("\n{}", results::guarantees(&systems));
+    }
     let mut broken = if plan.check { targets::missed(&rows) } else { Vec::new() };
     if let Some(path) = &plan.svg
         && let Err(why) = std::fs::write(path, chart::svg(&rows))

@@ -82,6 +82,13 @@ fn the_writer_is_measured_without_any_peer() {
 }
 
 #[test]
+fn the_proxy_is_measured_with_the_requests_of_etcd() {
+    // Each client first writes the key that it then reads.
+    let table = compare_peers("--systems proxy --reads");
+    assert!(table.contains("reads/s") && row(&table, "| 16 | 100 |").contains("Quorate's proxy"), "{table}");
+}
+
+#[test]
 #[ignore = "needs the programs `etcd` and `cometbft`"]
 fn peers_are_compared() {
     let table = compare_peers("--txn-depth 1,2 --gossip-sleep 5");

@@ -6,6 +6,7 @@
 //! from the stored state with an empty cache, and commits nothing.
 
 mod cases;
+mod coord;
 mod ledger;
 mod roles;
 
@@ -21,6 +22,8 @@ use std::process::{Command, Stdio};
 
 /// A block may take this many times the CPU time of the plain one.
 const MOST_TIMES: f64 = 4.0;
+/// The same for a block of `coord`.
+const MOST_TIMES_IN_COORD: f64 = 2.0;
 /// A block may need this much memory above the cache.
 const MOST_MIB: f64 = 256.0;
 const MIB: f64 = (1 << 20) as f64;
@@ -67,33 +70,45 @@ pub(crate) struct Report {
 pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
     let sizes = Sizes::new(plan.scale, plan.shrink);
     if let Some(folder) = &plan.on {
-        let case = CASES.iter().chain(roles::CASES).find(|case| Some(case.name) == plan.only.as_deref());
+        let case = all_cases().find(|case| Some(case.name) == plan.only.as_deref());
         let Cost { cpu_ms, peak_mib, disk_mib } =
             execute(case.ok_or("no such block")?, &sizes, plan, folder)?;
         return Ok(Report { text: format!("{cpu_ms} {peak_mib} {disk_mib}"), ..Report::default() });
     }
     let is_wanted = |case: &&Case| plan.only.as_ref().is_none_or(|part| case.name.contains(part));
-    let others: Vec<_> = CASES[1..].iter().chain(roles::CASES).filter(is_wanted).collect();
-    let last = others.iter().map(|case| case.stage).max().ok_or("no block's name contains that text")?;
-    let folder = tempfile::tempdir().map_err(|why| format!("cannot make a temporary folder: {why}"))?;
-    let (mut costs, mut state_mib) = (Vec::new(), 0.0);
-    for stage in Stage::ALL.into_iter().filter(|stage| *stage <= last) {
-        let mut ledger = Ledger::open(folder.path(), plan.cache_mib, &sizes)?;
-        stage.build(&mut ledger, &sizes)?;
-        state_mib = ledger.commit()? as f64 / MIB;
-        for case in [&CASES[0]].iter().chain(&others).filter(|case| case.stage == stage) {
-            let cost = measure(case, plan, folder.path())?;
-            eprintln!("{}: {:.0} ms, {:.0} MiB", case.name, cost.cpu_ms, cost.peak_mib);
-            costs.push((*case, cost));
-        }
+    let others: Vec<_> = all_cases().skip(1).filter(is_wanted).collect();
+    if others.is_empty() {
+        return Err("no block's name contains that text".to_owned());
     }
-    let mut report = compare(&costs, plan);
-    let _ = writeln!(
-        report.text,
-        "\nThe state grew to {state_mib:.0} MiB. The cache had {} MiB.",
-        plan.cache_mib
-    );
+    let (mut left, mut costs, mut states) = ([vec![&CASES[0]], others].concat(), Vec::new(), Vec::new());
+    for line in Stage::LINES {
+        // The plain block runs in the first line that another block needs.
+        let others = &left[usize::from(costs.is_empty())..];
+        let needs = |stage: &Stage| others.iter().any(|case| case.stage == *stage);
+        let Some(last) = line.iter().rposition(needs) else { continue };
+        let folder = tempfile::tempdir().map_err(|why| format!("cannot make a temporary folder: {why}"))?;
+        let mut state_mib = 0.0;
+        for stage in &line[..=last] {
+            let mut ledger = Ledger::open(folder.path(), plan.cache_mib, &sizes)?;
+            stage.build(&mut ledger, &sizes)?;
+            state_mib = ledger.commit()? as f64 / MIB;
+            for case in left.extract_if(.., |case| case.stage == *stage) {
+                let cost = measure(case, plan, folder.path())?;
+                eprintln!("{}: {:.0} ms, {:.0} MiB", case.name, cost.cpu_ms, cost.peak_mib);
+                costs.push((case, cost));
+            }
+        }
+        let app = if line[last] >= Stage::Coord { "coord" } else { "kv" };
+        states.push(format!("{state_mib:.0} MiB for `{app}`"));
+    }
+    let (mut report, states) = (compare(&costs, plan), states.join(", and to "));
+    let _ = writeln!(report.text, "\nThe state grew to {states}. The cache had {} MiB.", plan.cache_mib);
     Ok(report)
+}
+
+/// The plain block comes first.
+fn all_cases() -> impl Iterator<Item = &'static Case> {
+    CASES.iter().chain(roles::CASES).chain(coord::CASES)
 }
 
 /// Compares all `costs` with the first.
@@ -102,7 +117,7 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
         "| block | CPU, ms | ratio | peak memory, MiB | ratio | disk, MiB | ratio |\n|---|---|---|---|---|---|---|\n",
     );
     let (plain, mut broken) = (costs[0].1, Vec::new());
-    for (Case { name, .. }, Cost { cpu_ms, peak_mib, disk_mib }) in costs {
+    for (Case { name, stage, .. }, Cost { cpu_ms, peak_mib, disk_mib }) in costs {
         let (times, above) = (cpu_ms / plain.cpu_ms, peak_mib - f64::from(plan.cache_mib));
         let _ = writeln!(
             text,
@@ -110,10 +125,9 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
             peak_mib / plain.peak_mib,
             disk_mib / plain.disk_mib,
         );
-        if times > MOST_TIMES && plan.shrink == 1 {
-            broken.push(format!(
-                "\"{name}\" took {times:.1} times as long as the plain block, over {MOST_TIMES}"
-            ));
+        let most = if *stage >= Stage::Coord { MOST_TIMES_IN_COORD } else { MOST_TIMES };
+        if times > most && plan.shrink == 1 {
+            broken.push(format!("\"{name}\" took {times:.1} times as long as the plain block, over {most}"));
         }
         if above > MOST_MIB {
             broken.push(format!("\"{name}\" needed {above:.0} MiB above the cache, over {MOST_MIB}"));

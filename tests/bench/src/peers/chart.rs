@@ -19,6 +19,7 @@ fn swatch(svg: &mut String, row: &Row, (x, y): (f64, f64), (width, height): (f64
         Kind::Etcd | Kind::EtcdTxn => "#8c8c8c",
         Kind::Cometbft => "#e69f00",
         Kind::Quorate | Kind::Writer => "#0072b2",
+        Kind::Proxy => "#009e73",
     };
     for fill in [colour].into_iter().chain(row.kind.joins().then_some("url(#joined)")) {
         let _ = writeln!(

@@ -1,4 +1,4 @@
-//! Runs a cluster of etcd nodes on loopback, and writes to it over gRPC.
+//! Runs a cluster of etcd nodes on loopback, and calls it, or anything that speaks its protocol, over gRPC.
 
 use super::programs::{free_addresses, spawn};
 use crate::processes::{Guard, Running};
@@ -29,6 +29,25 @@ struct PutRequest {
     key: Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
     value: Vec<u8>,
+}
+
+/// A linearizable read of one key.
+#[derive(Clone, PartialEq, Message)]
+struct RangeRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct KeyValue {
+    #[prost(bytes = "vec", tag = "5")]
+    value: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RangeResponse {
+    #[prost(message, repeated, tag = "2")]
+    kvs: Vec<KeyValue>,
 }
 
 /// A message whose fields the benchmark neither sets nor reads.
@@ -100,21 +119,7 @@ impl Etcd {
     /// Connects `clients` clients as soon as the cluster takes writes. Spreads the connections
     /// evenly over the nodes. The first one goes to the leader, which answers soonest.
     pub(super) async fn connect(&self, clients: usize) -> Result<Vec<Channel>, String> {
-        let count = clients.div_ceil(CLIENTS_PER_CONNECTION).max(NODES);
-        let channel = |number: usize| {
-            let endpoint = Endpoint::from_shared(self.urls[number % NODES].clone());
-            endpoint.map(|endpoint| endpoint.tcp_nodelay(true).connect_lazy()).map_err(|why| why.to_string())
-        };
-        let mut channels = (0..count).map(channel).collect::<Result<Vec<_>, _>>()?;
-        let start = Instant::now();
-        for channel in &channels {
-            while let Err(why) = put(channel.clone(), b"first".to_vec(), b"one".to_vec()).await {
-                if start.elapsed() > START_LIMIT {
-                    return Err(format!("the etcd nodes take no writes: {why}"));
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
+        let mut channels = connect(&self.urls, clients).await?;
         for number in 0..NODES {
             let status: StatusResponse =
                 call(channels[number].clone(), "/etcdserverpb.Maintenance/Status", Empty {}).await?;
@@ -155,6 +160,27 @@ impl Etcd {
     }
 }
 
+/// Opens the connections for `clients` clients, spread evenly over `urls`, and waits until each takes
+/// writes.
+pub(super) async fn connect(urls: &[String], clients: usize) -> Result<Vec<Channel>, String> {
+    let count = clients.div_ceil(CLIENTS_PER_CONNECTION).max(urls.len());
+    let channel = |number: usize| {
+        let endpoint = Endpoint::from_shared(urls[number % urls.len()].clone());
+        endpoint.map(|endpoint| endpoint.tcp_nodelay(true).connect_lazy()).map_err(|why| why.to_string())
+    };
+    let channels = (0..count).map(channel).collect::<Result<Vec<_>, _>>()?;
+    let start = Instant::now();
+    for channel in &channels {
+        while let Err(why) = put(channel.clone(), b"first".to_vec(), b"one".to_vec()).await {
+            if start.elapsed() > START_LIMIT {
+                return Err(format!("the servers take no writes: {why}"));
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+    Ok(channels)
+}
+
 fn node(
     program: &Path,
     place: &Path,
@@ -187,6 +213,15 @@ where
 /// Sets a key, and waits for the answer.
 pub(super) async fn put(channel: Channel, key: Vec<u8>, value: Vec<u8>) -> Result<(), String> {
     call(channel, "/etcdserverpb.KV/Put", PutRequest { key, value }).await.map(|Empty {}| ())
+}
+
+/// Reads a key, whose value must have `size` bytes.
+pub(super) async fn get(channel: Channel, key: Vec<u8>, size: usize) -> Result<(), String> {
+    let answer: RangeResponse = call(channel, "/etcdserverpb.KV/Range", RangeRequest { key }).await?;
+    match &answer.kvs[..] {
+        [found] if found.value.len() == size => Ok(()),
+        _ => Err("a read did not return what was written".to_owned()),
+    }
 }
 
 /// Sets several different keys in one `Txn`, and waits for the answer.

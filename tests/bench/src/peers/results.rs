@@ -55,10 +55,10 @@ pub(super) fn thousands(number: f64) -> String {
     digits
 }
 
-/// A table of medians. Only the first row of a case names the case.
-pub(super) fn table(rows: &[Row]) -> String {
-    let mut text = String::from(
-        "| clients | B | system | writes/s (least–most) | × etcd | p50, ms | p99, ms | CPU-s per 1,000 |\n\
+/// A table of medians. Only the first row of a case names the case. `requests` names what was counted.
+pub(super) fn table(rows: &[Row], requests: &str) -> String {
+    let mut text = format!(
+        "| clients | B | system | {requests}/s (least–most) | × etcd | p50, ms | p99, ms | CPU-s per 1,000 |\n\
          |---|---|---|---|---|---|---|---|\n",
     );
     let mut before = None;
@@ -90,7 +90,10 @@ pub(super) fn table(rows: &[Row]) -> String {
 pub(super) fn guarantees(systems: &[System]) -> String {
     let mut lines: Vec<String> = systems
         .iter()
-        .map(|system| format!("| {} | {} |\n", system.program.title, promises(system.kind).join(" | ")))
+        .map(|system| {
+            let title = if system.kind == Kind::Proxy { system.kind.name() } else { &system.program.title };
+            format!("| {title} | {} |\n", promises(system.kind).join(" | "))
+        })
         .collect();
     lines.dedup();
     "| system | survives | requests | answers | on disk at the answer |\n|---|---|---|---|---|\n".to_owned()
@@ -110,6 +113,12 @@ fn promises(kind: Kind) -> [&'static str; 4] {
             "not signed: `kvstore` checks only their form",
             "blocks are signed, but this client trusts one node; `kvstore` proves no value",
             "the block, synced in the logs of 3 nodes; `kvstore` is in memory, and is rebuilt from the blocks",
+        ],
+        Kind::Proxy => [
+            "1 of 4 nodes that crashes or lies",
+            "signed by the proxy, and verified by the replicas",
+            "a block signed by 3 nodes, which the proxy verifies; the client trusts its proxy",
+            "the batch and its votes, synced in the logs of 3 nodes",
         ],
         Kind::Quorate | Kind::Writer => [
             "1 of 4 nodes that crashes or lies",

@@ -4,11 +4,14 @@ use super::cometbft::Cometbft;
 use super::etcd::{self, Etcd};
 use super::joining::{Joiner, Rule};
 use super::programs::Program;
+use super::proxy::Proxy;
 use super::results::Case;
 use crate::net::Net;
 use crate::writers::{Sample, load, put, signing};
 use clap::ValueEnum;
 use std::time::Duration;
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
 
 const MEMBERS: u16 = 4;
 /// The most bytes of keys and values in a `Txn`. etcd refuses requests of more than 1.5 MiB.
@@ -26,6 +29,8 @@ pub(super) enum Kind {
     Quorate,
     /// The same, with concurrent writes joined by one writer
     Writer,
+    /// The same replicas behind one `quorate proxy`, with the requests of `etcd`
+    Proxy,
 }
 
 impl Kind {
@@ -36,6 +41,7 @@ impl Kind {
             Self::Cometbft => "CometBFT",
             Self::Quorate => "Quorate",
             Self::Writer => "Quorate, joined",
+            Self::Proxy => "Quorate's proxy",
         }
     }
 
@@ -48,6 +54,8 @@ pub(super) struct System {
     pub(super) kind: Kind,
     /// Whether the program is that of `--old`.
     pub(super) old: bool,
+    /// Whether the clients read instead of writing.
+    pub(super) reads: bool,
     pub(super) program: Program,
     /// The values to try for the one setting whose best value depends on machine and load: the
     /// number of Txns in flight, or CometBFT's gossip sleep in milliseconds.
@@ -70,15 +78,7 @@ impl System {
         match self.kind {
             Kind::Etcd => {
                 let etcd = Etcd::start(program)?;
-                let channels = etcd.connect(clients).await?;
-                let write = move |client: usize, number| {
-                    etcd::put(
-                        channels[client % channels.len()].clone(),
-                        key(client, number),
-                        vec![b'x'; size],
-                    )
-                };
-                load(clients, duration, &etcd.pids(), write).await
+                self.load_as_etcd(etcd.connect(clients).await?, case, duration, &etcd.pids()).await
             }
             Kind::EtcdTxn => {
                 let etcd = Etcd::start(program)?;
@@ -100,7 +100,7 @@ impl System {
                 cometbft.verify(&store).await?;
                 Ok(sample)
             }
-            Kind::Quorate | Kind::Writer => {
+            Kind::Quorate | Kind::Writer | Kind::Proxy => {
                 let net = Net::new(program, MEMBERS)?;
                 net.run(&["testnet", "up", ".", "--detach"])?;
                 let sample = self.load_ledger(&net, case, duration).await?;
@@ -110,8 +110,39 @@ impl System {
         }
     }
 
+    /// The one generator for etcd and for the proxy.
+    async fn load_as_etcd(
+        &self,
+        channels: Vec<Channel>,
+        Case { clients, size }: Case,
+        duration: Duration,
+        pids: &[u32],
+    ) -> Result<Sample, String> {
+        let channel = move |client: usize| channels[client % channels.len()].clone();
+        if !self.reads {
+            let write =
+                move |client, number| etcd::put(channel(client), key(client, number), vec![b'x'; size]);
+            return load(clients, duration, pids, write).await;
+        }
+        let write = |client| etcd::put(channel(client), key(client, 0), vec![b'x'; size]);
+        (0..clients)
+            .map(write)
+            .collect::<JoinSet<_>>()
+            .join_all()
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?;
+        load(clients, duration, pids, move |client, _| etcd::get(channel(client), key(client, 0), size)).await
+    }
+
     async fn load_ledger(&self, net: &Net<'_>, case: Case, duration: Duration) -> Result<Sample, String> {
-        let pids: Vec<u32> = net.pids()?.into_iter().flatten().collect();
+        let mut pids: Vec<u32> = net.pids()?.into_iter().flatten().collect();
+        if self.kind == Kind::Proxy {
+            let proxy = Proxy::start(net)?;
+            pids.push(proxy.pid());
+            let channels = etcd::connect(std::slice::from_ref(&proxy.url), case.clients).await?;
+            return self.load_as_etcd(channels, case, duration, &pids).await;
+        }
         let signers = signing(net).await?;
         if !self.kind.joins() {
             let write = move |client: usize, number| {

@@ -1,4 +1,4 @@
-//! The speeds that the writer must reach, for `--check`.
+//! The speeds that the writer and the proxy must reach, for `--check`.
 
 use super::results::{Case, Row, find};
 use super::systems::Kind;
@@ -7,49 +7,53 @@ use super::systems::Kind;
 /// Both send the same transactions, so without this margin, noise would fail every second check.
 const NOISE: f64 = 0.9;
 
-/// The system that the writer is compared with in `case`, and the least ratio.
-fn target(case: Case) -> Option<(Kind, f64)> {
-    match (case.clients, case.size) {
-        (1, _) => Some((Kind::Quorate, NOISE)),
-        (256, 128) => Some((Kind::Etcd, 1.7)),
-        (1_000, 128) => Some((Kind::Etcd, 2.5)),
-        (256.., 1_024) => Some((Kind::Etcd, 1.0)),
+/// The system that `kind` is compared with in `case`, and the least ratio.
+fn target(kind: Kind, case: Case) -> Option<(Kind, f64)> {
+    match (kind, case.clients, case.size) {
+        (Kind::Writer, 1, _) => Some((Kind::Quorate, NOISE)),
+        (Kind::Writer, 256, 128) => Some((Kind::Etcd, 1.7)),
+        (Kind::Writer, 1_000, 128) => Some((Kind::Etcd, 2.5)),
+        (Kind::Writer, 256.., 1_024) | (Kind::Proxy, 256.., _) => Some((Kind::Etcd, 1.0)),
         _ => None,
     }
 }
 
 /// Fails if a check of these measurements would pass because it compares nothing.
 pub(super) fn can_be_checked(cases: &[Case], systems: &[Kind]) -> Result<(), String> {
-    let others: Vec<Kind> = cases.iter().filter_map(|case| Some(target(*case)?.0)).collect();
+    if !systems.iter().any(|kind| matches!(kind, Kind::Writer | Kind::Proxy)) {
+        return Err("--check has nothing to check: add `writer` or `proxy` to --systems".to_owned());
+    }
+    let targets = systems.iter().flat_map(|kind| cases.iter().filter_map(|case| target(*kind, *case)));
+    let others: Vec<Kind> = targets.map(|(other, _)| other).collect();
     if others.is_empty() {
         return Err(
-            "--check has no target for these cases: measure 1, 256 or 1000 clients with 128 or 1024 bytes"
+            "--check has no target for these cases: measure 256 or 1000 clients with 128 or 1024 bytes"
                 .to_owned(),
         );
     }
-    for (kind, name) in [(Kind::Writer, "writer"), (Kind::Etcd, "etcd"), (Kind::Quorate, "quorate")] {
-        if (kind == Kind::Writer || others.contains(&kind)) && !systems.contains(&kind) {
+    for (kind, name) in [(Kind::Etcd, "etcd"), (Kind::Quorate, "quorate")] {
+        if others.contains(&kind) && !systems.contains(&kind) {
             return Err(format!("--check cannot compare these cases: add `{name}` to --systems"));
         }
     }
     Ok(())
 }
 
-/// A sentence for each target that the writer misses.
+/// A sentence for each target that is missed.
 pub(super) fn missed(rows: &[Row]) -> Vec<String> {
-    let miss = |writer: &Row| {
-        let (kind, least) = target(writer.case)?;
-        let (median, slowest, _) = find(rows, writer.case, kind)?.rates();
+    let miss = |row: &Row| {
+        let (kind, least) = target(row.kind, row.case)?;
+        let (median, slowest, _) = find(rows, row.case, kind)?.rates();
         let (theirs, what) =
             if kind == Kind::Quorate { (slowest, "slowest run") } else { (median, "median") };
-        let ratio = writer.rates().0 / theirs;
+        let (ratio, who) = (row.rates().0 / theirs, if row.kind == Kind::Proxy { "proxy" } else { "writer" });
         (!ratio.is_finite() || ratio < least).then(|| {
             format!(
-                "{}: the writer has {ratio:.2} times the {what} of {}, and needs {least}",
-                writer.case,
+                "{}: the {who} has {ratio:.2} times the {what} of {}, and needs {least}",
+                row.case,
                 kind.name()
             )
         })
     };
-    rows.iter().filter(|row| row.kind == Kind::Writer && !row.old).filter_map(miss).collect()
+    rows.iter().filter(|row| !row.old).filter_map(miss).collect()
 }

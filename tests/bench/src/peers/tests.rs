@@ -110,7 +110,7 @@ fn rows() -> [Row; 4] {
 
 #[test]
 fn the_table_compares_each_row_with_etcd_in_the_same_case() {
-    let table = table(&rows());
+    let table = table(&rows(), "writes");
     let expected = [
         "| 1,000 | 128 | etcd | 8,000 (7,000–9,500) | 1.00 | 2.0 | 30.0 | 0.250 |",
         "| | | Quorate, joined | 20,000 (20,000–20,000) | 2.50 | 2.0 | 30.0 | 0.250 |",
@@ -158,6 +158,16 @@ fn each_target_is_missed_just_below_its_ratio() {
     );
 }
 
+#[test]
+fn the_proxy_must_reach_etcd_under_load() {
+    for (case, below) in [((1, 128), 0), ((256, 128), 1), ((1_000, 128), 1), ((1_000, 1_024), 1)] {
+        let missed = |rate| {
+            targets::missed(&[row(case, Kind::Etcd, &[1_000.0]), row(case, Kind::Proxy, &[rate])]).len()
+        };
+        assert_eq!([1_000.0, 999.0].map(missed), [0, below], "{case:?}");
+    }
+}
+
 fn plan(options: &str) -> Plan {
     #[derive(Parser)]
     struct Line {
@@ -189,6 +199,9 @@ fn a_plan_that_cannot_work_fails_before_it_measures() {
         ("--systems writer --check --clients 256", "add `etcd`"),
         ("--systems quorate --check --clients 1", "add `writer`"),
         ("--systems writer --check --clients 64", "no target"),
+        ("--systems proxy --check --clients 256", "add `etcd`"),
+        ("--systems proxy --check --clients 1", "no target"),
+        ("--systems proxy,writer --reads", "--systems etcd,proxy"),
     ] {
         let why = run("/".as_ref(), &plan(options)).err().unwrap();
         assert!(why.contains(fix), "{options}: {why}");

@@ -5,6 +5,8 @@
 
 use super::ledger::{Call, Calls, Ledger, ledger_id, operator, raise_to, signer};
 use quorate_crypto::{Signer, sha256};
+use quorate_types::coord::{Code, Output};
+use quorate_types::state::KV_ENTRY;
 use quorate_types::{
     AccessChange, AccessRequest, NamedKey, Operation, Operations, PublicKey, TransactionResult, access,
     governance, limits, operation, rules,
@@ -144,7 +146,7 @@ fn add_clients(sizes: &Sizes, numbers: std::ops::Range<u32>) -> Calls {
     Box::new(groups(sizes.operations, numbers.map(add)).map(propose))
 }
 
-/// What the state holds. Each stage adds to the one before.
+/// What the state holds. Each stage adds to the one before it in its line.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     /// Values of three sizes, and registered clients, under the newest rules.
@@ -158,11 +160,18 @@ pub(super) enum Stage {
     LongKeys,
     /// Clients with the most roles and grants, and with budgets.
     Roles,
+    /// Keys and leases of `coord`, in all shapes.
+    Coord,
+    /// Like `Roles`, with grants in `coord`.
+    CoordRoles,
 }
 
 impl Stage {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Values, Self::Leases, Self::Lifetimes, Self::LongKeys, Self::Roles];
+    /// The stages that build on each other: those of `kv`, and those of `coord`.
+    pub(super) const LINES: [&[Self]; 2] = [
+        &[Self::Values, Self::Leases, Self::Lifetimes, Self::LongKeys, Self::Roles],
+        &[Self::Values, Self::Coord, Self::CoordRoles],
+    ];
 
     pub(super) fn build(self, ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
         match self {
@@ -197,7 +206,9 @@ impl Stage {
                 let names = (0..s.leases.min(2 * s.long_keys)).map(name);
                 ledger.fill(by(s.operations / 2, names.map(acquire)))?;
             }
-            Self::Roles => return super::roles::build(ledger, s),
+            Self::Roles => return super::roles::build(ledger, s, operation::APP, KV_ENTRY),
+            Self::Coord => return super::coord::build(ledger, s),
+            Self::CoordRoles => return super::coord::build_roles(ledger, s),
         }
         // Writes review the leases until they reach the last one. The next block then begins with
         // the first, and has all of them before it.
@@ -216,11 +227,15 @@ pub(super) enum Ending {
     AllFail,
     /// The first commits. Later ones may fail.
     FirstCommits,
+    /// All are bundles of `coord` whose requests all take effect.
+    AllDone,
 }
 
 impl Ending {
     pub(super) fn check(self, results: &[TransactionResult]) -> Result<(), String> {
         let fits = |at: usize, result: &TransactionResult| match result {
+            TransactionResult::Committed { output } if self == Self::AllDone => Output::from_bytes(output)
+                .is_ok_and(|output| output.outcomes.iter().all(|outcome| outcome.code == Code::Done)),
             TransactionResult::Committed { .. } => self != Self::AllFail,
             TransactionResult::Failed { .. } => {
                 self == Self::AllFail || (self == Self::FirstCommits && at > 0)

@@ -1,6 +1,6 @@
 //! The execution of one replica, with its state on disk, and without the protocol around it.
 
-use super::cases::Sizes;
+use super::cases::{Ending, Sizes};
 use quorate_crypto::{Ed25519Signer, HashedBatch, Signer, genesis_ledger_id, sha256};
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{ExecutedBlock, Machine, StateProof, built_in_applications};
@@ -8,7 +8,7 @@ use quorate_storage::{RealDisk, StateStore};
 use quorate_types::{
     Approval, Batch, BlockCertificate, CertificateKind, Declaration, Epoch, Genesis, GenesisMember, Header,
     LedgerId, LedgerTime, NamedKey, Number, PublicKey, Raise, RaiseTarget, RegistryMode, Seq, SessionId,
-    Signature, SignedTransaction, StateKey, StoreId, Transaction, TransactionResult, operation, raise, state,
+    Signature, SignedTransaction, StateKey, StoreId, Transaction, operation, raise, state,
 };
 use std::iter::Peekable;
 use std::path::Path;
@@ -131,13 +131,15 @@ impl Ledger {
 
     /// Executes all `calls`, which must commit.
     pub(super) fn fill(&mut self, calls: Calls) -> Result<(), String> {
+        self.fill_as(Ending::AllCommit, calls)
+    }
+
+    /// Executes all `calls`, which must have this `ending`.
+    pub(super) fn fill_as(&mut self, ending: Ending, calls: Calls) -> Result<(), String> {
         let mut calls = calls.peekable();
         while calls.peek().is_some() {
             let block = self.execute(self.batch(0, &mut calls))?;
-            let is_committed = |result: &&_| matches!(result, TransactionResult::Committed { .. });
-            if let Some(other) = block.results.iter().find(|result| !is_committed(result)) {
-                return Err(format!("a transaction that builds the state ended as {other:?}"));
-            }
+            ending.check(&block.results).map_err(|why| format!("the state cannot be built: {why}"))?;
         }
         Ok(())
     }

@@ -16,45 +16,45 @@ use quorate_types::{AccessChange, Operation, PublicKey, RegistryMode, operation}
 use std::iter::repeat;
 
 /// Half of the grants begin with these bytes, so that comparing their first bytes decides nothing.
-const COMMON: [u8; 7] = [0xc0; 7];
+pub(super) const COMMON: [u8; 7] = [0xc0; 7];
 
-fn limits() -> RoleRules {
+pub(super) fn limits() -> RoleRules {
     rules::newest().roles.expect("the newest rules have roles")
 }
 
-fn client(number: u32) -> PublicKey {
+pub(super) fn client(number: u32) -> PublicKey {
     signer("client", number).public_key()
 }
 
 /// The roles that clients have, in the order in which they are searched. The last is left out.
-fn held_roles() -> impl Iterator<Item = String> + Clone {
+pub(super) fn held_roles() -> impl Iterator<Item = String> + Clone {
     (1..limits().max_roles_each).map(role)
 }
 
 /// A name of the greatest length, which differs from others only at its end.
-fn role(number: usize) -> String {
+pub(super) fn role(number: usize) -> String {
     format!("{number:0width$}", width = limits().max_name_bytes)
 }
 
-/// A grant that lies among the keys in use, but has none of them.
-fn grant(number: u16) -> Grant {
+/// A grant that lies among the keys in use, but has none of them. Those follow the byte `kind` in `app`.
+fn grant(app: &str, kind: u8, number: u16) -> Grant {
     let [_, byte] = (number / 2 * 2).to_be_bytes();
     let start: &[u8] = if number.is_multiple_of(2) { &[] } else { &COMMON };
-    let range = KeyRange::key(&[start, &[byte, 0xff, 0xff, 0xff]].concat()).behind(KV_ENTRY);
-    Grant { app: Some(operation::APP.to_owned()), range, rights: Rights::ReadWrite }
+    let range = KeyRange::key(&[start, &[byte, 0xff, 0xff, 0xff]].concat()).behind(kind);
+    Grant { app: Some(app.to_owned()), range, rights: Rights::ReadWrite }
 }
 
 /// Proposals of `size` changes each.
-fn propose(size: usize, changes: impl Iterator<Item = LedgerChange> + 'static) -> Calls {
+pub(super) fn propose(size: usize, changes: impl Iterator<Item = LedgerChange> + 'static) -> Calls {
     let sender = operator().public_key();
     Box::new(groups(size, changes).map(move |changes| govern(sender, LedgerChange::to_payload(&changes))))
 }
 
-pub(super) fn build(ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
+pub(super) fn build(ledger: &mut Ledger, s: &Sizes, app: &'static str, kind: u8) -> Result<(), String> {
     let last = role(limits().max_roles_each);
-    let grants = |role: String| {
+    let grants = move |role: String| {
         (0..limits().max_grants)
-            .map(move |at| LedgerChange::AddGrant { role: role.clone(), grant: grant(at) })
+            .map(move |at| LedgerChange::AddGrant { role: role.clone(), grant: grant(app, kind, at) })
     };
     ledger.fill(propose(s.operations, held_roles().flat_map(grants)))?;
     let all = held_roles().chain([last.clone()]);
@@ -117,7 +117,7 @@ pub(super) const CASES: &[Case] = &[
     }),
     with_roles("roles: grants leave and join full roles", |s| {
         let replace = |role: String| {
-            let grant = grant(0);
+            let grant = grant(operation::APP, KV_ENTRY, 0);
             [
                 LedgerChange::RemoveGrant { role: role.clone(), grant: grant.clone() },
                 LedgerChange::AddGrant { role, grant },
