@@ -101,7 +101,11 @@ impl Running {
                     .why(error.to_string()),
             })?;
             addresses.push((name, listener.address().clone()));
-            tokio::spawn(listener.serve(routes(store.clone()).merge(receipts.clone()), store.clone(), shared));
+            tokio::spawn(listener.serve(
+                routes(store.clone()).merge(receipts.clone()),
+                store.clone(),
+                shared,
+            ));
         }
         Ok(Self { store, addresses })
     }
