@@ -46,14 +46,14 @@ vectors = json.loads((Path(__file__).parent / "../../docs/reference/vectors/coor
 for vector in vectors["bundles"]:
     assert send("keys/client.pem", bytes.fromhex(vector["payload"])).hex() == vector["output"], vector["what"]
 
-# 32 keys of 249 units and one of 224 fill a lease exactly.
+# 8 keys of 498 units and one of 112 fill a lease exactly.
 assert codes("keys/client.pem", [grant(9, b"h", b"i", 0)]) == [DONE]
-for number, kib in enumerate([248] * 32 + [223]):
+for number, kib in enumerate([248] * 8 + [55]):
     assert codes("keys/client.pem", [put(b"h%d" % number, bytes(kib << 10), 9)]) == [DONE]
 assert codes("keys/client.pem", [put(b"h", b"", 9), revoke(9)], 140_000) == [LEASE_FULL, DONE]
 
 own = [grant(10, b"acme/", b"acme0", 1), put(b"acme/a", b"v", 10), struct.pack(">Bq", 3, 10), revoke(10), b"\6"]
 wider = [put(b"beta/a", b"v", 0), put(b"acme/a", b"v", 7), grant(11, b"a", b"b", 0), revoke(7), struct.pack(">Bq", 5, 5)]
-assert codes("acme.pem", own + wider) == [DONE] * 5 + [DENIED] * 5
+assert codes("acme.pem", own + wider, 1_000) == [DONE] * 5 + [DENIED] * 5
 assert b"Q0414" in submit(sys.argv[1], "acme.pem", "coord", b"\1\7").stderr
 assert seen == set(range(NO_SPACE)), seen

@@ -74,13 +74,13 @@ fn bundles() -> Vec<(&'static str, usize, Vec<Request>)> {
     vec![
         ("no request", 0, Vec::new()),
         ("two puts", 0, vec![set("a1", 0).into(), set("a2", 0).into()]),
-        ("nested txns", 320, vec![Request::Txn(txn)]),
-        ("leases and their keys", 0, leases),
-        ("skip and compact", 0, vec![Request::Skip, Request::Compact(4)]),
-        ("refusals", 0, refused),
-        ("one byte short", 111, vec![detach, delete.clone(), Request::Skip]),
-        ("just enough", 48, vec![delete]),
-        ("a lease that stays", 0, vec![grant(7, 5, "", Ending::Delete), set("a2", 7).into()]),
+        ("nested txns", 640, vec![Request::Txn(txn)]),
+        ("leases and their keys", 544, leases),
+        ("skip and compact", 32, vec![Request::Skip, Request::Compact(4)]),
+        ("refusals", 640, refused),
+        ("one byte short", 319, vec![detach, delete.clone(), Request::Skip]),
+        ("just enough", 128, vec![delete]),
+        ("a lease that stays", 128, vec![grant(7, 5, "", Ending::Delete), set("a2", 7).into()]),
     ]
 }
 

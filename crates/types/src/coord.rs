@@ -57,8 +57,8 @@ pub const RULES: CoordRules = CoordRules {
     ttl_s: 2..=9_000_000_000,
     max_note_bytes: 1_024,
     max_stored_bytes: 2 << 30,
-    bytes_per_unit: 16,
-    tx_bytes_per_lease_unit: 32,
+    bytes_per_unit: 32,
+    tx_bytes_per_lease_unit: 64,
 };
 
 #[cfg(test)]

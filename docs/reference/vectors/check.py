@@ -375,13 +375,13 @@ def coord_payloads() -> list[bytes]:
     return [
         bundle(),
         bundle(only(put(b"a1")), only(put(b"a2"))),
-        bundle(b"\1" + outer, length=320),
-        bundle(lease(7), lease(-2, 60, "b*", 1), *joins, b"\3" + i64(7)),
-        bundle(b"\6", b"\5" + i64(4)),
-        bundle(*refused),
-        bundle(revoke(-2), revoke(7, 3), b"\6", length=7 * 16 - 1),
-        bundle(revoke(7, 3), length=3 * 16),
-        bundle(lease(7), only(put(b"a2", 7))),
+        bundle(b"\1" + outer, length=640),
+        bundle(lease(7), lease(-2, 60, "b*", 1), *joins, b"\3" + i64(7), length=17 * 32),
+        bundle(b"\6", b"\5" + i64(4), length=32),
+        bundle(*refused, length=640),
+        bundle(revoke(-2), revoke(7, 3), b"\6", length=10 * 32 - 1),
+        bundle(revoke(7, 3), length=4 * 32),
+        bundle(lease(7), only(put(b"a2", 7)), length=4 * 32),
     ]
 
 
@@ -391,7 +391,8 @@ def coord_steps() -> list[list[tuple]]:
     def entry(key: bytes, created: int, last: int, version: int, lease: int = 0, value: bytes = b"v") -> tuple:
         return b"\1" + key, i64(created) + i64(last) + i64(version) + i64(lease) + value
 
-    def lease(number: int, serial: int, weight: int) -> tuple:
+    def lease(number: int, serial: int, keys: int) -> tuple:
+        weight = 2 * keys
         ttl, scope, ending = (5, "*", b"\0") if number == 7 else (60, "b*", b"\1")
         return b"\2" + i64(number), i64(ttl) + u64(serial) + u64(weight) + coord_range(scope) + ending + long(b"note")
 

@@ -108,7 +108,9 @@ impl<'d, 'r, V: View> Draft<'d, 'r, V> {
     ) -> Result<(), Code> {
         let value = new.map(|entry| entry.to_bytes());
         let (left, joined) = (old.map_or(0, |old| read_entry(old).lease), new.map_or(0, |new| new.lease));
-        let weigh = |value: Option<&[u8]>| weight(leaf.len() + value.map_or(0, <[u8]>::len));
+        // A lease lists each of its keys in a further leaf. Its weight is what its revocation pays.
+        let listing = weight(leaf.len() + size_of::<LeaseId>());
+        let weigh = |value: Option<&[u8]>| listing + weight(leaf.len() + value.map_or(0, <[u8]>::len));
         if left != 0 {
             self.lease(left)?.weight -= weigh(old);
         }
@@ -118,9 +120,11 @@ impl<'d, 'r, V: View> Draft<'d, 'r, V> {
         self.changed.insert(leaf.to_vec(), value.is_some());
         self.change(leaf.to_vec(), old, value);
         if left != joined && left != 0 {
+            self.limits.pay(listing)?;
             self.change(attached_key(left, &leaf[1..]), Some(&[]), None);
         }
         if left != joined && joined != 0 {
+            self.limits.pay(listing)?;
             self.change(attached_key(joined, &leaf[1..]), None, Some(Vec::new()));
         }
         self.effect.head.revision = self.revision();

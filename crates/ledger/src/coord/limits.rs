@@ -50,5 +50,5 @@ impl<'a> Limits<'a> {
 
 /// The units that it takes to look up a leaf whose key and value have `bytes` together.
 pub(super) const fn weight(bytes: usize) -> u64 {
-    1 + bytes as u64 / 1_024
+    1 + bytes as u64 / 512
 }

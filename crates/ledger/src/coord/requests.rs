@@ -41,6 +41,8 @@ pub fn execute(
             draft.effect.head.compacted = *revision;
         }
         Request::Skip => {
+            // One byte would otherwise buy a search through all of the sender's roles.
+            draft.limits.pay(1)?;
             draft.limits.require_any_write()?;
             draft.effect.head.revision = draft.revision();
         }

@@ -151,7 +151,7 @@ fn the_end_of_a_lease_deletes_or_detaches_its_keys() {
         Ledger::with(&[grant(-1, "", Ending::Delete), grant(2, "", Ending::Detach), all(keys.into())]);
     let keep_lease = Op::Put(Put { key: b"b".to_vec(), value: Some(vec![0; 3_000]), lease: None });
     ledger.run(&[all(vec![sized("moved", 1, 2), keep_lease])]);
-    assert_eq!([-1, 2].map(|id| ledger.lease(id).unwrap().weight), [4, 2]);
+    assert_eq!([-1, 2].map(|id| ledger.lease(id).unwrap().weight), [9, 4]);
     assert_eq!(ledger.run(&[revoke(-1), revoke(2)]), [(Code::Done, 4), (Code::Done, 5)]);
     let expected = [None, None, Some([2, 5, 3, 0]), Some([2, 5, 2, 0])];
     assert_eq!(["a", "b", "moved", "c"].map(|key| ledger.numbers(key)), expected);
@@ -174,11 +174,29 @@ fn a_renewal_defeats_the_revocation_of_an_older_serial() {
 #[test]
 fn a_bundle_pays_for_its_work_with_its_length() {
     let mut ledger = Ledger::with(&[all(vec![sized("k1", 10 << 10, 0), sized("k2", 10 << 10, 0)])]);
-    // The put weighs 1, the search 1, and each key 11.
+    // The put weighs 1, the search 1, each key 21, and the skip 1.
     let requests = [put("a").into(), delete("k").into(), Request::Skip];
-    assert_eq!(ledger.padded(&requests, 24 * 16 - 1), [(Code::Done, 3), (Code::Short, 3), (Code::Short, 3)]);
+    assert_eq!(ledger.padded(&requests, 44 * 32 - 1), [(Code::Done, 3), (Code::Short, 3), (Code::Short, 3)]);
     assert!(ledger.numbers("k1").is_some());
-    assert_eq!(ledger.padded(&requests, 24 * 16), [4, 5, 6].map(|revision| (Code::Done, revision)));
+    assert_eq!(ledger.padded(&requests, 45 * 32), [4, 5, 6].map(|revision| (Code::Done, revision)));
+    assert_eq!(ledger.padded(&[Request::Skip], 31), [(Code::Short, 6)]);
+}
+
+#[test]
+fn a_key_pays_for_each_lease_that_it_joins_or_leaves() {
+    let key = "k".repeat(600);
+    let leases = [1, 2].map(|id| grant(id, "", Ending::Delete));
+    let mut ledger = Ledger::with(&leases);
+    ledger.run(&[sized(&key, 0, 1).into()]);
+    // The key and its place in a list weigh 2 each, and each lease 1.
+    for (lease, units) in [(1, 3), (2, 8), (0, 5)] {
+        let (request, mut limits) = (sized(&key, 0, lease).into(), Limits::none());
+        let leaves = [entry_key(key.as_bytes()), lease_key(1), lease_key(2)];
+        let view: BTreeMap<Vec<u8>, Arc<[u8]>> =
+            leaves.map(|leaf| (leaf.clone(), ledger.0.get(&leaf).unwrap())).into();
+        execute(&request, &ledger.head(), &view, &mut limits).unwrap();
+        assert_eq!(limits.used, units, "lease {lease}");
+    }
 }
 
 #[test]
@@ -195,8 +213,8 @@ fn a_search_may_begin_at_a_key_of_any_length() {
 fn one_bundle_can_revoke_the_heaviest_lease() {
     let most = quorate_types::limits::MAX_TRANSACTION_BYTES as usize;
     let mut ledger = Ledger::with(&[grant(1, "", Ending::Detach)]);
-    for key in 0..most / 32 / 128 {
-        assert_eq!(ledger.run(&[sized(&key.to_string(), 127 << 10, 1).into()])[0].0, Code::Done);
+    for key in 0..most / 64 / 128 {
+        assert_eq!(ledger.run(&[sized(&key.to_string(), 63 << 10, 1).into()])[0].0, Code::Done);
     }
     ledger.refuses(sized("more", 0, 1).into(), Code::LeaseFull);
     assert_eq!(ledger.padded(&[revoke(1)], most - 1_024)[0].0, Code::Done);

@@ -16,28 +16,33 @@ use quorate_types::roles::{Grant, KeyRange, LedgerChange, Rights};
 use std::iter::{once, repeat};
 
 /// A leaf weighs one more unit for each full run of this many bytes.
-const UNIT_BYTES: usize = 1_024;
+const UNIT_BYTES: usize = 512;
 /// What fits into a leaf of one unit, beside a short key and the numbers.
 const FILLING: usize = UNIT_BYTES - 40;
 /// The keys of a [`Kind`] are spread over this many leases. Together they outweigh a block.
-const LEASES: u32 = 17;
+const LEASES: u32 = 34;
+/// The units that it takes for a key of any [`Kind`] to join or leave a lease.
+const LISTING: usize = 1;
 /// A bundle is this much shorter than a quarter of a block, to leave room for its transaction.
 const ENVELOPE_BYTES: usize = 256;
 /// The length of an empty txn.
 const TXN_BYTES: usize = 13;
 
-/// Keys of one shape. Runs of neighbours share a lease.
+/// Keys of one shape. Runs of neighbours share a lease, if the kind has an ending.
 #[derive(Clone, Copy)]
 struct Kind {
     first: u32,
     key_bytes: usize,
     value_bytes: usize,
-    ending: coord::Ending,
+    ending: Option<coord::Ending>,
 }
 
-const LEASED: Kind = Kind { first: 0x90_0000, key_bytes: 3, value_bytes: 0, ending: coord::Ending::Delete };
-const MEDIUM: Kind = Kind { first: 0xa0_0000, value_bytes: FILLING, ending: coord::Ending::Detach, ..LEASED };
+const LEASED: Kind =
+    Kind { first: 0x90_0000, key_bytes: 3, value_bytes: 0, ending: Some(coord::Ending::Delete) };
+const MEDIUM: Kind =
+    Kind { first: 0xa0_0000, value_bytes: FILLING, ending: Some(coord::Ending::Detach), ..LEASED };
 const LONG: Kind = Kind { first: 0xb0_0000, key_bytes: FILLING, value_bytes: 0, ..MEDIUM };
+const LONG_UNLEASED: Kind = Kind { first: 0xc0_0000, ending: None, ..LONG };
 const LARGE: Kind = Kind { first: 0xf0_0000, value_bytes: 250_000, ..MEDIUM };
 
 /// The first ids of leases without keys: plain ones, those with a note, and unused ones.
@@ -51,9 +56,14 @@ impl Kind {
         1 + (1 + self.key_bytes + 32 + self.value_bytes) / UNIT_BYTES
     }
 
+    /// The units that it takes to delete or detach one key.
+    fn removal(self) -> usize {
+        self.weight() + self.ending.map_or(0, |_| LISTING)
+    }
+
     fn per_lease(self, s: &Sizes) -> u32 {
         // Four runs fit into a bundle.
-        u32::try_from(s.block_bytes / 260 / self.weight()).expect("a block is small").max(1)
+        u32::try_from(s.block_bytes / 520 / self.removal()).expect("a block is small").max(1)
     }
 
     fn count(self, s: &Sizes) -> u32 {
@@ -67,27 +77,35 @@ impl Kind {
     }
 
     fn lease(self, run: u32) -> LeaseId {
-        (self.first + run % LEASES).into()
+        self.ending.map_or(0, |_| (self.first + run % LEASES).into())
     }
 
     fn numbers(self, s: &Sizes) -> impl Iterator<Item = u32> + use<> {
         shuffled(self.count(s))
     }
 
-    /// The keys of each lease, with the units that it takes to step over them.
-    fn runs(self, s: &Sizes) -> impl Iterator<Item = (KeyRange, usize)> + use<> {
+    /// The keys of each lease, with the units that it takes to step over them at `units_each`.
+    fn runs(self, s: &Sizes, units_each: usize) -> impl Iterator<Item = (KeyRange, usize)> + use<> {
         let length = self.per_lease(s);
         let bound = move |run| small(self.first + run * length);
-        let units = 1 + length as usize * self.weight();
+        let units = 1 + length as usize * units_each;
         (0..LEASES).map(move |run| (KeyRange { from: bound(run), to: Some(bound(run + 1)) }, units))
     }
 
+    fn removals(self, s: &Sizes) -> impl Iterator<Item = (KeyRange, usize)> + use<> {
+        self.runs(s, self.removal())
+    }
+
     fn build(self, ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
-        let leases = (0..LEASES).map(move |run| grant(self.lease(run), self.ending, 0));
-        ledger.fill_as(Ending::AllDone, requests(s, leases))?;
+        if let Some(ending) = self.ending {
+            let leases = (0..LEASES).map(move |run| grant(self.lease(run), ending, 0));
+            ledger.fill_as(Ending::AllDone, requests(s, leases))?;
+        }
         let length = self.per_lease(s);
         let puts = (0..self.count(s)).map(move |number| {
-            put(self.key(number), Some(vec![7; self.value_bytes]), Some(self.lease(number / length)))
+            let (op, units) =
+                put(self.key(number), Some(vec![7; self.value_bytes]), Some(self.lease(number / length)));
+            (op, units + LISTING)
         });
         ledger.fill_as(Ending::AllDone, txns(s, puts))
     }
@@ -189,12 +207,13 @@ fn rewrites(s: &Sizes, kind: Kind) -> Calls {
 
 fn moves(s: &Sizes, kind: Kind) -> Calls {
     let length = kind.per_lease(s);
-    txns(s, kind.numbers(s).map(move |at| put(kind.key(at), None, Some(kind.lease(at / length + 1)))))
+    let op = move |at| put(kind.key(at), None, Some(kind.lease(at / length + 1))).0;
+    txns(s, kind.numbers(s).map(move |at| (op(at), kind.weight() + 2 * LISTING)))
 }
 
 fn revokes(s: &Sizes, kind: Kind) -> Calls {
     let revoke = move |(run, (_, units))| (Request::Revoke { id: kind.lease(run), serial: None }, units + 1);
-    requests(s, (0..).zip(kind.runs(s)).map(revoke))
+    requests(s, (0..).zip(kind.removals(s)).map(revoke))
 }
 
 /// One request for each of the leases without keys that begin at `first`.
@@ -205,7 +224,7 @@ fn for_leases(s: &Sizes, first: LeaseId, request: fn(LeaseId) -> Request) -> Cal
 }
 
 fn skips(s: &Sizes) -> Calls {
-    requests(s, repeat((Request::Skip, 0)))
+    requests(s, repeat((Request::Skip, 1)))
 }
 
 /// Empty ranges among the keys from `first` on. Each takes a search.
@@ -218,7 +237,7 @@ pub(super) fn build(ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
     ledger.fill(propose(1, once(LedgerChange::AddApplication(APP.to_owned()))))?;
     let puts = (0..unleased(s)).map(|number| put(small(number), Some(vec![7]), Some(0)));
     ledger.fill_as(Ending::AllDone, txns(s, puts))?;
-    for kind in [LEASED, MEDIUM, LONG, LARGE] {
+    for kind in [LEASED, MEDIUM, LONG, LONG_UNLEASED, LARGE] {
         kind.build(ledger, s)?;
     }
     for (first, note_bytes) in [(EMPTY, 0), (NOTED, FILLING)] {
@@ -279,28 +298,33 @@ pub(super) const CASES: &[Case] = &[
     of_coord("coord: puts that move medium values to other leases", |s| moves(s, MEDIUM)),
     of_coord("coord: puts that keep large values", |s| rewrites(s, LARGE)),
     of_coord("coord: deletes of single keys with leases", |s| {
-        deletes(s, LEASED.numbers(s).map(|number| (KeyRange::key(&LEASED.key(number)), 1)))
+        deletes(s, LEASED.numbers(s).map(|number| (KeyRange::key(&LEASED.key(number)), LEASED.removal())))
     }),
-    of_coord("coord: deletes of ranges of keys with leases", |s| deletes(s, LEASED.runs(s))),
-    of_coord("coord: deletes of ranges of medium values", |s| deletes(s, MEDIUM.runs(s))),
-    of_coord("coord: deletes of ranges of long keys", |s| deletes(s, LONG.runs(s))),
-    of_coord("coord: deletes of ranges of large values", |s| deletes(s, LARGE.runs(s))),
+    of_coord("coord: deletes of ranges of keys with leases", |s| deletes(s, LEASED.removals(s))),
+    of_coord("coord: deletes of ranges of medium values", |s| deletes(s, MEDIUM.removals(s))),
+    of_coord("coord: deletes of ranges of long keys", |s| deletes(s, LONG.removals(s))),
+    of_coord("coord: deletes of ranges of long keys without leases", |s| {
+        deletes(s, LONG_UNLEASED.removals(s))
+    }),
+    of_coord("coord: deletes of ranges of large values", |s| deletes(s, LARGE.removals(s))),
     of_coord("coord: deletes of empty ranges among long keys", |s| {
         deletes(s, gaps(LONG.first, LONG.count(s)))
     }),
     of_coord("coord: deletes that overlap", |s| {
-        let again = |run| std::iter::repeat_n(run, 4);
-        deletes(s, LEASED.runs(s).flat_map(again))
+        let and_again = |(first, again)| once(first).chain(std::iter::repeat_n(again, 3));
+        deletes(s, LEASED.removals(s).zip(LEASED.runs(s, LEASED.weight())).flat_map(and_again))
     }),
     of_coord("coord: searches among keys that the block has deleted", |s| {
         let deleted = 8 * LEASED.per_lease(s);
-        Box::new(deletes(s, LEASED.runs(s).take(8)).chain(deletes(s, gaps(LEASED.first, deleted))))
+        Box::new(deletes(s, LEASED.removals(s).take(8)).chain(deletes(s, gaps(LEASED.first, deleted))))
     }),
     of_coord("coord: comparisons of single medium values", |s| {
         comparisons(s, MEDIUM.numbers(s).map(|number| (KeyRange::key(&MEDIUM.key(number)), 1)))
     }),
-    of_coord("coord: comparisons of ranges of long keys", |s| comparisons(s, LONG.runs(s))),
-    of_coord("coord: comparisons of ranges of large values", |s| comparisons(s, LARGE.runs(s))),
+    of_coord("coord: comparisons of ranges of long keys", |s| comparisons(s, LONG.runs(s, LONG.weight()))),
+    of_coord("coord: comparisons of ranges of large values", |s| {
+        comparisons(s, LARGE.runs(s, LARGE.weight()))
+    }),
     of_coord("coord: deepest nesting", |s| {
         let deep = (1..RULES.max_depth)
             .fold(Txn::default(), |inner, _| Txn { success: vec![Op::Txn(inner)], ..Txn::default() });
