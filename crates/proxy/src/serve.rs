@@ -13,6 +13,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::TryFutureExt;
+use futures_util::future::BoxFuture;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -129,17 +130,18 @@ impl Listener {
 
     /// Serves the routes of `protocol` for ever. Whoever reaches the socket writes with the key of
     /// `store`. Unless `is_shared`, HTTP requests must name this machine as their host.
-    pub async fn serve(self, protocol: Router, store: Store, is_shared: bool) {
+    pub fn serve(self, protocol: Router, store: Store, is_shared: bool) -> BoxFuture<'static, ()> {
         let own = Router::new().route("/health", get(health)).route("/metrics", get(metrics));
         // A web page cannot reach a Unix socket, and clients put any name into `Host` there.
         let any_host = is_shared || matches!(self.socket, Socket::Unix(_));
         let routes = protocol.merge(own.with_state(store)).layer(from_fn_with_state(any_host, guard));
+        // The crate that boxes a future compiles it. The command line would do so without optimisation.
         match self.socket {
             Socket::Tcp(socket) => {
                 use axum::serve::ListenerExt;
-                accept(socket.tap_io(|tcp| drop(tcp.set_nodelay(true))), routes, MAX_UNSENT).await;
+                Box::pin(accept(socket.tap_io(|tcp| drop(tcp.set_nodelay(true))), routes, MAX_UNSENT))
             }
-            Socket::Unix(socket) => accept(socket, routes, MAX_UNSENT).await,
+            Socket::Unix(socket) => Box::pin(accept(socket, routes, MAX_UNSENT)),
         }
     }
 }

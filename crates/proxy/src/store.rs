@@ -21,6 +21,7 @@ pub use error::{Error, StartError};
 pub use receipts::receipts;
 
 use crate::{Mirror, Snapshot, Written, lock};
+use futures_util::future::BoxFuture;
 use ledger::{Facts, Ledger, Point};
 use quorate_types::coord::{Code, Head, LeaseId, Request};
 use quorate_types::roles::KeyRange;
@@ -99,9 +100,15 @@ impl Store {
     ///
     /// # Errors
     /// If the ledger does not run `coord`, the key may not write in the scope, or no quorum answers.
-    pub async fn start(client: quorate_client::Client, options: Options) -> Result<Self, StartError> {
-        gateways::check(&client, &options.scope).await?;
-        Self::start_on(client, options).await
+    pub fn start(
+        client: quorate_client::Client,
+        options: Options,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        // The crate that boxes a future compiles it. The command line would do so without optimisation.
+        Box::pin(async move {
+            gateways::check(&client, &options.scope).await?;
+            Self::start_on(client, options).await
+        })
     }
 
     pub(crate) async fn start_on(ledger: impl Ledger, options: Options) -> Result<Self, StartError> {

@@ -1,7 +1,7 @@
 //! Weighs requests, sends them in bundles, and answers them when the mirror has applied those.
 
 use super::ledger::{Fate, Ledger};
-use super::queue::{Reply, Waiting};
+use super::queue::{Queue, Reply, Waiting};
 use super::{Error, REQUEST_TIMEOUT, Shared, lock};
 use crate::Written;
 use quorate_ledger::coord::{Limits, execute};
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 pub(super) const MAX_FLIGHTS: usize = 4;
 /// A further bundle costs the replicas a further block. So while one is in flight, the next leaves only
 /// when it is full, or this long after the last.
-const GATHER: Duration = Duration::from_millis(50);
+const GATHER: Duration = Duration::from_millis(100);
 /// For how many lost bundles at once the store tries to use up their numbers. Beyond that, the
 /// client begins a new session when it has to.
 const MAX_LOST: usize = 64;
@@ -26,6 +26,7 @@ const MAX_LOST: usize = 64;
 /// A bundle that is signed but unanswered.
 struct Flight {
     replies: Vec<Reply>,
+    left: Instant,
     _place: OwnedSemaphorePermit,
     /// Tells the bundle's task when the flight is dropped.
     _landed: oneshot::Sender<()>,
@@ -37,28 +38,30 @@ pub(super) struct Flights(Mutex<HashMap<TransactionId, Flight>>);
 impl Flights {
     /// Answers the requests of the bundle `id`, if this proxy has sent it. Nobody waits for the
     /// first result, which is that of the opening.
-    pub(super) fn answer(&self, id: TransactionId, results: impl Iterator<Item = Result<Written, Code>>) {
-        for (reply, result) in self.take(id).into_iter().zip(results.skip(1)) {
+    pub(super) fn answer(
+        &self,
+        id: TransactionId,
+        results: impl Iterator<Item = Result<Written, Code>>,
+        queue: &Queue,
+    ) {
+        let Some(flight) = lock(&self.0).remove(&id) else { return };
+        // Most callers write again at once. If the next bundle left without them, they would split into
+        // two groups that take turns, and need twice the blocks.
+        queue.expect(flight.replies.len(), GATHER.min(flight.left.elapsed() / 2));
+        for (reply, result) in flight.replies.into_iter().zip(results.skip(1)) {
             let _ = reply.send(result.map_err(Error::Refused));
         }
     }
 
     pub(super) fn fail(&self, id: TransactionId, error: Error) {
-        fail(self.take(id), error);
+        let flight = lock(&self.0).remove(&id);
+        for reply in flight.into_iter().flat_map(|flight| flight.replies) {
+            let _ = reply.send(Err(error));
+        }
     }
 
     pub(super) fn clear(&self) {
         lock(&self.0).clear();
-    }
-
-    fn take(&self, id: TransactionId) -> Vec<Reply> {
-        lock(&self.0).remove(&id).map(|flight| flight.replies).unwrap_or_default()
-    }
-}
-
-fn fail(replies: Vec<Reply>, error: Error) {
-    for reply in replies {
-        let _ = reply.send(Err(error));
     }
 }
 
@@ -130,13 +133,15 @@ pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
     let other_places = u32::try_from(MAX_FLIGHTS - 1).expect("they are few");
     loop {
         let place = places.clone().acquire_owned().await.expect("nobody closes the semaphore");
+        shared.queue.until_any().await;
         tokio::select! {
             biased;
             _ = places.acquire_many(other_places) => {}
             () = shared.queue.until_full(&shared.facts) => {}
             () = sleep_until(last_left + GATHER) => {}
         }
-        let (payload, replies) = shared.queue.next_bundle(&shared.facts).await;
+        shared.queue.until_expected(&shared.facts).await;
+        let Some((payload, replies)) = shared.queue.next_bundle(&shared.facts) else { continue };
         last_left = Instant::now();
         shared.metrics.bundle_bytes.inc_by(payload.len() as u64);
         let (id, bundle) = match ledger.sign_bundle(payload) {
@@ -146,7 +151,8 @@ pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
         shared.metrics.bundles.inc();
         shared.metrics.requests.inc_by(replies.len() as u64);
         let (landed, has_landed) = oneshot::channel();
-        lock(&shared.flights.0).insert(id, Flight { replies, _place: place, _landed: landed });
+        lock(&shared.flights.0)
+            .insert(id, Flight { replies, left: last_left, _place: place, _landed: landed });
 
         while tasks.try_join_next().is_some() {}
         let (shared, ledger, lost) = (shared.clone(), ledger.clone(), lost.clone());

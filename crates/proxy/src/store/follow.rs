@@ -135,7 +135,7 @@ fn apply(shared: &Shared, block: Block) -> Result<(), String> {
                 shared.timers.set(lease, written.after.lease(lease).as_ref());
             }
         }
-        shared.flights.answer(id, results.into_iter().map(|(_, result)| result));
+        shared.flights.answer(id, results.into_iter().map(|(_, result)| result), &shared.queue);
     }
     shared.applied.send_replace(Point { height: block.height, head: shared.mirror.latest().head() });
     Ok(())

@@ -6,7 +6,9 @@ use crate::Written;
 use quorate_types::coord::{MAX_REQUESTS, RULES, Request, Txn, encode_bundle};
 use std::collections::VecDeque;
 use std::sync::{LazyLock, Mutex};
+use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, sleep_until};
 
 /// How many requests, and how many of their bytes, may wait in each lane.
 const MAX_WAITING: usize = 32_768;
@@ -53,6 +55,8 @@ impl Lane {
 pub(super) struct Queue {
     /// The renewals, then all others.
     lanes: Mutex<[Lane; 2]>,
+    /// How many requests the next bundle waits for, and until when.
+    expected: Mutex<Option<(usize, Instant)>>,
     arrived: Notify,
     filled: Notify,
 }
@@ -80,18 +84,39 @@ impl Queue {
         }
     }
 
-    /// Waits for requests, and returns the padded payload of as many as fit, with their replies.
-    pub(super) async fn next_bundle(&self, facts: &Facts) -> (Vec<u8>, Vec<Reply>) {
-        loop {
-            let (requests, units) = self.take(facts);
-            if !requests.is_empty() {
-                let length = usize::try_from(units * RULES.bytes_per_unit).unwrap_or(facts.max_payload);
-                let bytes = requests.iter().map(|request| &request.bytes[..]);
-                let payload = encode_bundle(std::iter::once(&OPENING[..]).chain(bytes), length);
-                return (payload, requests.into_iter().map(|request| request.reply).collect());
-            }
+    pub(super) async fn until_any(&self) {
+        while self.len() == 0 {
             self.arrived.notified().await;
         }
+    }
+
+    /// Notes that `count` more requests will probably arrive `within` this time.
+    pub(super) fn expect(&self, count: usize, within: Duration) {
+        *lock(&self.expected) = Some((self.len() + count, Instant::now() + within));
+    }
+
+    /// Waits until the expected requests have arrived, their time is over, or a bundle is full.
+    pub(super) async fn until_expected(&self, facts: &Facts) {
+        let Some((count, deadline)) = lock(&self.expected).take() else { return };
+        let have_arrived = async {
+            while self.len() < count {
+                self.arrived.notified().await;
+            }
+        };
+        tokio::select! {
+            () = have_arrived => {}
+            () = self.until_full(facts) => {}
+            () = sleep_until(deadline) => {}
+        }
+    }
+
+    /// The padded payload of as many requests as fit, with their replies. `None` if nobody waits.
+    pub(super) fn next_bundle(&self, facts: &Facts) -> Option<(Vec<u8>, Vec<Reply>)> {
+        let (requests, units) = Some(self.take(facts)).filter(|(requests, _)| !requests.is_empty())?;
+        let length = usize::try_from(units * RULES.bytes_per_unit).unwrap_or(facts.max_payload);
+        let bytes = requests.iter().map(|request| &request.bytes[..]);
+        let payload = encode_bundle(std::iter::once(&OPENING[..]).chain(bytes), length);
+        Some((payload, requests.into_iter().map(|request| request.reply).collect()))
     }
 
     fn take(&self, facts: &Facts) -> (Vec<Waiting>, u64) {
@@ -117,5 +142,35 @@ impl Queue {
 
     pub(super) fn clear(&self) {
         *lock(&self.lanes) = Default::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+
+    #[tokio::test]
+    async fn the_next_bundle_waits_for_answered_callers_but_not_for_ever() {
+        let (queue, facts) = (Queue::default(), crate::testing::Memory::new().facts);
+        let mut answers = Vec::new();
+        let mut push = || {
+            let (reply, answer) = oneshot::channel();
+            answers.push(answer);
+            queue.push(Waiting { bytes: vec![6], units: 1, reply }, false, &facts).unwrap();
+        };
+        push();
+        queue.expect(2, Duration::from_secs(3_600));
+        let mut expected = pin!(queue.until_expected(&facts));
+        for _ in 0..2 {
+            assert_eq!(expected.as_mut().now_or_never(), None);
+            push();
+        }
+        assert_eq!(expected.now_or_never(), Some(()));
+
+        queue.expect(1, Duration::from_millis(1));
+        tokio::time::timeout(Duration::from_secs(20), queue.until_expected(&facts)).await.unwrap();
+        assert_eq!(queue.next_bundle(&facts).unwrap().1.len(), 3);
     }
 }
