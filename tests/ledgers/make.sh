@@ -21,8 +21,8 @@
 # The archive in rules-4 fixes what version 4 of the rules computes. It is from the commit "Store a
 # ledger with both sums of usage", and is made in the same way.
 #
-# The archive in rules-5 does the same for version 5. It is from the commit "Store a ledger with
-# bundles of coord".
+# The archive in rules-5 does the same for version 5. It is from the commit "Store the sample
+# of version 5 with its final prices".
 #
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.

@@ -141,6 +141,6 @@ fn a_ledger_with_roles_replays_to_the_same_headers_and_keeps_its_roles() {
 fn a_ledger_with_bundles_replays_to_the_same_headers() {
     let place = Place::beside_others(255);
     let verified = unpacked(&place, "rules-5", "coord").json(&["verify", "node0", "--replay"]);
-    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &62.into()));
-    assert_eq!(verified["head"], "73b07d1c387583be5ffd079e10167cea42b0fb4619e98005c7fe82de28ff779f");
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &38.into()));
+    assert_eq!(verified["head"], "919d90587775ae5b29b01db1be03a447923b815ec8160362b6a42a4d21802814");
 }
