@@ -94,8 +94,9 @@ impl Pair {
             let id = Entry::from_bytes(value).expect("an entry must decode").lease;
             if id != 0 {
                 assert!(lease(&self.leaves[&lease_key(id)]).scope.contains(&leaf[1..]));
+                let listing = attached_key(id, &leaf[1..]).len() as u64;
                 listed.insert(attached_key(id, &leaf[1..]));
-                *weights.entry(lease_key(id)).or_insert(0) += 1 + size((leaf, value)) / 1_024;
+                *weights.entry(lease_key(id)).or_insert(0) += 2 + size((leaf, value)) / 512 + listing / 512;
             }
         }
         assert!(of_kind(ATTACHED).map(|(leaf, _)| leaf).eq(&listed), "the lists of the leases are wrong");

@@ -348,7 +348,7 @@ fn o5_the_opening_skips_the_heights_that_the_old_ledger_could_have_reached() {
 /// Sends a bundle to `coord`.
 fn bundle(chain: &mut Chain, requests: &[Request]) -> Output {
     let requests: Vec<_> = requests.iter().map(Request::to_bytes).collect();
-    match chain.send(1, coord::APP, encode_bundle(requests.iter().map(Vec::as_slice), 0)).1 {
+    match chain.send(1, coord::APP, encode_bundle(requests.iter().map(Vec::as_slice), 128)).1 {
         TransactionResult::Committed { output } => Output::from_bytes(&output).unwrap(),
         other => panic!("not committed: {other:?}"),
     }
