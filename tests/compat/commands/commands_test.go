@@ -107,13 +107,6 @@ func same(t *testing.T, what string, got, want any) {
 	}
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // takeTurns starts six contenders on alternating proxies. Each runs `lock` with a shell script as its
 // last argument. The script notes when it begins and ends, so any overlap shows in the order.
 func takeTurns(t *testing.T, tools [2]tool, lock ...string) {
@@ -126,6 +119,6 @@ func takeTurns(t *testing.T, tools [2]tool, lock ...string) {
 	}
 	harness.Together(t, contenders)
 	turns, err := os.ReadFile(log)
-	check(t, err)
+	harness.Check(t, err)
 	same(t, "the turns", string(turns), strings.Repeat("in\nout\n", count))
 }

@@ -38,7 +38,7 @@ func (c consul) probe(t *testing.T, query string) (status int, index uint64) {
 	t.Helper()
 	response := c.request(t, http.MethodGet, "/v1/kv/"+query, "", nil)
 	index, err := strconv.ParseUint(response.Header.Get("X-Consul-Index"), 10, 64)
-	check(t, err)
+	harness.Check(t, err)
 	return response.StatusCode, index
 }
 
@@ -85,7 +85,7 @@ func (c consulTests) watch(t *testing.T) {
 	watch := c.two.follow(t, "watch", "-type=keyprefix", "-prefix=menu/", "cat")
 	next := func() (keys []string) {
 		var entries []entry
-		check(t, json.Unmarshal([]byte(watch.Line(t)), &entries))
+		harness.Check(t, json.Unmarshal([]byte(watch.Line(t)), &entries))
 		for _, e := range entries {
 			keys = append(keys, e.Key)
 		}

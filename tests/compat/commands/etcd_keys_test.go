@@ -38,7 +38,7 @@ type listing struct {
 func (e etcdctl) list(t *testing.T, prefix string, more ...string) (l listing) {
 	t.Helper()
 	output := e.run(t, append([]string{"get", "--write-out=json", "--prefix", prefix}, more...)...)
-	check(t, json.Unmarshal([]byte(output), &l))
+	harness.Check(t, json.Unmarshal([]byte(output), &l))
 	return l
 }
 

@@ -15,7 +15,7 @@ const ttl = 10 * time.Second
 func (e etcdctl) grant(t *testing.T, period time.Duration) (id string) {
 	t.Helper()
 	_, err := fmt.Sscanf(e.run(t, "lease", "grant", fmt.Sprint(period.Seconds())), "lease %s granted", &id)
-	check(t, err)
+	harness.Check(t, err)
 	return id
 }
 

@@ -15,12 +15,12 @@ import (
 func (p tool) request(t *testing.T, method, path, body string, into any) *http.Response {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, "http://"+p.address+path, strings.NewReader(body))
-	check(t, err)
+	harness.Check(t, err)
 	response, err := (&http.Client{Timeout: harness.Patience}).Do(request)
-	check(t, err)
+	harness.Check(t, err)
 	defer response.Body.Close()
 	answer, err := io.ReadAll(response.Body)
-	check(t, err)
+	harness.Check(t, err)
 	if into != nil && json.Unmarshal(answer, into) != nil {
 		t.Fatalf("%s %s: %s: %s", method, path, response.Status, answer)
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"quorate/tests/compat/harness"
 )
 
 func same(t *testing.T, what string, got, want any) {
@@ -30,13 +32,13 @@ func keys(t *testing.T, clients [2]*api.Client) {
 	same(t, "the first cas=0", verdict(writer.CAS(pair, nil))(t), true)
 	same(t, "the second cas=0", verdict(reader.CAS(pair, nil))(t), false)
 	read, meta, err := reader.Get(pair.Key, nil)
-	check(t, err)
+	harness.Check(t, err)
 	pair.CreateIndex, pair.ModifyIndex = meta.LastIndex, meta.LastIndex
 	same(t, "the entry", read, pair)
 
 	must(writer.Put(&api.KVPair{Key: "keys/b"}, nil))(t)
 	names, meta, err := reader.Keys("keys/", "/", nil)
-	check(t, err)
+	harness.Check(t, err)
 	same(t, "the names", names, []string{"keys/a b/", "keys/b"})
 
 	deleted := make(chan error, 1)
@@ -45,14 +47,14 @@ func keys(t *testing.T, clients [2]*api.Client) {
 		deleted <- err
 	}()
 	left, after, err := reader.List("keys/", &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: patience})
-	check(t, errors.Join(err, <-deleted))
+	harness.Check(t, errors.Join(err, <-deleted))
 	if len(left) != 1 || after.LastIndex <= meta.LastIndex || after.RequestTime >= patience {
 		t.Fatalf("a deletion did not wake the query: %d entries, %+v", len(left), after)
 	}
 
 	must(writer.DeleteTree("keys/", nil))(t)
 	left, _, err = reader.List("keys/", nil)
-	check(t, err)
+	harness.Check(t, err)
 	same(t, "entries after DeleteTree", len(left), 0)
 }
 
@@ -60,7 +62,7 @@ func sessions(t *testing.T, clients [2]*api.Client) {
 	id := session(t, clients[0], api.SessionEntry{Name: "mine", LockDelay: time.Second})
 	other := clients[1].Session()
 	info, _, err := other.Info(id, nil)
-	check(t, err)
+	harness.Check(t, err)
 	if info == nil {
 		t.Fatal("the other proxy does not know the session")
 	}
@@ -69,12 +71,12 @@ func sessions(t *testing.T, clients [2]*api.Client) {
 		Behavior: api.SessionBehaviorRelease, NodeChecks: []string{"serfHealth"}, CreateIndex: info.CreateIndex,
 	})
 	renewed, _, err := other.Renew(id, nil)
-	check(t, err)
+	harness.Check(t, err)
 	same(t, "the renewed session", renewed, info)
 
 	must(other.Destroy(id, nil))(t)
 	renewed, _, err = clients[0].Session().Renew(id, nil)
-	check(t, err)
+	harness.Check(t, err)
 	same(t, "a renewal after the end", renewed, (*api.SessionEntry)(nil))
 	if _, _, err = clients[0].KV().Acquire(&api.KVPair{Key: "ended", Session: id}, nil); err == nil {
 		t.Error("a session that has ended acquired a key")

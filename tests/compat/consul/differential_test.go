@@ -113,20 +113,20 @@ func (s *side) send(t *testing.T, turn int, c call) answer {
 		a.text = strings.ReplaceAll(a.text, id, "{session}")
 	case c.path == "session/create":
 		var created api.SessionEntry
-		check(t, json.Unmarshal(body, &created))
+		harness.Check(t, json.Unmarshal(body, &created))
 		s.sessions[c.slot], a.text = created.ID, ""
 	case strings.HasPrefix(c.path, "session/renew"):
 		var renewed [1]api.SessionEntry
-		check(t, json.Unmarshal(body, &renewed))
+		harness.Check(t, json.Unmarshal(body, &renewed))
 		r := renewed[0]
 		a.text = fmt.Sprint(r.ID == id, r.Name, r.TTL, r.LockDelay, r.Behavior, r.NodeChecks)
 	case strings.Contains(c.path, "?keys"):
 		var names []string
-		check(t, json.Unmarshal(body, &names))
+		harness.Check(t, json.Unmarshal(body, &names))
 		a.text = fmt.Sprintf("%q", names)
 	case c.method == http.MethodGet && !strings.HasSuffix(c.path, "?raw"):
 		var pairs []api.KVPair
-		check(t, json.Unmarshal(body, &pairs))
+		harness.Check(t, json.Unmarshal(body, &pairs))
 		a.text = ""
 		for _, p := range pairs {
 			s.seen[p.Key] = p.ModifyIndex

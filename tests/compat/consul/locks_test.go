@@ -24,15 +24,8 @@ const (
 func must[T any](value T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
 		t.Helper()
-		check(t, err)
+		harness.Check(t, err)
 		return value
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -82,7 +75,7 @@ func session(t *testing.T, client *api.Client, entry api.SessionEntry) string {
 	t.Helper()
 	entry.TTL = ttl.String()
 	id, _, err := client.Session().Create(&entry, nil)
-	check(t, err)
+	harness.Check(t, err)
 	return id
 }
 
@@ -98,7 +91,7 @@ func contend(t *testing.T, clients [2]*api.Client, count int, run func(*testing.
 func counter(t *testing.T, client *api.Client, key string) int {
 	t.Helper()
 	pair, _, err := client.KV().Get(key, nil)
-	check(t, err)
+	harness.Check(t, err)
 	if pair == nil {
 		return 0
 	}
@@ -153,13 +146,13 @@ func lockHoldersNeverOverlap(t *testing.T, clients [2]*api.Client) {
 				t.Error("a connected holder lost the lock")
 			}
 			holders.Add(-1)
-			check(t, lock.Unlock())
+			harness.Check(t, lock.Unlock())
 		}
 	})
 	if n := counter(t, clients[0], "turns/count"); n != contenders*rounds {
 		t.Errorf("the holders counted to %d, not %d", n, contenders*rounds)
 	}
-	check(t, must(clients[1].LockKey("turns/lock"))(t).Destroy())
+	harness.Check(t, must(clients[1].LockKey("turns/lock"))(t).Destroy())
 }
 
 func silentLockHolderIsReplaced(t *testing.T, clients [2]*api.Client) {
@@ -176,14 +169,14 @@ func silentLockHolderIsReplaced(t *testing.T, clients [2]*api.Client) {
 	if !isClosed(lost) {
 		t.Error("the old holder was not told during the lock delay")
 	}
-	check(t, next.Unlock())
+	harness.Check(t, next.Unlock())
 }
 
 // A session without a TTL lasts as long as the proxy that created it.
 func holderWithKilledProxyIsReplaced(t *testing.T, proxy *harness.Proxy, survivor *api.Client) {
 	client := connect(t, proxy.Consul)
 	id, _, err := client.Session().Create(&api.SessionEntry{LockDelay: time.Millisecond}, nil)
-	check(t, err)
+	harness.Check(t, err)
 	lost := hold(t, must(client.LockOpts(&api.LockOptions{Key: "killed", Session: id}))(t).Lock)
 	proxy.Kill()
 
@@ -192,7 +185,7 @@ func holderWithKilledProxyIsReplaced(t *testing.T, proxy *harness.Proxy, survivo
 	if !isClosed(lost) {
 		t.Error("the old holder was not told")
 	}
-	check(t, next.Unlock())
+	harness.Check(t, next.Unlock())
 }
 
 func renewingLockHolderStays(t *testing.T, clients [2]*api.Client) {
@@ -204,9 +197,9 @@ func renewingLockHolderStays(t *testing.T, clients [2]*api.Client) {
 	if must(rival.Lock(nil))(t) != nil || isClosed(lost) {
 		t.Fatal("a holder that renews lost the lock")
 	}
-	check(t, holder.Unlock())
+	harness.Check(t, holder.Unlock())
 	hold(t, rival.Lock)
-	check(t, rival.Unlock())
+	harness.Check(t, rival.Unlock())
 }
 
 func semaphoreKeepsItsLimit(t *testing.T, clients [2]*api.Client) {
@@ -236,10 +229,10 @@ func semaphoreKeepsItsLimit(t *testing.T, clients [2]*api.Client) {
 				t.Error("a connected holder lost its slot")
 			}
 			holders.Add(-1)
-			check(t, semaphore.Release())
+			harness.Check(t, semaphore.Release())
 		}
 	})
-	check(t, must(clients[1].SemaphorePrefix("slots", limit))(t).Destroy())
+	harness.Check(t, must(clients[1].SemaphorePrefix("slots", limit))(t).Destroy())
 }
 
 func silentSemaphoreHolderIsReplaced(t *testing.T, clients [2]*api.Client) {
@@ -259,6 +252,6 @@ func silentSemaphoreHolderIsReplaced(t *testing.T, clients [2]*api.Client) {
 	if isClosed(steadyLost) {
 		t.Error("the holder that renews lost its slot")
 	}
-	check(t, next.Release())
-	check(t, steady.Release())
+	harness.Check(t, next.Release())
+	harness.Check(t, steady.Release())
 }

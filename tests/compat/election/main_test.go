@@ -23,18 +23,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestTheManualShowsThisProgram(t *testing.T) {
 	source, err := os.ReadFile("main.go")
-	check(t, err)
+	harness.Check(t, err)
 	page, err := os.ReadFile("../../../docs/develop/proxy.md")
-	check(t, err)
+	harness.Check(t, err)
 	if !strings.Contains(string(page), "```go\n"+string(source)+"```\n") {
 		t.Error("docs/develop/proxy.md does not show main.go")
 	}
@@ -48,7 +41,7 @@ func campaign(t *testing.T, address, name string) (*harness.Process, <-chan int6
 	command := exec.Command(os.Args[0], address, name)
 	command.Env = append(os.Environ(), "CANDIDATE=1")
 	stdout, err := command.StdoutPipe()
-	check(t, err)
+	harness.Check(t, err)
 	process, fences := harness.Start(t, command), make(chan int64, 1)
 	go func() {
 		defer close(fences)
@@ -80,7 +73,7 @@ func TestASecondCandidateLeadsOnlyAfterTheFirstDies(t *testing.T) {
 	first := fence("alice", ofAlice)
 
 	client, err := clientv3.NewFromURL(other)
-	check(t, err)
+	harness.Check(t, err)
 	defer client.Close()
 	changes := client.Watch(ctx, "/shop/leader", clientv3.WithPrefix(), clientv3.WithRev(first+1))
 	_, ofBob := campaign(t, other, "bob")
@@ -89,7 +82,7 @@ func TestASecondCandidateLeadsOnlyAfterTheFirstDies(t *testing.T) {
 	}
 	// A later read gives bob the time to make a mistake.
 	_, err = client.Get(ctx, "/shop/leader")
-	check(t, err)
+	harness.Check(t, err)
 	if len(ofBob) > 0 {
 		t.Fatal("bob leads beside alice")
 	}

@@ -13,6 +13,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/descriptorpb"
+
+	"quorate/tests/compat/harness"
 )
 
 // layout maps the full name of each field, enum value and method to what the wire depends on.
@@ -49,17 +51,17 @@ func TestFieldsAndMethodsMatchEtcdsDescriptors(t *testing.T) {
 	for _, describe := range []func() ([]byte, []int){(&pb.PutRequest{}).Descriptor, (&mvccpb.Event{}).Descriptor} {
 		zipped, _ := describe()
 		reader, err := gzip.NewReader(bytes.NewReader(zipped))
-		check(t, err)
+		harness.Check(t, err)
 		encoded, err := io.ReadAll(reader)
-		check(t, err)
+		harness.Check(t, err)
 		var file descriptorpb.FileDescriptorProto
-		check(t, proto.Unmarshal(encoded, &file))
+		harness.Check(t, proto.Unmarshal(encoded, &file))
 		theirs.addFile(&file)
 	}
 	encoded, err := os.ReadFile("../../../crates/proxy/generated/etcd.binpb")
-	check(t, err)
+	harness.Check(t, err)
 	var set descriptorpb.FileDescriptorSet
-	check(t, proto.Unmarshal(encoded, &set))
+	harness.Check(t, proto.Unmarshal(encoded, &set))
 	for _, file := range set.File {
 		if name := file.GetPackage(); name == "etcdserverpb" || name == "mvccpb" {
 			ours.addFile(file)

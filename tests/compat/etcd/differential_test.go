@@ -17,6 +17,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"quorate/tests/compat/harness"
 )
 
 func setting(t *testing.T, name string, fallback int) int {
@@ -24,7 +26,7 @@ func setting(t *testing.T, name string, fallback int) int {
 		return fallback
 	}
 	number, err := strconv.Atoi(os.Getenv(name))
-	check(t, err)
+	harness.Check(t, err)
 	return number
 }
 
@@ -210,11 +212,11 @@ func startWatch(t *testing.T, connection *grpc.ClientConn, request *pb.WatchCrea
 	ctx, cancel := context.WithCancel(t.Context())
 	stream, err := pb.NewWatchClient(connection).Watch(ctx)
 	w := &watch{stream: stream, responses: make(chan *pb.WatchResponse), cancel: cancel}
-	check(t, err)
-	check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}))
+	harness.Check(t, err)
+	harness.Check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}))
 	defer time.AfterFunc(patience, cancel).Stop()
 	created, err := stream.Recv()
-	check(t, err)
+	harness.Check(t, err)
 	w.seen, w.ended = []string{describe(created, nil)}, created.Canceled
 	go func() {
 		for {
@@ -244,7 +246,7 @@ func (w *watch) drain(t *testing.T, revision int64, expected []string) []string 
 		select {
 		case <-again.C:
 			ask := &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}
-			check(t, w.stream.Send(&pb.WatchRequest{RequestUnion: ask}))
+			harness.Check(t, w.stream.Send(&pb.WatchRequest{RequestUnion: ask}))
 		case response := <-w.responses:
 			for _, event := range response.Events {
 				seen = append(seen, event.String())

@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 
 func newSession(t *testing.T, client *clientv3.Client) *concurrency.Session {
 	session, err := concurrency.NewSession(client)
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { session.Close() })
 	return session
 }
@@ -59,7 +59,7 @@ func together(t *testing.T, count int, work func(worker int) error) {
 		group.Go(func() { failures[worker] = work(worker) })
 	}
 	group.Wait()
-	check(t, errors.Join(failures...))
+	harness.Check(t, errors.Join(failures...))
 }
 
 // number reads a missing value as 0.
@@ -86,7 +86,7 @@ func TestRecipesThroughTwoProxies(t *testing.T) {
 
 func mutexExcludes(t *testing.T, clients []*clientv3.Client) {
 	const workers, rounds = 6, 10
-	ctx := within(t, patience)
+	ctx := harness.Within(t, patience)
 	var sessions []*concurrency.Session
 	for worker := range workers {
 		sessions = append(sessions, newSession(t, clients[worker%2]))
@@ -114,14 +114,14 @@ func mutexExcludes(t *testing.T, clients []*clientv3.Client) {
 		return nil
 	})
 	count, err := clients[0].Get(ctx, "count")
-	check(t, err)
+	harness.Check(t, err)
 	if number(valueOf(count)) != workers*rounds {
 		t.Errorf("%d increments left %s", workers*rounds, valueOf(count))
 	}
 }
 
 func electionPassesOn(t *testing.T, clients []*clientv3.Client) {
-	ctx := within(t, patience)
+	ctx := harness.Within(t, patience)
 	first := concurrency.NewElection(newSession(t, clients[0]), "/office")
 	second := concurrency.NewElection(newSession(t, clients[1]), "/office")
 	if _, err := first.Leader(ctx); !errors.Is(err, concurrency.ErrElectionNoLeader) {
@@ -134,25 +134,25 @@ func electionPassesOn(t *testing.T, clients []*clientv3.Client) {
 			t.Fatalf("the observer saw %q, not %q", valueOf(&leader), want)
 		}
 	}
-	check(t, first.Campaign(ctx, "one"))
+	harness.Check(t, first.Campaign(ctx, "one"))
 	expect("one")
 	candidates := clients[0].Watch(ctx, "/office/", clientv3.WithPrefix(), clientv3.WithRev(first.Rev()+1))
 	elected := make(chan error, 1)
 	go func() { elected <- second.Campaign(ctx, "two") }()
 	<-candidates
-	check(t, first.Proclaim(ctx, "still one"))
+	harness.Check(t, first.Proclaim(ctx, "still one"))
 	expect("still one")
 	if len(elected) > 0 {
 		t.Fatalf("the second campaign ended while the first leads: %v", <-elected)
 	}
-	check(t, first.Resign(ctx))
-	check(t, <-elected)
+	harness.Check(t, first.Resign(ctx))
+	harness.Check(t, <-elected)
 	expect("two")
 }
 
 func transfersAddUp(t *testing.T, clients []*clientv3.Client) {
 	const workers, rounds, accounts = 6, 15, 3
-	ctx := within(t, patience)
+	ctx := harness.Within(t, patience)
 	account := func(n int) string { return fmt.Sprint("account/", n%accounts) }
 	together(t, workers, func(worker int) error {
 		for round := range rounds {
@@ -175,7 +175,7 @@ func transfersAddUp(t *testing.T, clients []*clientv3.Client) {
 		return nil
 	})
 	transfers, err := clients[1].Get(ctx, "transfers")
-	check(t, err)
+	harness.Check(t, err)
 	if number(valueOf(transfers)) != workers*rounds {
 		t.Errorf("%d transfers were counted as %s", workers*rounds, valueOf(transfers))
 	}
@@ -185,9 +185,9 @@ func killedHolderIsReplaced(t *testing.T, address string, client *clientv3.Clien
 	command := exec.Command(os.Args[0])
 	command.Env = append(os.Environ(), "HOLDER_ADDRESS="+address)
 	_, err := command.StdinPipe()
-	check(t, err)
+	harness.Check(t, err)
 	holder, _ := harness.StartAndRead(t, command)
-	ctx, session := within(t, patience), newSession(t, client)
+	ctx, session := harness.Within(t, patience), newSession(t, client)
 	mutex := concurrency.NewMutex(session, "/killed/lock")
 	won := make(chan error, 2)
 	go func() { won <- mutex.Lock(ctx) }()
@@ -199,7 +199,7 @@ func killedHolderIsReplaced(t *testing.T, address string, client *clientv3.Clien
 	}
 	holder.Kill()
 	killed := time.Now()
-	check(t, errors.Join(<-won, <-won))
+	harness.Check(t, errors.Join(<-won, <-won))
 	if t.Logf("replaced after %v", time.Since(killed)); time.Since(killed) > 3*holderTTL {
 		t.Errorf("that is too late for a lease of %v", holderTTL)
 	}

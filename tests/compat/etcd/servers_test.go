@@ -1,7 +1,6 @@
 package etcd
 
 import (
-	"context"
 	"net"
 	"os"
 	"os/exec"
@@ -17,26 +16,13 @@ import (
 // patience limits each wait for something that must happen.
 const patience = 60 * time.Second
 
-func within(t testing.TB, limit time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func connect(t testing.TB, address string) *clientv3.Client {
 	t.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { client.Close() })
-	_, err = client.Get(within(t, patience), "ready")
-	check(t, err)
+	_, err = client.Get(harness.Within(t, patience), "ready")
+	harness.Check(t, err)
 	return client
 }
 
@@ -47,7 +33,7 @@ func realEtcd(t testing.TB) string {
 	for i := range listeners {
 		var err error
 		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
+		harness.Check(t, err)
 	}
 	address := listeners[0].Addr().String()
 	clients, peers := "http://"+address, "http://"+listeners[1].Addr().String()

@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"os"
@@ -19,19 +18,6 @@ import (
 
 // patience limits each wait for something that must happen.
 const patience = 60 * time.Second
-
-func within(t testing.TB, limit time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
@@ -63,7 +49,7 @@ func receive[T any](t testing.TB, what string, from <-chan T) (value T) {
 func fromGenesis(t testing.TB, ledger *harness.Network, pattern string) (found []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(ledger.Dir, "genesis.toml"))
-	check(t, err)
+	harness.Check(t, err)
 	for _, match := range regexp.MustCompile("(?m)^"+pattern+"$").FindAllSubmatch(text, -1) {
 		found = append(found, string(match[1]))
 	}
@@ -76,7 +62,7 @@ func fromGenesis(t testing.TB, ledger *harness.Network, pattern string) (found [
 func parameter(t testing.TB, ledger *harness.Network, name string) int {
 	t.Helper()
 	value, err := strconv.Atoi(fromGenesis(t, ledger, name+` = (\d+)`)[0])
-	check(t, err)
+	harness.Check(t, err)
 	return value
 }
 
@@ -99,18 +85,18 @@ func startProxy(t testing.TB, ledger *harness.Network, gateways []string, option
 	}
 	process := ledger.Proxy(t, options...)
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{process.Etcd}, Logger: zap.NewNop()})
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { client.Close() })
-	_, err = client.Get(within(t, patience), "ready", clientv3.WithSerializable())
-	check(t, err)
+	_, err = client.Get(harness.Within(t, patience), "ready", clientv3.WithSerializable())
+	harness.Check(t, err)
 	return proxy{client, process}
 }
 
 // version returns how often a key was written since it was created, or 0 if it does not exist.
 func (p proxy) version(t testing.TB, key string) int64 {
 	t.Helper()
-	response, err := p.Get(within(t, patience), key)
-	check(t, err)
+	response, err := p.Get(harness.Within(t, patience), key)
+	harness.Check(t, err)
 	if len(response.Kvs) == 0 {
 		return 0
 	}
@@ -125,7 +111,7 @@ func (p proxy) metric(t testing.TB, name string) int {
 		t.Fatalf("there is no metric %s in %+v", name, answer)
 	}
 	value, err := strconv.Atoi(match[1])
-	check(t, err)
+	harness.Check(t, err)
 	return value
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"quorate/tests/compat/harness"
 )
 
 const registerCount = 3
@@ -96,8 +98,8 @@ type history struct {
 }
 
 func record(t *testing.T, proxies []proxy) *history {
-	now, err := proxies[0].Put(within(t, patience), "start", "")
-	check(t, err)
+	now, err := proxies[0].Put(harness.Within(t, patience), "start", "")
+	harness.Check(t, err)
 	h := &history{proxies: proxies, start: time.Now(), from: now.Header.Revision + 1}
 	for _, proxy := range proxies {
 		h.watches = append(h.watches, proxy.Watch(t.Context(), "", clientv3.WithPrefix(), clientv3.WithRev(h.from)))
@@ -174,8 +176,8 @@ func (h *history) verify(t *testing.T) {
 	case porcupine.Unknown:
 		t.Fatalf("the check of %d operations did not finish", len(h.operations))
 	}
-	last, err := h.proxies[0].Put(within(t, patience), "end", "")
-	check(t, err)
+	last, err := h.proxies[0].Put(harness.Within(t, patience), "end", "")
+	harness.Check(t, err)
 	var first []string
 	for i, watch := range h.watches {
 		var events []string

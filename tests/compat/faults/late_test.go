@@ -66,7 +66,7 @@ func deliver(t *testing.T, ledger *harness.Network, tx message) bool {
 	replica, _ := dial(t, gateways(t, ledger)[0])
 	request := message{}.withBytes(submitTx, tx).withUint(submitWait, 30_000)
 	var outcome message
-	check(t, replica.Invoke(within(t, patience), service+"SubmitAndWait", &request, &outcome))
+	harness.Check(t, replica.Invoke(harness.Within(t, patience), service+"SubmitAndWait", &request, &outcome))
 	if !bytes.Equal(outcome.bytes(outcomeID), transactionID(tx)) {
 		t.Fatal("the test computes wrong ids, so the proxy ignores its refusals")
 	}
@@ -74,20 +74,20 @@ func deliver(t *testing.T, ledger *harness.Network, tx message) bool {
 }
 
 func TestARenewalOvertakesALateRevocation(t *testing.T) {
-	ledger, ctx := harness.Ledger(t), within(t, 2*patience)
+	ledger, ctx := harness.Ledger(t), harness.Within(t, 2*patience)
 	// This proxy can renew the lease, but its scope keeps it from ending the lease.
 	renewer := startProxy(t, ledger, nil, "--scope", "other/*")
 	var lease *clientv3.LeaseGrantResponse
 	_, trap := behindTrap(t, ledger, nil, func(ender proxy) {
 		var err error
 		lease, err = ender.Grant(ctx, 5)
-		check(t, err)
+		harness.Check(t, err)
 		_, err = ender.Put(ctx, "lock", "", clientv3.WithLease(lease.ID))
-		check(t, err)
+		harness.Check(t, err)
 	})
 	revocation := receive(t, "the revocation", trap.caught)
 	_, err := renewer.KeepAliveOnce(ctx, lease.ID)
-	check(t, err)
+	harness.Check(t, err)
 	if !deliver(t, ledger, revocation) {
 		t.Fatal("the revocation was not executed")
 	}
@@ -102,7 +102,7 @@ func TestARenewalOvertakesALateRevocation(t *testing.T) {
 func TestARefusedWriteHasAnUnknownOutcome(t *testing.T) {
 	ledger := harness.Ledger(t)
 	p, trap := behindTrap(t, ledger, overBudget, nil)
-	_, err := p.Put(within(t, patience), "key", "")
+	_, err := p.Put(harness.Within(t, patience), "key", "")
 	if !deliver(t, ledger, receive(t, "the write", trap.caught)) || p.version(t, "key") != 1 {
 		t.Fatal("the write was not executed")
 	}
@@ -115,7 +115,7 @@ func TestARefusedWriteHasAnUnknownOutcome(t *testing.T) {
 func TestALostBundleNeitherReturnsNorBlocksLaterOnes(t *testing.T) {
 	ledger := harness.Ledger(t)
 	p, trap := behindTrap(t, ledger, nil, nil)
-	if _, err := p.Put(within(t, patience), "lost", ""); !errors.Is(err, rpctypes.ErrTimeout) {
+	if _, err := p.Put(harness.Within(t, patience), "lost", ""); !errors.Is(err, rpctypes.ErrTimeout) {
 		t.Fatalf("a lost write got: %v", err)
 	}
 	lost := receive(t, "the write", trap.caught)
@@ -129,7 +129,7 @@ func TestALostBundleNeitherReturnsNorBlocksLaterOnes(t *testing.T) {
 
 	// The proxy keeps four bundles in flight, so few writes of four writers share a bundle.
 	const writers = 4
-	window, ctx := parameter(t, ledger, "session-window"), within(t, 5*patience)
+	window, ctx := parameter(t, ledger, "session-window"), harness.Within(t, 5*patience)
 	writes := window/writers + 16
 	var done sync.WaitGroup
 	for writer := range writers {

@@ -101,13 +101,13 @@ func (l *liar) script(request, answer lie) script {
 
 func voteKey(t *testing.T, ledger *harness.Network) ed25519.PrivateKey {
 	text, err := os.ReadFile(filepath.Join(ledger.Dir, "node0", "vote.pem"))
-	check(t, err)
+	harness.Check(t, err)
 	block, _ := pem.Decode(text)
 	if block == nil {
 		t.Fatal("the testnet's vote key is not in PEM")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-	check(t, err)
+	harness.Check(t, err)
 	return key.(ed25519.PrivateKey)
 }
 

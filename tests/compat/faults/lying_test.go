@@ -123,16 +123,16 @@ func age(t *testing.T, ledger *harness.Network) func(proxy) {
 	keys := window + 8
 	for i := range keys {
 		key := fmt.Sprint("old/", i)
-		_, err := filler.Put(within(t, patience), key, value(key))
-		check(t, err)
+		_, err := filler.Put(harness.Within(t, patience), key, value(key))
+		harness.Check(t, err)
 	}
 	filler.process.Stop()
 	return func(p proxy) {
 		if p.metric(t, "downloads_total") != 1 {
 			t.Fatal("the proxy did not start from a downloaded state")
 		}
-		old, err := p.Get(within(t, patience), "old/", clientv3.WithPrefix())
-		check(t, err)
+		old, err := p.Get(harness.Within(t, patience), "old/", clientv3.WithPrefix())
+		harness.Check(t, err)
 		if len(old.Kvs) != keys {
 			t.Fatalf("the proxy has %d of %d old keys", len(old.Kvs), keys)
 		}

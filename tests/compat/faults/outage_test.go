@@ -35,7 +35,7 @@ type writers struct {
 
 func (w *writers) start(t *testing.T, proxies []proxy, count int) (stop func()) {
 	running, cancel := context.WithCancel(context.Background())
-	ctx := within(t, 5*patience)
+	ctx := harness.Within(t, 5*patience)
 	var done sync.WaitGroup
 	for writer := range count {
 		done.Go(func() {
@@ -76,8 +76,8 @@ func (w *writers) progress(t *testing.T) {
 
 // verify checks that each acknowledged write has happened once, and each other one at most once.
 func (w *writers) verify(t *testing.T, through proxy) {
-	stored, err := through.Get(within(t, patience), "once/", clientv3.WithPrefix())
-	check(t, err)
+	stored, err := through.Get(harness.Within(t, patience), "once/", clientv3.WithPrefix())
+	harness.Check(t, err)
 	versions, unknown, late := map[string]int64{}, 0, 0
 	for _, entry := range stored.Kvs {
 		versions[string(entry.Key)] = entry.Version
@@ -97,7 +97,7 @@ func (w *writers) verify(t *testing.T, through proxy) {
 
 // outage takes two of four replicas away, until a writer has had `timeouts` timeouts in a row.
 func outage(t *testing.T, takeAway, bringBack string, timeouts int32) {
-	ledger, ctx := harness.Ledger(t), within(t, 5*patience)
+	ledger, ctx := harness.Ledger(t), harness.Within(t, 5*patience)
 	proxies := []proxy{startProxy(t, ledger, nil), startProxy(t, ledger, nil)}
 	p := proxies[0]
 	health := func(status int) func() bool {
@@ -111,12 +111,12 @@ func outage(t *testing.T, takeAway, bringBack string, timeouts int32) {
 
 	const sessionTTL = 5
 	session, err := concurrency.NewSession(p.Client, concurrency.WithTTL(sessionTTL))
-	check(t, err)
-	check(t, concurrency.NewMutex(session, "lock").Lock(ctx))
+	harness.Check(t, err)
+	harness.Check(t, concurrency.NewMutex(session, "lock").Lock(ctx))
 	long, err := p.Grant(ctx, 600)
-	check(t, err)
+	harness.Check(t, err)
 	_, err = p.Put(ctx, "long", "", clientv3.WithLease(long.ID))
-	check(t, err)
+	harness.Check(t, err)
 	needsLeader := p.Watch(clientv3.WithRequireLeader(ctx), "after", clientv3.WithCreatedNotify())
 	patient := p.Watch(ctx, "after", clientv3.WithCreatedNotify())
 	receive(t, "the first watch", needsLeader)
@@ -172,7 +172,7 @@ func outage(t *testing.T, takeAway, bringBack string, timeouts int32) {
 	w.progress(t)
 	t.Logf("the outage took %v, and 50 writes after it %v", back.Sub(lost), time.Since(back))
 	_, err = proxies[1].Put(ctx, "after", "")
-	check(t, err)
+	harness.Check(t, err)
 	if response := receive(t, "an event", patient); len(response.Events) != 1 {
 		t.Errorf("the watch without hasleader did not survive: %v", response.Err())
 	}
@@ -180,8 +180,8 @@ func outage(t *testing.T, takeAway, bringBack string, timeouts int32) {
 		t.Error("the outage has ended a lease of 10 minutes")
 	}
 	successor, err := concurrency.NewSession(proxies[1].Client)
-	check(t, err)
-	check(t, concurrency.NewMutex(successor, "lock").Lock(within(t, patience)))
+	harness.Check(t, err)
+	harness.Check(t, concurrency.NewMutex(successor, "lock").Lock(harness.Within(t, patience)))
 	stop()
 	for _, proxy := range proxies {
 		w.verify(t, proxy)

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+
+	"quorate/tests/compat/harness"
 )
 
 // hook returns the message to pass on, or nil for none. While it blocks, later messages of the same
@@ -65,10 +67,10 @@ func dial(t testing.TB, gateway string) (*grpc.ClientConn, message) {
 	connection, err := grpc.NewClient("passthrough:///"+gateway, grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.ForceCodec(raw{})))
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { connection.Close() })
 	var status message
-	check(t, connection.Invoke(within(t, patience), service+"GetStatus", &message{}, &status))
+	harness.Check(t, connection.Invoke(harness.Within(t, patience), service+"GetStatus", &message{}, &status))
 	return connection, status
 }
 
@@ -77,7 +79,7 @@ func relay(t testing.TB, gateway string, s script) string {
 	t.Helper()
 	replica, _ := dial(t, gateway)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	harness.Check(t, err)
 	handle := func(_ any, client grpc.ServerStream) error { return s.serve(client, replica) }
 	server := grpc.NewServer(grpc.ForceServerCodec(raw{}), grpc.UnknownServiceHandler(handle), grpc.WaitForHandlers(true))
 	go server.Serve(listener)

@@ -43,17 +43,17 @@ func TestControlPlane(t *testing.T) {
 	defer c.kill()
 	reached("ready")
 
-	pods, err := c.watchPods(within(t, 4*patience))
-	check(t, err)
+	pods, err := c.watchPods(harness.Within(t, 4*patience))
+	harness.Check(t, err)
 	c.deploy(t, 20)
-	check(t, pods.await(t, 20))
+	harness.Check(t, pods.await(t, 20))
 	c.confirm(t, pods)
 	reached("20 Pods")
 	c.refusesALargeObject(t)
 
 	ledger.KillPrimary(t)
 	c.scale(t, 30)
-	check(t, pods.await(t, 30))
+	harness.Check(t, pods.await(t, 30))
 	c.confirm(t, pods)
 	reached("the primary died: 30 Pods, on the same watch,")
 
@@ -64,7 +64,7 @@ func TestControlPlane(t *testing.T) {
 	if err := pods.await(t, 10); err != nil {
 		t.Logf("listing again: %v", err)
 		eventually(t, "a new watch to show 10 Pods", func(context.Context) error {
-			if pods, err = c.watchPods(within(t, 2*patience)); err != nil {
+			if pods, err = c.watchPods(harness.Within(t, 2*patience)); err != nil {
 				return err
 			}
 			return pods.await(t, 10)
@@ -74,7 +74,7 @@ func TestControlPlane(t *testing.T) {
 	reached("the proxy restarted: 10 Pods")
 
 	c.scale(t, 20)
-	check(t, pods.await(t, 20))
+	harness.Check(t, pods.await(t, 20))
 	c.confirm(t, pods)
 	c.awaitReady(t)
 	reached("20 Pods again, on one watch,")
@@ -91,15 +91,15 @@ func startCluster(t *testing.T, etcd string) *cluster {
 	dir := t.TempDir()
 	write := func(name, content string) string {
 		path := filepath.Join(dir, name)
-		check(t, os.WriteFile(path, []byte(content), 0o600))
+		harness.Check(t, os.WriteFile(path, []byte(content), 0o600))
 		return path
 	}
 	key, err := keyutil.MakeEllipticPrivateKeyPEM()
-	check(t, err)
+	harness.Check(t, err)
 	keyFile := write("accounts.pem", string(key))
 	address := freeAddresses(t, 1)[0]
 	host, port, err := net.SplitHostPort(address)
-	check(t, err)
+	harness.Check(t, err)
 	url, certificate := "https://"+address, filepath.Join(dir, "apiserver.crt")
 
 	c := &cluster{}
@@ -119,7 +119,7 @@ func startCluster(t *testing.T, etcd string) *cluster {
 	c.Clientset, err = clientset.NewForConfig(&rest.Config{
 		Host: url, BearerToken: token, TLSClientConfig: rest.TLSClientConfig{CAFile: certificate}, QPS: -1,
 	})
-	check(t, err)
+	harness.Check(t, err)
 	c.awaitReady(t)
 
 	kubeconfig := write("kubeconfig", fmt.Sprintf(`
@@ -160,7 +160,7 @@ func (c *cluster) awaitReady(t *testing.T) {
 func (c *cluster) deploy(t *testing.T, replicas int32) {
 	t.Helper()
 	labels := map[string]string{"app": deployment}
-	_, err := c.AppsV1().Deployments(namespace).Create(within(t, patience), &appsv1.Deployment{
+	_, err := c.AppsV1().Deployments(namespace).Create(harness.Within(t, patience), &appsv1.Deployment{
 		ObjectMeta: metav1.ObjectMeta{Name: deployment},
 		Spec: appsv1.DeploymentSpec{
 			Replicas: &replicas,
@@ -171,7 +171,7 @@ func (c *cluster) deploy(t *testing.T, replicas int32) {
 			},
 		},
 	}, metav1.CreateOptions{})
-	check(t, err)
+	harness.Check(t, err)
 }
 
 // scale repeats its request, which may time out while the ledger or the proxy recovers.
@@ -210,7 +210,7 @@ func (c *cluster) confirm(t *testing.T, pods *podWatch) {
 // refusesALargeObject offers an object that Kubernetes allows, but that exceeds max-tx-bytes.
 func (c *cluster) refusesALargeObject(t *testing.T) {
 	t.Helper()
-	ctx, maps := within(t, patience), c.CoreV1().ConfigMaps(namespace)
+	ctx, maps := harness.Within(t, patience), c.CoreV1().ConfigMaps(namespace)
 	create := func(name string, size int) error {
 		_, err := maps.Create(ctx, &corev1.ConfigMap{
 			ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -218,14 +218,14 @@ func (c *cluster) refusesALargeObject(t *testing.T) {
 		}, metav1.CreateOptions{})
 		return err
 	}
-	check(t, create("fits", 200<<10))
+	harness.Check(t, create("fits", 200<<10))
 	if err := create("large", 900<<10); err == nil || !strings.Contains(err.Error(), "request is too large") {
 		t.Errorf("a ConfigMap of 900 KiB got: %v", err)
 	}
 	if _, err := maps.Get(ctx, "large", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 		t.Errorf("reading the refused ConfigMap gave: %v", err)
 	}
-	check(t, maps.Delete(ctx, "fits", metav1.DeleteOptions{}))
+	harness.Check(t, maps.Delete(ctx, "fits", metav1.DeleteOptions{}))
 }
 
 func (c *cluster) listPods(ctx context.Context) (names sets.Set[string], resourceVersion string, err error) {

@@ -14,23 +14,10 @@ import (
 // patience limits each wait for something that must happen.
 const patience = 3 * time.Minute
 
-func within(t testing.TB, limit time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // eventually repeats an attempt until it succeeds.
 func eventually(t testing.TB, what string, attempt func(context.Context) error) {
 	t.Helper()
-	ctx := within(t, patience)
+	ctx := harness.Within(t, patience)
 	for {
 		err := attempt(ctx)
 		if err == nil {
@@ -49,7 +36,7 @@ func freeAddresses(t testing.TB, count int) (addresses []string) {
 	t.Helper()
 	for range count {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
+		harness.Check(t, err)
 		defer listener.Close()
 		addresses = append(addresses, listener.Addr().String())
 	}

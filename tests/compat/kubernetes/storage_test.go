@@ -19,6 +19,8 @@ import (
 	"k8s.io/apiserver/pkg/storage/value"
 	"k8s.io/apiserver/pkg/util/feature"
 	gates "k8s.io/component-base/featuregate/testing"
+
+	"quorate/tests/compat/harness"
 )
 
 // storageTests lists the tests of k8s.io/apiserver/pkg/storage/testing that run.
@@ -96,7 +98,7 @@ func TestStorage(t *testing.T) {
 	backend := newBackend(t)
 	for _, test := range storageTests {
 		// The longest test writes 1,000 objects, one after another.
-		t.Run(nameOf(test), func(t *testing.T) { run(within(t, 3*patience), t, backend, test) })
+		t.Run(nameOf(test), func(t *testing.T) { run(harness.Within(t, 3*patience), t, backend, test) })
 	}
 }
 
@@ -157,11 +159,11 @@ func TestEveryStorageTestRunsOrHasAReason(t *testing.T) {
 	first := function(storageTests[0])
 	source, _ := first.FileLine(first.Entry())
 	paths, err := filepath.Glob(filepath.Join(filepath.Dir(source), "*.go"))
-	check(t, err)
+	harness.Check(t, err)
 	var declared, listed []string
 	for _, path := range paths {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		check(t, err)
+		harness.Check(t, err)
 		for _, declaration := range file.Decls {
 			if f, ok := declaration.(*ast.FuncDecl); ok && f.Recv == nil {
 				if name := f.Name.Name; strings.HasPrefix(name, "Run") && !strings.HasPrefix(name, "RunBenchmark") {

@@ -26,6 +26,8 @@ import (
 	suite "k8s.io/apiserver/pkg/storage/testing"
 	"k8s.io/apiserver/pkg/storage/value"
 	"k8s.io/utils/clock"
+
+	"quorate/tests/compat/harness"
 )
 
 const (
@@ -51,8 +53,8 @@ type backend struct {
 func newBackend(t *testing.T) *backend {
 	scheme := runtime.NewScheme()
 	metav1.AddToGroupVersion(scheme, metav1.SchemeGroupVersion)
-	check(t, example.AddToScheme(scheme))
-	check(t, examplev1.AddToScheme(scheme))
+	harness.Check(t, example.AddToScheme(scheme))
+	harness.Check(t, examplev1.AddToScheme(scheme))
 	b := &backend{address: etcdAddress(t)}
 	b.codec = serializer.NewCodecFactory(scheme).LegacyCodec(examplev1.SchemeGroupVersion)
 	b.direct = b.connect(t).Client
@@ -64,10 +66,10 @@ func newBackend(t *testing.T) *backend {
 
 func (b *backend) connect(t *testing.T) *etcdkube.Client {
 	client, err := etcdkube.New(clientv3.Config{Endpoints: []string{b.address}, Logger: zap.NewNop()})
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { client.Close() })
-	_, err = client.KV.Get(within(t, patience), "ready")
-	check(t, err)
+	_, err = client.KV.Get(harness.Within(t, patience), "ready")
+	harness.Check(t, err)
 	return client
 }
 
@@ -131,13 +133,13 @@ func (s *store) CorruptTransformer() func() {
 // checkStored looks at a Pod as it is stored, without the fields that the store derives.
 func (s *store) checkStored(ctx context.Context, t *testing.T, key string) {
 	response, err := s.direct.Get(ctx, path.Join(s.prefix, key))
-	check(t, err)
+	harness.Check(t, err)
 	if len(response.Kvs) != 1 {
 		t.Fatalf("%s is not stored", key)
 	}
 	data, sealed := bytes.CutPrefix(response.Kvs[0].Value, []byte(valuePrefix))
 	var pod example.Pod
-	check(t, runtime.DecodeInto(s.codec, data, &pod))
+	harness.Check(t, runtime.DecodeInto(s.codec, data, &pod))
 	if !sealed || pod.ResourceVersion != "" || pod.SelfLink != "" {
 		t.Errorf("%s is stored as %s", key, response.Kvs[0].Value)
 	}
@@ -161,21 +163,21 @@ func (s *store) checkCalls(t *testing.T, pageSize, objects uint64) {
 // makeRevision makes one revision outside the store's prefix.
 func (s *store) makeRevision(ctx context.Context, t *testing.T) {
 	_, err := s.direct.Put(ctx, "elsewhere", t.Name())
-	check(t, err)
+	harness.Check(t, err)
 }
 
 // compact compacts as kube-apiserver does, and waits until the store has heard of it.
 func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion string) {
 	revision, err := strconv.ParseInt(resourceVersion, 10, 64)
-	check(t, err)
+	harness.Check(t, err)
 	count := int64(0)
 	if s.CompactRevision() != 0 {
 		// No key has the version -1, so this call only learns how many compactions came before.
 		count, _, _, err = etcd3.Compact(ctx, s.direct, -1, revision)
-		check(t, err)
+		harness.Check(t, err)
 	}
 	_, _, _, err = etcd3.Compact(ctx, s.direct, count, revision)
-	check(t, err)
+	harness.Check(t, err)
 	eventually(t, "the news of a compaction", func(context.Context) error {
 		if heard := s.CompactRevision(); heard != revision {
 			return fmt.Errorf("the store knows of revision %d, not %d", heard, revision)
@@ -210,9 +212,9 @@ func (s *store) cached(t *testing.T) storage.Interface {
 		NewListFunc:         newPodList,
 		Codec:               s.codec,
 	})
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(cache.Stop)
-	check(t, cache.Wait(within(t, patience)))
+	harness.Check(t, cache.Wait(harness.Within(t, patience)))
 	delegator := cacher.NewCacheDelegator(cache, s.Interface)
 	t.Cleanup(delegator.Stop)
 	return delegator

@@ -29,13 +29,6 @@ const (
 	patience      = 90 * time.Second
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // A link is one client's way to a proxy. It can be cut.
 type link struct {
 	next http.RoundTripper
@@ -67,7 +60,7 @@ func (s setting) connect(t *testing.T, i int) (*coordination.CoordinationV1Clien
 		return way
 	})
 	client, err := coordination.NewForConfig(config)
-	check(t, err)
+	harness.Check(t, err)
 	return client, way
 }
 
@@ -127,7 +120,7 @@ func elect(t *testing.T, s setting, name string, candidates int, releaseOnCancel
 				OnStoppedLeading: func() {},
 			},
 		})
-		check(t, err)
+		harness.Check(t, err)
 		running.Go(func() { elector.Run(ctx) })
 	}
 	return terms
@@ -165,7 +158,7 @@ func leadersTakeTurns(t *testing.T, s setting) {
 		leadsAlone(t, leader, terms, 4*retryPeriod)
 		client, _ := s.connect(t, turn)
 		lease, err := client.Leases(namespace).Get(t.Context(), name, meta.GetOptions{})
-		check(t, err)
+		harness.Check(t, err)
 		if spec := lease.Spec; *spec.HolderIdentity != leader.identity || int(*spec.LeaseTransitions) != turn {
 			t.Fatalf("%s leads in turn %d, but the Lease says %v", leader.identity, turn, &spec)
 		}

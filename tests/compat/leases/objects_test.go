@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/errors"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
+
+	"quorate/tests/compat/harness"
 )
 
 func to[T any](value T) *T { return &value }
@@ -47,17 +49,17 @@ func everyFieldSurvives(t *testing.T, s setting) {
 		},
 	}
 	created, err := writer.Create(t.Context(), sent, meta.CreateOptions{})
-	check(t, err)
+	harness.Check(t, err)
 	if created.UID == "" || created.ResourceVersion == "" || created.CreationTimestamp.IsZero() {
 		t.Fatalf("the server's fields are missing: %v", created)
 	}
 	sent.Name, sent.UID = created.Name, created.UID
 	sent.ResourceVersion, sent.CreationTimestamp = created.ResourceVersion, created.CreationTimestamp
 	read, err := reader.Get(t.Context(), sent.Name, meta.GetOptions{})
-	check(t, err)
+	harness.Check(t, err)
 	// An update without changes keeps the resourceVersion.
 	updated, err := reader.Update(t.Context(), read, meta.UpdateOptions{})
-	check(t, err)
+	harness.Check(t, err)
 	for _, got := range []*v1.Lease{created, read, updated} {
 		if !equality.Semantic.DeepEqual(got, sent) {
 			t.Fatalf("got %v, want %v", got, sent)
@@ -83,13 +85,13 @@ func errorsHaveTheirReasons(t *testing.T, s setting) {
 	_, err = first.Create(ctx, kept, meta.CreateOptions{})
 	fails(err, meta.StatusReasonInvalid)
 	old, err := first.Create(ctx, blank, meta.CreateOptions{})
-	check(t, err)
+	harness.Check(t, err)
 	_, err = second.Create(ctx, blank, meta.CreateOptions{})
 	fails(err, meta.StatusReasonAlreadyExists)
 
 	old.Spec.HolderIdentity = to("holder")
 	current, err := second.Update(ctx, old, meta.UpdateOptions{})
-	check(t, err)
+	harness.Check(t, err)
 	_, err = first.Update(ctx, old, meta.UpdateOptions{})
 	fails(err, meta.StatusReasonConflict)
 	_, err = first.List(ctx, meta.ListOptions{})
@@ -99,14 +101,14 @@ func errorsHaveTheirReasons(t *testing.T, s setting) {
 	fails(first.Delete(ctx, name, *meta.NewPreconditionDeleteOptions("another")), meta.StatusReasonConflict)
 	fails(first.Delete(ctx, name, meta.DeleteOptions{DryRun: []string{meta.DryRunAll}}), meta.StatusReasonBadRequest)
 	exact := &meta.Preconditions{UID: &current.UID, ResourceVersion: &current.ResourceVersion}
-	check(t, first.Delete(ctx, name, meta.DeleteOptions{Preconditions: exact}))
+	harness.Check(t, first.Delete(ctx, name, meta.DeleteOptions{Preconditions: exact}))
 	fails(second.Delete(ctx, name, meta.DeleteOptions{}), meta.StatusReasonNotFound)
 }
 
 func oneRacingUpdateWins(t *testing.T, s setting) {
 	first, second := s.both(t)
 	lease, err := first.Create(t.Context(), &v1.Lease{ObjectMeta: meta.ObjectMeta{GenerateName: "race-"}}, meta.CreateOptions{})
-	check(t, err)
+	harness.Check(t, err)
 	var winners atomic.Int32
 	var group sync.WaitGroup
 	for i, client := range []coordination.LeaseInterface{first, second, first, second, first, second} {

@@ -72,10 +72,10 @@ func (m *member) is(role string) bool {
 func (m *member) leader(t *testing.T) string {
 	t.Helper()
 	response, err := client.Get("http://" + m.api + "/cluster")
-	check(t, err)
+	harness.Check(t, err)
 	defer response.Body.Close()
 	var cluster struct{ Members []struct{ Name, Role string } }
-	check(t, json.NewDecoder(response.Body).Decode(&cluster))
+	harness.Check(t, json.NewDecoder(response.Body).Decode(&cluster))
 	for _, member := range cluster.Members {
 		if member.Role == "leader" {
 			return member.Name

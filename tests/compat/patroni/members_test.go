@@ -18,13 +18,6 @@ import (
 	"quorate/tests/compat/harness"
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // A host has what all members share.
 type host struct {
 	dir, python, postgres string
@@ -40,27 +33,27 @@ func newHost(t *testing.T) *host {
 	// Other users cannot enter t.TempDir.
 	var err error
 	h.dir, err = os.MkdirTemp("", "patroni")
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { os.RemoveAll(h.dir) })
 	if os.Geteuid() != 0 {
 		return h
 	}
 	nobody, err := user.Lookup("nobody")
-	check(t, err)
+	harness.Check(t, err)
 	h.account = &syscall.Credential{}
 	_, err = fmt.Sscan(nobody.Uid+" "+nobody.Gid, &h.account.Uid, &h.account.Gid)
-	check(t, err)
+	harness.Check(t, err)
 	h.give(t, h.dir)
 	// The checkout may be closed to other users too.
 	environment := filepath.Join(h.dir, "python")
-	check(t, os.CopyFS(environment, os.DirFS(filepath.Dir(filepath.Dir(h.python)))))
+	harness.Check(t, os.CopyFS(environment, os.DirFS(filepath.Dir(filepath.Dir(h.python)))))
 	h.python = filepath.Join(environment, "bin", filepath.Base(h.python))
 	return h
 }
 
 func (h *host) give(t *testing.T, path string) {
 	if h.account != nil {
-		check(t, os.Chown(path, int(h.account.Uid), int(h.account.Gid)))
+		harness.Check(t, os.Chown(path, int(h.account.Uid), int(h.account.Gid)))
 	}
 }
 
@@ -75,7 +68,7 @@ type member struct {
 func freeAddresses(t *testing.T, ip string) (addresses [2]string) {
 	for i := range addresses {
 		listener, err := net.Listen("tcp", ip+":0")
-		check(t, err)
+		harness.Check(t, err)
 		defer listener.Close()
 		addresses[i] = listener.Addr().String()
 	}
@@ -85,7 +78,7 @@ func freeAddresses(t *testing.T, ip string) (addresses [2]string) {
 // start starts a member of the cluster that is named after its kind of store, "etcd3" or "consul".
 func (h *host) start(t *testing.T, name, ip, store, proxy string) *member {
 	dir := filepath.Join(h.dir, store+"-"+name)
-	check(t, os.Mkdir(dir, 0o700))
+	harness.Check(t, os.Mkdir(dir, 0o700))
 	h.give(t, dir)
 	addresses := freeAddresses(t, ip)
 	m := &member{api: addresses[0], database: addresses[1], data: filepath.Join(dir, "data"), psql: filepath.Join(h.postgres, "psql")}
@@ -109,10 +102,10 @@ func (h *host) start(t *testing.T, name, ip, store, proxy string) *member {
 			"basebackup":     section{"checkpoint": "fast"},
 		},
 	})
-	check(t, err)
+	harness.Check(t, err)
 	// JSON is also YAML.
 	file := filepath.Join(dir, "patroni.yml")
-	check(t, os.WriteFile(file, settings, 0o600))
+	harness.Check(t, os.WriteFile(file, settings, 0o600))
 	h.give(t, file)
 
 	command := exec.Command(h.python, "-m", "patroni", file)

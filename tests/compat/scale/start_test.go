@@ -54,11 +54,11 @@ func start(t *testing.T, ledger *harness.Network) (proxy harness.Proxy, seconds,
 	command, begun := ledger.Command("-o", "json", "proxy", "--etcd", "127.0.0.1:0"), time.Now()
 	process, line := harness.StartAndRead(t, command)
 	seconds, proxy.Process = time.Since(begun).Seconds(), process
-	check(t, json.Unmarshal([]byte(line), &proxy))
+	harness.Check(t, json.Unmarshal([]byte(line), &proxy))
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", command.Process.Pid))
-	check(t, err)
+	harness.Check(t, err)
 	kib, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
-	check(t, err)
+	harness.Check(t, err)
 	if metric(t, proxy.Etcd, "downloads_total") != 1 {
 		t.Fatal("the proxy did not start from one downloaded state")
 	}
@@ -70,7 +70,7 @@ func verify(ctx context.Context, t *testing.T, client *clientv3.Client, count in
 	const page = 50_000
 	for from := 0; from < count; from += page {
 		response, err := client.Get(ctx, key(from), clientv3.WithRange("/keys0"), clientv3.WithLimit(page))
-		check(t, err)
+		harness.Check(t, err)
 		if response.Count != int64(count-from) || len(response.Kvs) != page {
 			t.Fatalf("from %s on there are %d keys, not %d", key(from), response.Count, count-from)
 		}

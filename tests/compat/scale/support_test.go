@@ -30,17 +30,10 @@ func begin(t *testing.T, limit time.Duration) (context.Context, *harness.Network
 	return ctx, ledger
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func connect(t *testing.T, address string) *clientv3.Client {
 	t.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client
 }
@@ -74,12 +67,12 @@ func inParallel(t *testing.T, workers, count int, do func(number int) error) {
 func metric(t *testing.T, address, name string) int {
 	t.Helper()
 	response, err := (&http.Client{Timeout: time.Minute}).Get("http://" + address + "/metrics")
-	check(t, err)
+	harness.Check(t, err)
 	defer response.Body.Close()
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
 		if text, found := strings.CutPrefix(lines.Text(), "quorate_proxy_"+name+" "); found {
 			value, err := strconv.Atoi(text)
-			check(t, err)
+			harness.Check(t, err)
 			return value
 		}
 	}

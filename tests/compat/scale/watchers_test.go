@@ -9,6 +9,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"quorate/tests/compat/harness"
 )
 
 const (
@@ -144,7 +146,7 @@ func TestNoLeaseEndsEarlyAndNoEventIsLost(t *testing.T) {
 	release()
 	holders.Wait()
 	for range watchers {
-		check(t, <-failures)
+		harness.Check(t, <-failures)
 	}
 
 	events, writes, margin := 0, 0, time.Hour
