@@ -6,13 +6,14 @@ mod roles;
 mod starting;
 
 use crate::ledger::http::Answer;
+use crate::operate::reopened::Process;
 use crate::support::harness::{Net, Place, TIME_LIMIT, until};
 use crate::support::scrape;
 use base64::Engine;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
 const ONE_REPLICA: [&str; 3] = ["-n", "1", "--allow-crash-only"];
@@ -38,25 +39,13 @@ fn ask(address: &str, request: &str, body: &str) -> Answer {
     Answer { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
 }
 
-/// A process that is killed when this value is dropped.
-struct Process(Child);
-
-impl Process {
-    /// Also returns the first line of its standard output.
-    fn start(command: &mut Command) -> (Self, String) {
-        let mut process = Self(command.stdout(Stdio::piped()).spawn().unwrap());
-        let mut line = String::new();
-        BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-        assert!(!line.is_empty(), "{command:?} has printed nothing");
-        (process, line)
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
+/// Starts a process, and also returns the first line of its standard output.
+fn start_and_read(command: &mut Command) -> (Process, String) {
+    let mut process = Process(command.stdout(Stdio::piped()).spawn().unwrap());
+    let mut line = String::new();
+    BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+    assert!(!line.is_empty(), "{command:?} has printed nothing");
+    (process, line)
 }
 
 /// A running proxy, and its addresses.
@@ -74,7 +63,7 @@ impl Proxy {
 
     fn of(mut command: Command, options: &str) -> Self {
         command.args(words("-o json proxy --etcd 127.0.0.1:0 --consul 127.0.0.1:0 --kubernetes 127.0.0.1:0"));
-        let (process, line) = Process::start(command.args(words(options)));
+        let (process, line) = start_and_read(command.args(words(options)));
         let ports: Value = serde_json::from_str(&line).unwrap();
         let [etcd, consul, kubernetes] =
             ["etcd", "consul", "kubernetes"].map(|name| ports[name].as_str().unwrap().to_owned());

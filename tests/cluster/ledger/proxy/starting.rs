@@ -1,6 +1,6 @@
 //! How the proxy starts: with `dev`, on a testnet, and on a ledger that lacks `coord`.
 
-use super::{Process, Proxy, ask, words};
+use super::{Proxy, ask, start_and_read, words};
 use crate::support::harness::{Net, Place};
 use std::process::Stdio;
 
@@ -10,7 +10,7 @@ fn dev_leads_its_command_to_a_proxy() {
     let mut dev = place
         .command(&words("-q dev --port 0 --address 127.77.78.1 --etcd 127.0.0.1:0 --consul 127.0.0.1:0"));
     dev.args(["--", "sh", "-c", "echo $ETCDCTL_ENDPOINTS $CONSUL_HTTP_ADDR; cat"]).stdin(Stdio::piped());
-    let (mut dev, line) = Process::start(&mut dev);
+    let (mut dev, line) = start_and_read(&mut dev);
     let [etcd, consul] = words(&line)[..] else { panic!("{line}") };
     assert_eq!(ask(etcd, "POST /v3/kv/put", r#"{"key":"YQ=="}"#).json()["header"]["revision"], "2");
     assert_eq!(ask(consul, "PUT /v1/kv/a", "1").json(), true);
