@@ -88,8 +88,8 @@ async def applications(reading: Reading, height: int) -> Listing[str]:
         names = sorted({"coord", "kv", *page.applications} - {first})
         if len(names) > _LEAVES_AT_ONCE:
             raise ProofError("it lists too many applications")
-        proven, leaves = await _leaves(reading, [application_key(name) for name in names] or [REGISTRY_LEAF], height)
-        return Listing([first, *(name for name, leaf in zip(names, leaves, strict=False) if leaf is not None)])._at(proven, True)
+        proven, leaves = await _leaves(reading, [application_key(name) for name in names], height)
+        return Listing([first, *(name for name, leaf in zip(names, leaves, strict=True) if leaf is not None)])._at(proven, True)
 
     return await _from_a_list(reading, prove)
 
