@@ -106,7 +106,7 @@ test("replayed blocks do not lower the verified height, which shows its age", as
     proxy.lies.GetHeaders = (answer) => void (replays++, answer.headers.splice(-2));
   }
   await until(() => replays > proxies.length);
-  await shows(page, ".figures small", /\d.* old$/);
+  await shows(page, ".figures small", /\d (s|min) old$/);
   assert.equal(await verifiedHeight(page), Number(height));
 });
 
