@@ -1,9 +1,12 @@
 // The transports against mock servers: what they send, and how they fail.
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer as httpServer } from "node:http";
 import { createServer as http2Server } from "node:http2";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { utf8 } from "../src/format/bytes.js";
 import { Access } from "../src/ledger/access.js";
 import { Gateway } from "../src/ledger/gateway.js";
@@ -96,4 +99,21 @@ test("mistakes in the TLS options are named at once", () => {
   assert.throws(() => grpc({ tls: { rejectUnauthorized: false } }), /no option "rejectUnauthorized"/);
   assert.throws(() => grpc({ tls: { cert: "-----BEGIN X" } }), /together/);
   assert.throws(() => grpc({ tls: { cert: "-----BEGIN X", key: "-----BEGIN X" } }), /cannot be used/);
+});
+
+test("ending calls while their answers arrive does not corrupt the heap of Node.js", async (t) => {
+  const server = http2Server().on("session", (session) => session.on("error", () => {}));
+  server.on("stream", (stream) => {
+    stream.on("error", () => {}).resume();
+    if (stream.closed) return;
+    stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
+    stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" })).end(status);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  // With these settings, glibc overwrites freed memory and checks it.
+  const env = { MALLOC_PERTURB_: "165", GLIBC_TUNABLES: "glibc.malloc.tcache_count=0" };
+  const program = fileURLToPath(new URL("support/interrupting.js", import.meta.url));
+  const address = `127.0.0.1:${server.address().port}`;
+  assert.equal((await promisify(execFile)(process.execPath, [program, address], { env })).stdout, "done\n");
 });

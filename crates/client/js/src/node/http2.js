@@ -76,8 +76,16 @@ function channel(address, context) {
   };
 }
 
+/**
+ * Runs `ending`, which resets a stream or destroys a session, once the current read is over. Node.js runs promise
+ * callbacks while its HTTP/2 library is still parsing, and frees memory that the parser uses if they end a stream.
+ * @param {() => unknown} ending
+ */
+const afterRead = (ending) => void setImmediate(ending);
+
 class Connection {
   #session;
+  #isClosed = false;
   #calls = 0;
   #quietTicks = 0;
   /** Whether nothing has arrived since the last call began. */
@@ -104,12 +112,13 @@ class Connection {
   }
 
   get isUsable() {
-    return !this.#session.closed && !this.#session.destroyed;
+    return !this.#isClosed && !this.#session.closed && !this.#session.destroyed;
   }
 
   close() {
     this.#stopTicks();
-    this.#session.destroy();
+    this.#isClosed = true;
+    afterRead(() => this.#session.destroy());
   }
 
   /** @param {Call} call */
@@ -118,7 +127,10 @@ class Connection {
     try {
       yield* this.#exchange(call);
     } catch (error) {
-      if (Object(error).code === "ERR_HTTP2_OUT_OF_STREAMS") this.#session.close();
+      if (Object(error).code === "ERR_HTTP2_OUT_OF_STREAMS") {
+        this.#isClosed = true;
+        afterRead(() => this.#session.close());
+      }
       // A call that has timed out while a ping is overdue is worth repeating on a new connection.
       if (call.signal.reason instanceof NoAnswerError && this.#quietTicks >= 2) this.#abandon();
       if (error instanceof NoAnswerError && ((this.isUsable && !this.#mayLackTls) || !error.isSilence)) throw error;
@@ -139,24 +151,37 @@ class Connection {
       te: "trailers",
     };
     const stream = this.#session.request({ ...headers, ...own });
-    const cancel = () => (stream.close(constants.NGHTTP2_CANCEL), void stream.destroy());
+    const cancel = () =>
+      stream.destroyed || afterRead(() => (stream.close(constants.NGHTTP2_CANCEL), stream.destroy()));
     const undo = onAbort(signal, cancel);
     const hear = () => (this.#hear(), (this.#hasAnswered = true), onProgress());
     /** @type {Record<string, any>} */
     const said = {};
+    /** @type {Error | undefined} */
+    let notGrpc;
     stream.on("error", () => {});
     stream.on("trailers", (trailers) => Object.assign(said, trailers));
     stream.on("response", (response) => {
       hear();
       Object.assign(said, response);
       const isGrpc = response[":status"] === 200 && response["content-type"]?.startsWith("application/grpc");
-      if (!isGrpc && !said["grpc-status"]) stream.destroy(httpError(response[":status"] ?? 0));
+      if (!isGrpc && !said["grpc-status"]) {
+        notGrpc = httpError(response[":status"] ?? 0);
+        cancel();
+      }
     });
     try {
       stream.end(frame(message));
       onProgress();
-      for await (const found of frames(stream, { method, onProgress: hear })) yield found.message;
+      for await (const found of frames(stream.iterator({ destroyOnReturn: false }), { method, onProgress: hear })) {
+        if (notGrpc || signal.aborted) break;
+        yield found.message;
+      }
+      if (notGrpc) throw notGrpc;
+      signal.throwIfAborted();
       checkStatus(said["grpc-status"], said["grpc-message"]);
+    } catch (error) {
+      throw notGrpc ?? error;
     } finally {
       undo();
       cancel();

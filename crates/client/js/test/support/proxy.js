@@ -1,6 +1,7 @@
 // A gateway that lies: a gRPC proxy in front of a real node, whose answers a test can change.
 import { once } from "node:events";
 import { createServer } from "node:http2";
+import { setImmediate } from "node:timers/promises";
 import { grpc } from "../../src/node/http2.js";
 import { METHODS } from "../../src/wire/fields.js";
 import { NoAnswerError, STATUSES, frame, frames } from "../../src/wire/grpc.js";
@@ -50,6 +51,8 @@ export class Proxy {
   }
 
   async close() {
+    // See `afterRead` in the transport.
+    await setImmediate();
     for (const session of this.#sessions) session.destroy();
     this.#node.close();
     await new Promise((resolve) => this.#server.close(resolve));
