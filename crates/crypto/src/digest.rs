@@ -8,13 +8,40 @@ use quorate_types::{
 use sha2::block_api::compress256;
 use sha2::{Digest as _, Sha256};
 
+/// Whether this is an x86 processor without SHA instructions, on which hashing takes several times as long.
+#[inline]
+pub fn lacks_sha_instructions() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return !std::is_x86_feature_detected!("sha");
+    #[cfg(not(target_arch = "x86_64"))]
+    false
+}
+
 /// The SHA-256 of `bytes`.
 pub fn sha256(bytes: &[u8]) -> Digest {
-    Digest(Sha256::digest(bytes).into())
+    sha256_of(&[bytes])
 }
 
 /// The SHA-256 of the concatenation of `parts`, computed without copying them.
 pub fn sha256_of(parts: &[&[u8]]) -> Digest {
+    #[cfg(target_arch = "x86_64")]
+    if lacks_sha_instructions() {
+        return by_ring(parts);
+    }
+    by_sha2(parts)
+}
+
+/// Without SHA instructions, `sha2` falls back to portable code, and the vector code of `ring` is at
+/// least half as fast again.
+#[cfg(target_arch = "x86_64")]
+fn by_ring(parts: &[&[u8]]) -> Digest {
+    let mut hasher = ring::digest::Context::new(&ring::digest::SHA256);
+    parts.iter().for_each(|part| hasher.update(part));
+    Digest(hasher.finish().as_ref().try_into().expect("a SHA-256 has 32 bytes"))
+}
+
+#[inline]
+fn by_sha2(parts: &[&[u8]]) -> Digest {
     let mut hasher = Sha256::new();
     parts.iter().for_each(|part| hasher.update(part));
     Digest(hasher.finalize().into())
@@ -42,6 +69,15 @@ pub(crate) fn sha256_short(parts: &[&[u8]]) -> Digest {
         parts.iter().map(|part| part.len()).sum::<usize>() <= MAX_SHORT_BYTES,
         "the parts must have fewer than 120 bytes together"
     );
+    #[cfg(target_arch = "x86_64")]
+    if lacks_sha_instructions() {
+        return by_ring(parts);
+    }
+    short_by_sha2(parts)
+}
+
+#[inline(always)]
+fn short_by_sha2(parts: &[&[u8]]) -> Digest {
     let mut blocks = [[0; 64]; 2];
     let bytes = blocks.as_flattened_mut();
     let mut length = 0;

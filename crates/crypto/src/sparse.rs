@@ -4,9 +4,8 @@
 
 pub mod parts;
 
-use crate::digest::{sha256, sha256_short};
+use crate::digest::{sha256, sha256_of, sha256_short};
 use quorate_types::Digest;
-use sha2::{Digest as _, Sha256};
 
 /// The domain tags of the hashes of keys, leaves and inner nodes.
 const KEY_TAG: &str = "quorate/state-key/v1";
@@ -28,8 +27,7 @@ pub fn key_hash(key: &[u8]) -> Digest {
     if key.len() <= 96 {
         return sha256_short(&[KEY_TAG.as_bytes(), &[0], key]);
     }
-    let hash = Sha256::new().chain_update(KEY_TAG).chain_update([0]).chain_update(key);
-    Digest(hash.finalize().into())
+    sha256_of(&[KEY_TAG.as_bytes(), &[0], key])
 }
 
 /// The hash of a subtree with exactly one leaf.

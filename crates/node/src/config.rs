@@ -207,7 +207,10 @@ impl Default for StorageSection {
 
 impl StorageSection {
     pub(crate) fn tree_sizes(&self) -> TreeSizes {
-        TreeSizes { cache_bytes: usize::from(self.cache_mib.get()) << 20, ..TreeSizes::default() }
+        let usual = TreeSizes::default();
+        // A write hashes all leaves of its row again. Where that is slow, smaller rows repay their memory.
+        let row_leaves = if quorate_crypto::lacks_sha_instructions() { 3 } else { usual.row_leaves };
+        TreeSizes { cache_bytes: usize::from(self.cache_mib.get()) << 20, row_leaves, ..usual }
     }
 
     pub(crate) fn block_file_bytes(&self) -> usize {

@@ -20,6 +20,17 @@ fn sha256_short_equals_sha256() {
     for length in 0..=119 {
         let (one, other) = bytes[..length].split_at(length / 3);
         assert_eq!(sha256_short(&[one, other]), sha256(&bytes[..length]), "{length} bytes");
+        assert_eq!(short_by_sha2(&[one, other]), sha256(&bytes[..length]), "{length} bytes");
+    }
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn processors_with_and_without_sha_instructions_agree() {
+    let bytes: Vec<u8> = (0..=255).cycle().take(1_000).collect();
+    for length in 0..bytes.len() {
+        let (one, other) = bytes[..length].split_at(length / 3);
+        assert_eq!(by_ring(&[one, other]), by_sha2(&[&bytes[..length]]), "{length} bytes");
     }
 }
 
