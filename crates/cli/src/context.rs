@@ -242,6 +242,16 @@ impl Context {
         if let Some(valid_for) = valid_for {
             builder = builder.valid_for(valid_for);
         }
+        self.connect(builder).await
+    }
+
+    /// Connects the proxy's client. Nobody sends its bundles again by hand, so it keeps no copies.
+    pub(crate) async fn client_of_proxy(&self) -> Result<Client> {
+        self.connect(self.builder()?.valid_for(quorate_proxy::Store::VALID_FOR).without_pending_copies())
+            .await
+    }
+
+    async fn connect(&self, builder: Builder) -> Result<Client> {
         let client = builder.connect().await.map_err(|error| self.not_connected(error))?;
         if client.clock_ahead_ms() != 0 {
             let seconds = client.clock_ahead_ms() / 1_000;

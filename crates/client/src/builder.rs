@@ -36,6 +36,7 @@ pub struct Builder {
     key: Option<Ed25519Signer>,
     sessions: Option<PathBuf>,
     session_warning: Option<SessionWarning>,
+    omits_copies: bool,
     timeout: Option<Duration>,
     valid_for: Option<Duration>,
 }
@@ -223,6 +224,14 @@ impl Builder {
         self
     }
 
+    /// Stores only the session's next number in its directory, and no copy of each transaction in
+    /// flight. That saves a synced write for each, but a later process cannot send them again.
+    #[must_use]
+    pub fn without_pending_copies(mut self) -> Self {
+        self.omits_copies = true;
+        self
+    }
+
     /// Sets how long a call waits for an outcome before it returns [`crate::Outcome::Unknown`]. The
     /// default is 10 seconds.
     #[must_use]
@@ -262,7 +271,7 @@ impl Builder {
             // gateway proves who that epoch's members are.
             trust.learn(&mut gateways[index].api(), handshake.epoch).await;
         }
-        let session = match (&self.sessions, &self.key) {
+        let mut session = match (&self.sessions, &self.key) {
             (Some(directory), Some(key)) => match self.session_warning {
                 None => Session::in_directory(directory, ledger, key.public_key())?,
                 Some(SessionWarning(warn)) => {
@@ -271,6 +280,9 @@ impl Builder {
             },
             _ => Session::random(),
         };
+        if self.omits_copies {
+            session.stop_copying();
+        }
         let pool = Pool::new(gateways, handshake.preferred, trust, handshake.clock);
         if handshake.is_time_doubtful
             && let Ok(read) =

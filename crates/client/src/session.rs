@@ -43,8 +43,17 @@ struct Stored {
 
 #[derive(Debug)]
 enum Kind {
-    Memory { id: Mutex<SessionId>, next: AtomicU64 },
-    File { path: PathBuf, ledger: LedgerId, sender: PublicKey, otherwise: Option<Otherwise> },
+    Memory {
+        id: Mutex<SessionId>,
+        next: AtomicU64,
+    },
+    File {
+        path: PathBuf,
+        ledger: LedgerId,
+        sender: PublicKey,
+        otherwise: Option<Otherwise>,
+        has_copies: bool,
+    },
 }
 
 /// A callback that receives the error if a session file cannot be used.
@@ -106,7 +115,14 @@ impl Session {
 
     fn file(directory: &Path, ledger: LedgerId, sender: PublicKey, otherwise: Option<Otherwise>) -> Self {
         let name = format!("{}-{}.json", &ledger.to_string()[..16], &hex::encode(sender.0)[..16]);
-        Self(Kind::File { path: directory.join(name), ledger, sender, otherwise })
+        Self(Kind::File { path: directory.join(name), ledger, sender, otherwise, has_copies: true })
+    }
+
+    /// See [`crate::Builder::without_pending_copies`].
+    pub(crate) fn stop_copying(&mut self) {
+        if let Kind::File { has_copies, .. } = &mut self.0 {
+            *has_copies = false;
+        }
     }
 
     /// The in-memory session that took over when the session file failed. `None` as long as the
@@ -190,7 +206,7 @@ impl Session {
 
     /// Locks the session file, applies `change` to its contents, and makes the result durable.
     fn update(&self, change: impl FnOnce(&mut Stored)) -> Result<(), SessionError> {
-        let Kind::File { path, ledger, sender, otherwise } = &self.0 else { return Ok(()) };
+        let Kind::File { path, ledger, sender, otherwise, .. } = &self.0 else { return Ok(()) };
         let io = |error| SessionError::Io(path.clone(), error);
         let directory = path.parent().unwrap_or(Path::new("."));
         create_private(directory).map_err(|error| SessionError::Io(directory.to_owned(), error))?;
@@ -252,10 +268,10 @@ impl Session {
     }
 
     /// The local copies of transactions whose outcome is not known yet. They are stored next to the
-    /// session file. Returns `None` if the session is kept only in memory.
+    /// session file. Returns `None` if the session is kept only in memory, or keeps no copies.
     pub fn pending(&self) -> Option<PendingFile> {
         match &self.0 {
-            Kind::Memory { .. } => None,
+            Kind::Memory { .. } | Kind::File { has_copies: false, .. } => None,
             Kind::File { path, .. } => path.parent().map(PendingFile::in_directory),
         }
     }

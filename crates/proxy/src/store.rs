@@ -25,7 +25,7 @@ use futures_util::future::BoxFuture;
 use ledger::{Facts, Ledger, Point};
 use quorate_types::coord::{Code, Head, LeaseId, Request};
 use quorate_types::roles::KeyRange;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -67,6 +67,8 @@ struct Shared {
     applied: watch::Sender<Point>,
     /// The height of the newest block that a barrier or receipt has proven.
     proven: watch::Sender<u64>,
+    /// Why no gateway has sent the next block, if that has failed.
+    feed_failure: Mutex<Option<String>>,
     rounds: barrier::Rounds,
     quorum: watch::Sender<bool>,
     queue: queue::Queue,
@@ -118,6 +120,7 @@ impl Store {
             mirror: Mirror::new(options.history_bytes),
             applied: watch::Sender::new(Point { height: 0, head: Head::EMPTY }),
             proven: watch::Sender::new(0),
+            feed_failure: Mutex::default(),
             rounds: barrier::Rounds::default(),
             quorum: watch::Sender::new(false),
             queue: queue::Queue::default(),

@@ -22,6 +22,16 @@ fn numbers_continue_in_the_next_process() {
 }
 
 #[test]
+fn a_session_without_copies_still_continues_its_numbers() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut session = open(directory.path());
+    session.stop_copying();
+    let (id, _) = session.take().unwrap();
+    assert!(session.pending().is_none());
+    assert_eq!(open(directory.path()).take().unwrap(), (id, Number::new(1)));
+}
+
+#[test]
 fn sessions_that_share_a_file_never_take_the_same_number() {
     let directory = tempfile::tempdir().unwrap();
     let mut numbers: Vec<u64> = std::thread::scope(|scope| {

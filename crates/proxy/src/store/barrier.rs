@@ -56,7 +56,10 @@ impl Shared {
         let (applied, proven) = (self.applied.borrow().height, *self.proven.borrow());
         let why = match lock(&self.rounds.failure).clone() {
             Some(why) => why,
-            None if applied < proven => format!("it has block {applied}, and the ledger has {proven}"),
+            None if applied < proven => {
+                let cause = lock(&self.feed_failure).as_ref().map(|why| format!(" ({why})"));
+                format!("it has block {applied}, and the ledger has {proven}{}", cause.unwrap_or_default())
+            }
             None => "too few replicas answer".to_owned(),
         };
         format!("the mirror cannot be proven current: {why}; to see the replicas: quorate status")

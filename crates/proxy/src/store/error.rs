@@ -54,7 +54,7 @@ fn refusal(code: Code) -> &'static str {
         Code::LeaseNotFound => "the lease does not exist",
         Code::LeaseExists => "a lease with this id exists",
         Code::Renewed => "the lease was renewed",
-        Code::OutOfScope => "the key lies outside the lease's scope",
+        Code::OutOfScope => "the key lies outside the lease's scope, which the proxy's --scope sets",
         Code::LeaseFull => "the lease holds too many keys or bytes; use another lease",
         Code::Compacted => "the revision is compacted",
         Code::FutureRevision => "the revision lies in the future",
@@ -76,7 +76,10 @@ pub enum StartError {
     /// The key may not write everywhere in this scope.
     #[error("the proxy's key may not write all keys of its scope '{0}', so it could not grant leases")]
     MayNotWrite(KeyRange),
-    /// The gateways do not answer, or do not let the client read.
+    /// The ledger is private, and the gateways refuse the key its blocks. The text is a gateway's.
+    #[error("the proxy follows whole blocks, so its key must be allowed to read everything: {0}")]
+    MayNotRead(String),
+    /// The gateways do not answer.
     #[error("the proxy cannot read the ledger: {0}")]
     Ledger(String),
     /// The mirror cannot reproduce the ledger's state.

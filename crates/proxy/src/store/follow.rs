@@ -2,7 +2,7 @@
 
 use super::ledger::{Block, Executed, Feed, Gap, Ledger, Point, State};
 use super::patience::Patience;
-use super::{Shared, StartError};
+use super::{Shared, StartError, lock};
 use quorate_types::coord::{Head, Request};
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,6 +92,7 @@ async fn follow_until_pruned(shared: &Shared, ledger: &impl Ledger) -> Result<()
                 Ok(block) => {
                     let begun = Instant::now();
                     height = block.height;
+                    *lock(&shared.feed_failure) = None;
                     apply(shared, block)?;
                     tokio::task::yield_now().await;
                     patience.excuse(begun.elapsed());
@@ -99,6 +100,7 @@ async fn follow_until_pruned(shared: &Shared, ledger: &impl Ledger) -> Result<()
                 Err(Gap::Pruned) => return Ok(()),
                 Err(Gap::Unavailable(why)) => {
                     tracing::debug!("no gateway sends block {}: {why}", height + 1);
+                    *lock(&shared.feed_failure) = Some(why);
                     sleep(BLOCK_PAUSE).await;
                 }
             },

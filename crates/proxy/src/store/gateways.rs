@@ -14,16 +14,28 @@ use std::time::Duration;
 /// The pause between two attempts to use up a bundle's number.
 const CANCEL_PAUSE: Duration = Duration::from_secs(5);
 
-/// Checks that the ledger runs `coord`, and that the client's key, if any, may write in `scope`.
+/// Checks that the ledger runs `coord`, that the client may read its blocks, and that the client's key,
+/// if any, may write in `scope`.
 pub(super) async fn check(client: &Client, scope: &KeyRange) -> Result<(), StartError> {
-    let unreadable = |error: ClientError| StartError::Ledger(error.to_string());
+    let unreadable = |error| match error {
+        ClientError::MayNotRead(why) => StartError::MayNotRead(why),
+        error => StartError::Ledger(error.to_string()),
+    };
     let added = RoleKey::Application(APP).to_bytes();
     let keys = [StateKey::Of("", &added[1..]), StateKey::RulesVersion(raise::LEDGER)];
-    let read = client.read_current(&keys).await.map_err(unreadable)?;
+    let read = match client.read_current(&keys).await {
+        Err(ClientError::TooOld(_)) if client.access().newest().await.is_ok_and(|at| at.height == 0) => {
+            return Err(StartError::NoCoord { needs_raise: true });
+        }
+        read => read.map_err(unreadable)?,
+    };
     if read.leaf(0).is_none() {
         let version = read.leaf(1).and_then(|leaf| leaf.try_into().ok()).map_or(1, u32::from_be_bytes);
         let needs_raise = rules::rules(version).is_some_and(|rules| !rules.built_ins.contains(&APP));
         return Err(StartError::NoCoord { needs_raise });
+    }
+    if let Err(ClientError::MayNotRead(why)) = client.block(read.state.header.height.get()).await {
+        return Err(StartError::MayNotRead(why));
     }
     let Some(key) = client.public_key() else { return Ok(()) };
     let rights = client.access().client_rights(key).await.map_err(unreadable)?;

@@ -1,7 +1,7 @@
 //! How the proxy starts: with `dev`, on a testnet, and on a ledger that lacks `coord`.
 
-use super::{Proxy, ask, start_and_read, words};
-use crate::support::harness::{Net, Place};
+use super::{ONE_REPLICA, Process, Proxy, ask, start_and_read, words};
+use crate::support::harness::{Net, Place, until};
 use std::process::Stdio;
 
 #[test]
@@ -34,15 +34,43 @@ fn an_address_that_others_can_reach_needs_shared() {
 #[test]
 fn a_ledger_without_coord_gets_the_commands_that_add_it() {
     let place = Place::beside_others(188);
-    let net = place.testnet_with_first_rules(&[]);
+    let net = place.new_testnet(&[]);
     let fixes = || net.fail(&words("proxy --etcd 127.0.0.1:0"), 3)["fix"].to_string();
-    let said = fixes();
-    assert!(said.contains("quorate rules raise") && said.contains("quorate app add coord"), "{said}");
+    let _nodes = [0, 1, 2, 3].map(|node| {
+        let config = format!("node{node}/quorate.toml");
+        Process(net.command(&["node", "run", "--config", &config]).stderr(Stdio::null()).spawn().unwrap())
+    });
+    until("all replicas vote", || net.status().0);
+    let without_blocks = fixes();
+    net.succeed(&words("kv put a 1"));
+    for said in [without_blocks, fixes()] {
+        assert!(said.contains("quorate rules raise") && said.contains("quorate app add coord"), "{said}");
+    }
     net.succeed(&words("--timeout 60s rules raise"));
     let said = fixes();
     assert!(!said.contains("rules raise") && said.contains("quorate app add coord"), "{said}");
     net.json(&words("app add coord"));
     assert_eq!(Proxy::start(&net, "").put("a", "1"), 2);
+}
+
+#[test]
+fn a_key_that_may_not_read_blocks_is_told_so_at_the_start_and_by_health() {
+    let place = Place::beside_others(139);
+    let net = place.testnet(&[&ONE_REPLICA[..], &["--private"]].concat());
+    let proxy = Proxy::start(&net, "");
+    for change in
+        ["role allow narrow write --app coord", "role give narrow client", "role revoke default all"]
+    {
+        net.json(&words(change));
+    }
+    let error = net.fail(&words("proxy --etcd 127.0.0.1:0"), 8);
+    assert!(error["fix"].to_string().contains("read --all-apps"), "{error}");
+    until("the running proxy names the missing right", || {
+        proxy.call("kv/put", &serde_json::json!({ "key": "YQ==" }));
+        ask(&proxy.etcd, "GET /health", "").body.contains("lack the right")
+    });
+    net.json(&words("role allow narrow read --all-apps"));
+    assert!(Proxy::start(&net, "").put("a", "1") >= 2);
 }
 
 /// The transactions that operators have sent, in all blocks.

@@ -89,7 +89,7 @@ impl Running {
         options: Options,
         shared: bool,
     ) -> Result<Self> {
-        let client = context.client(Some(Store::VALID_FOR)).await?;
+        let client = context.client_of_proxy().await?;
         let store = Store::start(client.clone(), options).await.map_err(not_started)?;
         let receipts = receipts(store.clone(), client);
         let mut addresses = Vec::new();
@@ -171,6 +171,9 @@ fn not_started(error: StartError) -> Failure {
         StartError::MayNotWrite(scope) => failure(ErrorCode::ApplicationFailed)
             .only_fix("name the keys that it may write: --scope 'PREFIX*'")
             .fix(format!("or ask an operator: quorate role allow ROLE write '{scope}' --app coord")),
+        StartError::MayNotRead(_) => failure(ErrorCode::MayNotRead)
+            .only_fix("pass a registered key that may read everything: --key FILE")
+            .fix("or ask an operator: quorate role allow ROLE read --all-apps"),
         _ => failure(ErrorCode::NoQuorum),
     }
 }
