@@ -10,9 +10,11 @@
 //! | `log` | edits of a log's files | opening fails, or returns a prefix of the written records with all synced ones |
 //! | `store` | edits of a node's log and block files | the start fails, or the node continues from a prefix of the written data |
 //! | `bundle` | a payload of `coord` | as for an encoding; a replay gives the same leaves, whose sums are right; the work is paid for |
+//! | `contract` | a WebAssembly module | the engine runs whatever the check accepts; the fuel that a call reports is what it needs |
 //! | `core` | a sequence of inputs of one member | no panic, no contradicting statements |
 
 mod bundle;
+mod contract;
 mod core;
 mod cursor;
 mod decoders;
@@ -29,6 +31,7 @@ mod texts;
 mod transport;
 
 pub use bundle::bundle;
+pub use contract::contract;
 pub use core::core;
 pub use decoders::{layouts, message, record, vocabulary};
 pub use log::log;
@@ -53,6 +56,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("log", log),
     ("store", store),
     ("bundle", bundle),
+    ("contract", contract),
     ("core", core),
     #[cfg(feature = "transport")]
     ("preface", preface),

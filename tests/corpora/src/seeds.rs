@@ -30,6 +30,7 @@ pub fn all() -> Vec<Seed> {
     texts(&mut seeds);
     sequences(&mut seeds);
     seeds.extend(bundle::samples().map(|(name, payload)| ("bundle", name.to_owned(), payload)));
+    seeds.extend(crate::contract::samples().map(|(name, module)| ("contract", name.to_owned(), module)));
     regressions(&mut seeds);
     #[cfg(feature = "transport")]
     network_inputs(&mut seeds);

@@ -88,6 +88,7 @@ targets! {
     log: 1_500,
     store: 100,
     bundle: 6_000,
+    contract: 20_000,
     core: 150,
 }
 

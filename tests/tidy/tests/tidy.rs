@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 /// Crates that must not use threads, sockets or clocks.
 const PURE: &[&str] =
-    &["types", "crypto", "codec", "pbft", "state", "ledger", "engine", "proof", "simulator"];
+    &["types", "crypto", "codec", "pbft", "state", "sandbox", "ledger", "engine", "proof", "simulator"];
 
 /// Lists the workspace crates that each crate may depend on. ARCHITECTURE.md refers to this table.
 const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
@@ -18,6 +18,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("codec", "types"),
     ("pbft", "types crypto"),
     ("state", "types crypto"),
+    ("sandbox", ""),
     ("ledger", "types crypto state"),
     ("storage", "types crypto codec pbft ledger"),
     ("engine", "types crypto pbft ledger proof"),
@@ -36,7 +37,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("bench", "types crypto codec ledger storage proof client simulator"),
     ("byz", "types crypto codec proof api network node simulator"),
     ("model", "types crypto pbft test-signer"),
-    ("fuzz-targets", "types crypto codec pbft ledger storage engine proof api network node test-signer"),
+    (
+        "fuzz-targets",
+        "types crypto codec pbft sandbox ledger storage engine proof api network node test-signer",
+    ),
 ];
 
 fn root() -> PathBuf {

@@ -1,0 +1,26 @@
+//! The prices of work. Each charge precedes its work, except that for the length of a value.
+//!
+//! Instructions are paid by the *run*, when it begins. A run ends after `loop`, `if`, `else`, `end` or
+//! `br_if`. So every branch leads to the start of a run.
+
+/// An ordinary instruction, and each local of a function that is entered.
+pub const PLAIN: u64 = 1;
+/// A memory access, a call, a division, and arithmetic or a conversion with floats.
+pub const HEAVY: u64 = 16;
+/// Each run whose instructions cost anything.
+pub const RUN: u64 = 16;
+/// So many bytes cost one unit: initial and grown memory, data segments, `memory.copy` and
+/// `memory.fill`, what passes to or from an import, and the whole value that `get` finds.
+pub const BYTES_PER_UNIT: u64 = 8;
+/// Each function, global, segment, table entry and element of a segment, for a new instance.
+pub const ITEM: u64 = 100;
+/// `input`, `has_role` and `finish`.
+pub const IMPORT: u64 = 500;
+/// `get`, `next`, `put` and `delete`.
+pub const LOOKUP: u64 = 5_000;
+/// Each byte of the key and the value of a `put`.
+pub const WRITTEN_BYTE: u64 = 50;
+
+pub(crate) const fn of_bytes(bytes: usize) -> u64 {
+    bytes as u64 / BYTES_PER_UNIT
+}

@@ -1,0 +1,24 @@
+//! What a module and a call may not exceed.
+
+/// The size of a module, with its custom sections.
+pub const MODULE_BYTES: usize = 1 << 20;
+/// The size of one function. Its charges can make it eleven times as long, and engines have limits too.
+pub const FUNCTION_BYTES: usize = 512 << 10;
+/// The number of types, of functions with the imported ones, of globals, of segments, and of table entries.
+pub const ITEMS: usize = 10_000;
+/// The parameters of a function.
+pub const PARAMETERS: usize = 32;
+/// The locals of a function, with its parameters.
+pub const LOCALS: usize = 1_000;
+/// The values on the operand stack of a function.
+pub const OPERANDS: usize = 1_000;
+/// How many functions may be active at once. `memory.grow`, `memory.copy` and `memory.fill` count as one.
+pub const NESTED_CALLS: usize = 256;
+/// The size of a page of memory.
+pub const PAGE_BYTES: u32 = 64 << 10;
+/// The size of the memory, which is 16 MiB. Beyond it, `memory.grow` returns −1.
+pub const PAGES: u32 = 256;
+/// The length of a key, and of a role's name.
+pub const KEY_BYTES: usize = 1_024;
+/// The length of a value.
+pub const VALUE_BYTES: usize = 64 << 10;
