@@ -69,9 +69,13 @@ export const press = (page, name) => page.getByRole("button", { name, exact: tru
 export const shows = (page, selector, text, timeout) =>
   page.locator(selector, { hasText: text }).first().waitFor({ timeout });
 
+/** Searches, and waits until the page before is gone, whose text could pass for the result. */
 export async function search(page, text) {
+  const shown = await page.locator(".page").elementHandle();
   await page.getByRole("textbox", { name: "Search" }).fill(text);
   await page.keyboard.press("Enter");
+  await shown.waitForElementState("hidden");
+  await shown.dispose();
 }
 
 /** The height beside the seal of the overview, or 0. */
