@@ -1,6 +1,7 @@
 //! How the proxy starts: with `dev`, on a testnet, and on a ledger that lacks `coord`.
 
-use super::{ONE_REPLICA, Process, Proxy, ask, start_and_read, words};
+use super::{ONE_REPLICA, Proxy, ask, start_and_read, words};
+use crate::operate::reopened::start;
 use crate::support::harness::{Net, Place, until};
 use std::process::Stdio;
 
@@ -36,10 +37,7 @@ fn a_ledger_without_coord_gets_the_commands_that_add_it() {
     let place = Place::beside_others(188);
     let net = place.new_testnet(&[]);
     let fixes = || net.fail(&words("proxy --etcd 127.0.0.1:0"), 3)["fix"].to_string();
-    let _nodes = [0, 1, 2, 3].map(|node| {
-        let config = format!("node{node}/quorate.toml");
-        Process(net.command(&["node", "run", "--config", &config]).stderr(Stdio::null()).spawn().unwrap())
-    });
+    let _nodes = ["node0", "node1", "node2", "node3"].map(|dir| start(&net, dir, &[]));
     until("all replicas vote", || net.status().0);
     let without_blocks = fixes();
     net.succeed(&words("kv put a 1"));
