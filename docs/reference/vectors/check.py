@@ -437,6 +437,44 @@ def coord() -> None:
     equal("leaves of coord", ours, file["leaves"])
 
 
-for part in (statements, transactions, results, blocks, view_changes, state, pair, ranges, permissions, roles, usage, coord):
+def contracts() -> None:
+    file = load("contracts.json")
+    client, name, parts = bytes.fromhex(file["client"]), short(b"tokens"), [b"\0asm", b"\1\0\0\0"]
+    equal("uploads", [{"part": part.hex(), "payload": "08" + part.hex()} for part in parts], file["uploads"])
+    wasm = b"".join(parts)
+    module = h(wasm) + u32(len(wasm)) + u32(len(parts)) + b"".join(map(h, parts))
+    changes = [b"\x12" + name + module + optional(replaced) for replaced in (None, bytes.fromhex(file["replaced"]))]
+    changes += [b"\x13" + name, b"\x14" + name + h(wasm)]
+    for change, vector in zip(changes, file["changes"], strict=True):
+        equal(vector["what"], b"\6" + u32(1) + change, vector["payload"])
+    equal("pending proposal", client + u64(99) + u32(1) + client + u32(4) + b"".join(changes), file["pending"]["bytes"])
+    equal("refusals", list(range(96, 109)), [one["code"] for one in file["refusals"]])
+    for vector in file["names"]:
+        reserved = 97 if re.fullmatch("members|kv|coord|quorate-.*", vector["name"]) else None
+        equal(repr(vector["name"]), reserved if re.fullmatch("[a-z][a-z0-9-]{0,31}", vector["name"]) else 96, vector["refusal"])
+    leaves = [
+        (b"\0\x11tokens", b"\2\0" + u64(258) + module),
+        (b"\0\x11tokens", b"\2\1" + u64(258) + module),
+        (b"\0\x17", u32(2) + u64(8)),
+        (b"\0\x18", u64(1_500) + u64(99)),
+        (b"\0\x18" + client, u64(1_500) + u64(99)),
+        (b"\7members" + h(parts[0]), parts[0]),
+    ]
+    for (key, value), vector in zip(leaves, file["leaves"], strict=True):
+        equal(vector["what"] + ": key", key, vector["key"])
+        equal(vector["what"], value, vector["value"])
+
+
+def calls() -> None:
+    file = load("contracts.json")
+    call = file["input"]
+    ours = call["contract"].encode().ljust(32, b"\0") + bytes.fromhex(call["client"] + call["sender"])
+    ours += u64(call["height"]) + u32(call["index"]) + u64(call["time_ms"]) + bytes.fromhex(call["id"] + call["payload"])
+    equal("input of a call", ours, call["bytes"])
+    equal("outputs", {"busy": b"busy".hex(), "paused": b"the contract is paused".hex()}, file["outputs"])
+
+
+BASICS = statements, transactions, results, blocks, view_changes, state, pair
+for part in (*BASICS, ranges, permissions, roles, usage, coord, contracts, calls):
     part()
 print("the vectors are what docs/reference/formats.md says")
