@@ -13,15 +13,19 @@ from .changes import (
     AddClient,
     AddGrant,
     AddOperator,
+    ContractChange,
+    DeployContract,
     EndLease,
     FreezeClient,
     GiveRole,
     KeyRecord,
     KeyRights,
     LedgerChange,
+    PauseContract,
     RemoveClient,
     RemoveGrant,
     RemoveOperator,
+    ResumeContract,
     SetApprovals,
     SetBudget,
     SetMemberAddress,
@@ -33,6 +37,7 @@ from .changes import (
     revoke,
 )
 from .client import Client, StreamIterator
+from .contracts import AsyncContract, Contract
 from .errors import ClientError, IncompleteWarning, InputError, QuorateError, ReadDeniedError, RemovedError, TooOldError
 from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
@@ -41,6 +46,7 @@ from .history import KeyHistory, PastWrite, TopicHistory
 from .keys import Key, KeyFileError
 from .layout import LayoutError
 from .lease import Held, LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError
+from .modules import ContractRecord, Module
 from .outcome import (
     Committed,
     Expired,
@@ -56,6 +62,7 @@ from .outcome import (
     Unknown,
 )
 from .predecessor import Predecessor
+from .queries import QueryAnswer, QueryFailedError
 from .receipt import Receipt, Verified
 from .registry import Operator, RegisteredClient, Settings
 from .roles import ClientRights, Role
@@ -107,6 +114,7 @@ __all__ = [
     "Append",
     "Appended",
     "AsyncClient",
+    "AsyncContract",
     "AsyncPendingWrite",
     "AsyncWriter",
     "Block",
@@ -120,7 +128,11 @@ __all__ = [
     "ClientError",
     "ClientRights",
     "Committed",
+    "Contract",
+    "ContractChange",
+    "ContractRecord",
     "Delete",
+    "DeployContract",
     "Done",
     "EndLease",
     "Entry",
@@ -163,6 +175,7 @@ __all__ = [
     "Member",
     "MemberSet",
     "MissingRightError",
+    "Module",
     "NotCommittedError",
     "NotSentError",
     "Operation",
@@ -171,6 +184,7 @@ __all__ = [
     "Output",
     "OverBudgetError",
     "PastWrite",
+    "PauseContract",
     "PendingWrite",
     "Permission",
     "Predecessor",
@@ -179,6 +193,8 @@ __all__ = [
     "ProvenValue",
     "Put",
     "PutIfAbsent",
+    "QueryAnswer",
+    "QueryFailedError",
     "QuorateError",
     "ReadDeniedError",
     "Receipt",
@@ -191,6 +207,7 @@ __all__ = [
     "RemoveOperator",
     "RemovedError",
     "Result",
+    "ResumeContract",
     "Role",
     "Session",
     "SessionError",

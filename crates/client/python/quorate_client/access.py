@@ -13,6 +13,8 @@ from .layout import tag, u64
 _TOKEN_LIFETIME_S = 180.0
 # The API methods that need no access token, even on a private ledger.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "SubmitAndWait")
+# The methods that need a token on every ledger, because they act as its key.
+PERSONAL_METHODS = ("QueryContract",)
 
 
 class Access:

@@ -29,6 +29,7 @@ from .checks import (
     topic_bytes,
     transaction_id,
 )
+from .contracts import AsyncContract
 from .endpoint import connect
 from .errors import ClientError, InputError, TooOldError
 from .failures import is_agreed, is_silence, mistakes
@@ -128,6 +129,8 @@ class AsyncClient(Registry):
         self.valid_for = 60.0
         # The `time.monotonic()` at which this client last saw one of its transactions executed.
         self._last_used = time.monotonic()
+        # The highest block in which it has seen one.
+        self._own_height = 0
         self._joiners: WeakSet[Joiner] = WeakSet()
         self._is_closed = False
         # Whether the ledger is known to run `kv`, and why the last attempt to find out failed.
@@ -233,6 +236,11 @@ class AsyncClient(Registry):
     def _empty_size(self) -> int:
         """The size of a transaction without operations. Raises `ClientError` if this client cannot send operations."""
         return len(self._build(self._own_key(), self._payload([]), 0, 0).signed_bytes()) + _SIGNATURE_BYTES
+
+    def _room(self, app: str) -> int:
+        """The size of the largest payload for `app`. Raises `ClientError` if this client has no key."""
+        empty = self._build(self._own_key(), b"", 0, 0, app)
+        return self._trust.genesis.max_transaction_bytes - len(empty.signed_bytes()) - _SIGNATURE_BYTES
 
     def sign(self, operations: Sequence[Operation]) -> SignedTransaction:
         """Signs a transaction with the session's next number.
@@ -383,7 +391,7 @@ class AsyncClient(Registry):
                 gateway.avoid(now)
         if isinstance(outcome, (Committed, Failed, Superseded)):
             self._window.forget(signed.transaction)
-            self._last_used = time.monotonic()
+            self._last_used, self._own_height = time.monotonic(), max(self._own_height, outcome.height)
             self.observe_ledger_time(outcome.verified.time_ms)
         elif isinstance(outcome, Expired):
             self.observe_ledger_time(outcome.expiry.state.header.time_ms)
@@ -705,6 +713,12 @@ class AsyncClient(Registry):
     async def append(self, topic: str | bytes, entry: str | bytes) -> Outcome:
         """Appends an entry to a topic. The output is the index of the entry."""
         return await self.execute([Append(as_bytes(topic, "the topic's name"), as_bytes(entry, "the entry"))])
+
+    # Contracts.
+
+    def contract(self, name: str) -> AsyncContract:
+        """Returns a handle that calls, queries and deploys the contract `name`, which need not exist yet."""
+        return AsyncContract(self, name)
 
     # Writers.
 

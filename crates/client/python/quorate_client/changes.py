@@ -6,10 +6,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal, Union, get_args
 
-from .checks import as_bytes, check_application, check_length
+from .checks import as_bytes, check_application, check_contract, check_length, hash_bytes
 from .errors import InputError
 from .grants import Grant, Permission
 from .layout import LayoutError, Reader, short, u8, u16, u32, u64
+from .modules import Module
 from .roles import UNLIMITED, limit_of
 
 Mode = Literal["closed", "open", "private"]
@@ -42,6 +43,11 @@ def _grant(grant: Grant) -> bytes:
     if not isinstance(grant, Grant):
         raise InputError(f"the grant must be a Grant, not {type(grant).__name__}; for a Permission, call `allow` or `revoke`")
     return grant.encode()
+
+
+def _contract(name: str) -> bytes:
+    check_contract(name)
+    return short(name.encode())
 
 
 def _optional(data: bytes | None) -> bytes:
@@ -249,6 +255,45 @@ class SetBudget:
         return u8(17) + role_bytes(self.role) + u64(UNLIMITED if self.budget is None else _integer(self.budget, "the budget"))
 
 
+@dataclass(frozen=True)
+class DeployContract:
+    """Adds a contract, or replaces its module, whose hash must then be `replaces`. See also `Contract.deploy`.
+
+    An upgrade keeps the contract's data, and a pause.
+    """
+
+    name: str
+    module: Module
+    replaces: bytes | None = None
+
+    def encode(self) -> bytes:
+        if not isinstance(self.module, Module):
+            raise InputError(f"the module must be a Module, not {type(self.module).__name__}; to upload one, call `deploy`")
+        replaces = None if self.replaces is None else hash_bytes(self.replaces, "the replaced module's hash")
+        return u8(18) + _contract(self.name) + self.module.encode() + _optional(replaces)
+
+
+@dataclass(frozen=True)
+class PauseContract:
+    """Makes all calls and queries of a contract fail."""
+
+    name: str
+
+    def encode(self) -> bytes:
+        return u8(19) + _contract(self.name)
+
+
+@dataclass(frozen=True)
+class ResumeContract:
+    """Ends the pause of a contract, whose module must have this hash."""
+
+    name: str
+    hash: bytes
+
+    def encode(self) -> bytes:
+        return u8(20) + _contract(self.name) + hash_bytes(self.hash, "the module's hash")
+
+
 def _grants_of(permissions: Iterable[Permission]) -> list[Grant]:
     for permission in permissions:
         if not isinstance(permission, Permission):
@@ -279,8 +324,9 @@ AccessChange = Union[
     SetViewTimeouts,
     EndLease,
 ]
-# The changes that operators can propose. Those beyond `AccessChange` need rules of version 4.
-LedgerChange = Union[AccessChange, AddApplication, AddGrant, RemoveGrant, GiveRole, TakeRole, SetBudget]
+ContractChange = Union[DeployContract, PauseContract, ResumeContract]
+# The changes that operators can propose. Those beyond `AccessChange` need rules of version 4, and a `ContractChange` version 6.
+LedgerChange = Union[AccessChange, AddApplication, AddGrant, RemoveGrant, GiveRole, TakeRole, SetBudget, ContractChange]
 _CHANGES = get_args(LedgerChange)
 
 
@@ -326,6 +372,12 @@ def _change(reader: Reader) -> LedgerChange:
         return (GiveRole if kind == 15 else TakeRole)(reader.text(), reader.fixed(32))
     if kind == 17:
         return SetBudget(reader.text(), limit_of(reader.number(8)))
+    if kind == 18:
+        return DeployContract(reader.text(), Module.decode(reader), reader.fixed(32) if reader.flag() else None)
+    if kind == 19:
+        return PauseContract(reader.text())
+    if kind == 20:
+        return ResumeContract(reader.text(), reader.fixed(32))
     raise LayoutError("an unknown change")
 
 

@@ -7,6 +7,7 @@ transaction number.
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import fields
 from typing import SupportsIndex
@@ -27,6 +28,7 @@ from .transaction import (
     Release,
 )
 
+BUILT_IN = ("members", "kv", "coord")
 # The limits that apply under every version of the ledger's rules. See docs/reference/limits.md.
 _MAX_OPERATIONS, _MAX_KEY_BYTES, _MAX_NAME_BYTES, _MAX_APP_BYTES = 1_024, 1_024, 255, 32
 _LEASE_MS, _EXPIRE_MS = (1_000, 86_400_000), (1, 315_360_000_000)
@@ -104,6 +106,20 @@ def check_application(name: str) -> None:
     if not isinstance(name, str):
         raise InputError(f"the application's name must be str, not {type(name).__name__}")
     check_length(as_bytes(name, "the application's name"), "the application's name", _MAX_APP_BYTES)
+
+
+def check_contract(name: str) -> None:
+    if not isinstance(name, str) or not re.fullmatch("[a-z][a-z0-9-]*", name) or len(name) > _MAX_APP_BYTES:
+        rule = f"1 to {_MAX_APP_BYTES} of the characters a-z, 0-9 and -, and begin with a letter"
+        raise InputError(f"the contract's name must have {rule}, unlike {name!r}")
+    if name in BUILT_IN or name.startswith("quorate-"):
+        raise InputError(f"no contract can have the name {name!r}: {', '.join(BUILT_IN)} and quorate-* are reserved")
+
+
+def hash_bytes(found: bytes, what: str) -> bytes:
+    if not isinstance(found, bytes) or len(found) != 32:
+        raise InputError(f"{what} must be the 32 bytes of a SHA-256 hash")
+    return found
 
 
 def check_operations(operations: Sequence[Operation]) -> None:

@@ -15,6 +15,7 @@ from .aio import AsyncClient
 from .blocks import Block, Blocks, Change, Changes, Entry
 from .changes import AccessProposal, KeyRights, LedgerChange
 from .checks import as_bytes
+from .contracts import Contract
 from .errors import ClientError
 from .expiry import Expiry
 from .genesis import Genesis
@@ -23,6 +24,7 @@ from .history import PastWrite
 from .joining import is_interrupt
 from .keys import Key
 from .lease import Held
+from .modules import ContractRecord
 from .outcome import Outcome
 from .predecessor import Predecessor
 from .registry import Operator, RegisteredClient, Settings
@@ -492,6 +494,14 @@ class Client:
     def applications(self) -> Listing[str]:
         """See `AsyncClient.applications`."""
         return self._loop.run(self._client.applications())
+
+    def contract(self, name: str) -> Contract:
+        """See `AsyncClient.contract`."""
+        return Contract(self._client.contract(name), self._loop)
+
+    def contracts(self) -> Listing[ContractRecord]:
+        """See `AsyncClient.contracts`."""
+        return self._loop.run(self._client.contracts())
 
     def roles(self) -> Listing[Role]:
         """See `AsyncClient.roles`."""

@@ -136,11 +136,27 @@ _ROLE_REFUSALS = (
     "the client does not have this role",
     "every key has the role `default`: change its grants instead",
 )
-_REASONS = dict([*enumerate(_REFUSALS, 1), *enumerate(_ROLE_REFUSALS, 64)])
+# The same for changes of contracts. These reasons start at 96.
+_CONTRACT_REFUSALS = (
+    "a contract's name has 1 to 32 of the characters a-z, 0-9 and -, and begins with a letter",
+    "the names members, kv, coord, quorate-* and that of the genesis application are reserved",
+    "the ledger has no contract with this name",
+    "the contract has another module than the proposal expects",
+    "the contract is paused already",
+    "the contract is not paused",
+    "a proposal may name only one module",
+    "the ledger would have more than 1,000 contracts",
+    "the contracts that are not paused would have more than 16 MiB of code",
+    "this block has checked too many modules: try again",
+    "a part of the module was never uploaded",
+    "the parts do not make up the module that the proposal names",
+    "the module is invalid, too large, or uses what contracts may not",
+)
+_REASONS = dict([*enumerate(_REFUSALS, 1), *enumerate(_ROLE_REFUSALS, 64), *enumerate(_CONTRACT_REFUSALS, 96)])
 
 
 def refusal(output: bytes) -> str:
-    """Explains why the ledger refused a change, given the failed transaction's output."""
+    """Explains why the ledger refused a change, given the transaction's output."""
     number = output[0] if output else 0
     reason = _REASONS.get(number, f"reason {number}")
     return f"the ledger refuses the change (Q0417): {reason}"

@@ -10,7 +10,7 @@ from typing import Any
 
 import grpc
 
-from .access import PUBLIC_METHODS, Access
+from .access import PERSONAL_METHODS, PUBLIC_METHODS, Access
 from .connections import Connection, Connections
 from .errors import QuorateError
 from .wire import SERVICE, message
@@ -22,7 +22,7 @@ _MAX_LAST_RESORT_S = 1.0
 # The methods whose answers can be as large as other clients make them. Their timeout covers only the
 # wait until the answer begins. A faulty gateway can draw the rest out, so a caller must ask other
 # gateways meanwhile.
-_DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "ReadList", "ReadLocal")
+_DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "QueryContract", "ReadList", "ReadLocal")
 # How long a block or another large answer may take to arrive. gRPC does not tell how much of a
 # message has arrived, so this limit must suit a slow link.
 DOWNLOAD_LIMIT_S = 300.0
@@ -132,7 +132,7 @@ class Gateway:
         await self.disconnect()
 
     def _metadata(self, method: str) -> tuple[tuple[str, str], ...]:
-        if self.access is None or not self.access.is_needed or method in PUBLIC_METHODS:
+        if self.access is None or not (self.access.is_needed or method in PERSONAL_METHODS) or method in PUBLIC_METHODS:
             return ()
         return (("authorization", self.access.header()),)
 
@@ -148,7 +148,7 @@ class Gateway:
         return True
 
     async def call(self, method: str, request: Any, timeout: float) -> Any:
-        had_token = self.access is not None and self.access.is_needed
+        had_token = self.access is not None and (self.access.is_needed or method in PERSONAL_METHODS)
         try:
             return await self._call(method, request, timeout)
         except NoAnswer as error:

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 # The methods that serve other modules of this package. Programs may call them, so they keep their names.
 _INTERNAL = frozenset(("ask_local", "checked_block", "expiring", "honest_first", "newest", "observe_ledger_time", "others_have"))
-_REFERENCE = re.compile(r"See `AsyncClient\.(\w+)`\.")
+_REFERENCE = re.compile(r"See `Async\w+\.(\w+)`\.")
 _Class = TypeVar("_Class", bound=type)
 
 

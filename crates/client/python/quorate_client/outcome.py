@@ -12,13 +12,14 @@ import textwrap
 import warnings
 from dataclasses import dataclass, field
 from types import FrameType
-from typing import Literal, NoReturn, Self, Union
+from typing import Any, Literal, NoReturn, Self, Union
 
-from .checks import check_operations
+from .checks import BUILT_IN, check_operations
 from .errors import InputError, QuorateError, advice, meaning, refusal
 from .expiry import Expiry
 from .grants import Need
 from .layout import LayoutError, u32
+from .payloads import json_of
 from .receipt import Receipt, Verified
 from .transaction import (
     FAIL_REASONS,
@@ -37,10 +38,14 @@ from .transaction import (
 
 _KV, _MEMBERS = "kv", "members"
 _FAIL_CODES = {1: "Q0414", 2: "Q0412", 3: "Q0413", 4: "Q0415", 5: "Q0417", 6: "Q0418", 7: "Q0419"}
+# Advice for the failures of contracts, and of other applications that are not built in.
+_CALL_ADVICE = {"Q0414": "`applications` lists the ledger's applications and contracts", "Q0415": "see docs/reference/limits.md"}
 _SUPERSEDED, _EXPIRED, _UNKNOWN = "Q0416", "Q0405", "Q0504"
 # The outputs of a transaction that lacks a right, or whose sender has exhausted its budget. For `kv`, both are an empty list.
 _NO_CALL, _NO_OUTPUTS = b"the sender's roles lack the right to call this application", u32(0)
 OVER_BUDGET = "the sender has exhausted its budget"
+# The output of a contract's call that needed more than the guaranteed fuel while a reserve was in debt.
+_BUSY = b"busy"
 # How many characters of a key, name or answer appear in a message.
 _SHOWN_CHARS = 80
 # How much of an outcome's description appears in its `repr`.
@@ -83,6 +88,10 @@ class NotCommittedError(QuorateError):
         return f"the transaction {self.outcome}; {todo}"
 
     def _advice(self) -> str:
+        if isinstance(self.outcome, Failed) and self.outcome.busy:
+            return "it is safe to make the call again"
+        if isinstance(self.outcome, Failed) and self.outcome.receipt.transaction.transaction.app not in BUILT_IN:
+            return _CALL_ADVICE.get(self.code) or advice(self.code)
         return advice(self.code)
 
 
@@ -124,6 +133,10 @@ class _NotCommitted:
     def committed(self) -> NoReturn:
         """Raises `NotCommittedError`, which says why the transaction did not commit."""
         raise error_for(self)  # type: ignore[arg-type]
+
+    def json(self) -> NoReturn:
+        """Raises `NotCommittedError`, so that the text of a failure never passes for an answer."""
+        self.committed()
 
     def __del__(self) -> None:
         # Python warns about a coroutine that is never awaited, but not about an ignored result. So
@@ -175,6 +188,15 @@ class _Proven:
         except LayoutError:  # A failed transaction may have no output.
             return []
 
+    @property
+    def refusal(self) -> str | None:
+        """Why the ledger refused a change that operators asked for. `None` if it did not.
+
+        A committed approval can have a refusal too: it has found that a contract's module is bad, and
+        ended the proposal without any change.
+        """
+        return refusal(self.output) if self.receipt.transaction.transaction.app == _MEMBERS and len(self.output) == 1 else None
+
 
 @dataclass(frozen=True, repr=False)
 class Committed(_Proven):
@@ -187,8 +209,12 @@ class Committed(_Proven):
         """Returns this outcome. On every other kind of outcome, `committed()` raises `NotCommittedError`."""
         return self
 
+    def json(self) -> Any:
+        """A contract's `output`, decoded as JSON; `None` if it is empty. Other outcomes raise `NotCommittedError`."""
+        return json_of(self.output)
+
     def __str__(self) -> str:
-        return f"committed in block {self.height}"
+        return f"committed in block {self.height}" + (f", but {self.refusal}" if self.refusal else "")
 
 
 @dataclass(frozen=True, repr=False)
@@ -238,6 +264,11 @@ class Failed(_NotCommitted, _Proven):
             return self.code == "Q0415" and self.output == OVER_BUDGET.encode()
         return self._may_be_over_budget() and not isinstance(self.operation, (Get, Expire))
 
+    @property
+    def busy(self) -> bool:
+        """Whether this call of a contract failed only because a reserve of fuel was in debt."""
+        return self.code == "Q0415" and self.output == _BUSY
+
     def _may_be_over_budget(self) -> bool:
         """Whether `kv` failed with an exceeded limit, although the first operation keeps the fixed limits."""
         if (self.code, self.verified.result.operation, self.output) != ("Q0415", 0, _NO_OUTPUTS):
@@ -249,7 +280,7 @@ class Failed(_NotCommitted, _Proven):
         return True
 
     def __str__(self) -> str:
-        why, operation = meaning(self.code), self.operation
+        why, operation, app = meaning(self.code), self.operation, self.receipt.transaction.transaction.app
         if right := self.missing_right:
             place = "" if operation is None else f"operation {self.verified.result.operation} ({type(operation).__name__}): "
             why = f"{place}the sender's roles lack the right to {right} ({self.code})"
@@ -265,9 +296,13 @@ class Failed(_NotCommitted, _Proven):
             why = f"another client has the lease {_quoted(operation.name)} ({self.code})"
         elif self.code == "Q0419" and isinstance(operation, Guard):
             why = f"the lease {_quoted(operation.name)} has ended ({self.code})"
-        elif self.code == "Q0417" and self.receipt.transaction.transaction.app == _MEMBERS:
+        elif self.code == "Q0417" and app == _MEMBERS:
             why = refusal(self.output)
-        elif self.code == "Q0417" and self.output:
+        elif self.busy:
+            why = f"the call needs more than the guaranteed fuel, and the ledger is busy with such calls ({self.code})"
+        elif self.code == "Q0414" and app not in BUILT_IN:
+            why = f"the ledger has no application or contract {app!r}, or the payload is malformed ({self.code})"
+        elif self.output and (self.code == "Q0417" or (self.code == "Q0415" and app != _KV)):
             why = f"{why}: {_quoted(self.output)}"
         return f"failed in block {self.height}: {why}"
 

@@ -15,6 +15,7 @@ from .errors import ClientError, InputError
 from .keys import Key
 from .layout import tag, u8
 from .lists import read_access
+from .modules import ContractRecord
 from .names import name_leaves
 from .outcome import Outcome
 from .reading import Reading
@@ -114,7 +115,7 @@ class Registry(Reading):
     async def proposals(self) -> Listing[AccessProposal]:
         """Lists the proposals that still need approvals.
 
-        These are proposals to change clients, operators, settings, applications or roles.
+        These are proposals to change clients, operators, settings, applications, contracts or roles.
         """
         return await self._access(
             "proposals", "", lambda page: (AccessProposal.from_leaf(p.id, p.pending) for p in page.proposals)
@@ -154,12 +155,18 @@ class Registry(Reading):
         return KeyRights.from_leaves(public, place, self._trust.genesis.registry, leaves)
 
     async def applications(self) -> Listing[str]:
-        """The application of the genesis, followed by those that operators have added, with a proof.
+        """The application of the genesis, followed by those that operators have added, contracts included, with a proof.
 
         If this client has the addresses of a quorum of gateways, the answer includes every change that
-        was acknowledged before this call. The same holds for `roles`, `role` and `rights_of`.
+        was acknowledged before this call. The same holds for `contracts`, `roles`, `role` and `rights_of`.
         """
-        return await role_proofs.applications(self, await self._known_height())
+        added = await role_proofs.added(self, await self._known_height())
+        return Listing([self._trust.genesis.app, *(name for name, _ in added)])._at(added.height, added.is_snapshot)
+
+    async def contracts(self) -> Listing[ContractRecord]:
+        """The records of all contracts, sorted by name, with a proof that none is missing."""
+        added = await role_proofs.added(self, await self._known_height())
+        return Listing(record for _, record in added if record is not None)._at(added.height, added.is_snapshot)
 
     async def roles(self) -> Listing[Role]:
         """All roles, sorted by name. Each is proven like the answer of `role`, but nothing proves that none is missing."""
@@ -189,7 +196,11 @@ class Registry(Reading):
         return await self.execute_payload(_APP, u8(_PROPOSE) + encode_changes(changes))
 
     async def approve(self, proposal: bytes | str) -> Outcome:
-        """Approves a proposal. The client must sign with the key of an operator other than the proposer."""
+        """Approves a proposal. The client must sign with the key of an operator other than the proposer.
+
+        If the last approval finds that a contract's module is bad, it commits, but ends the proposal
+        without any change. The outcome's `refusal` then says why.
+        """
         return await self.execute_payload(_APP, u8(_APPROVE) + transaction_id(proposal) + u8(0))
 
     async def withdraw(self, proposal: bytes | str) -> Outcome:

@@ -1,7 +1,7 @@
 """Reads applications and roles with proofs.
 
 A proof needs the keys of the leaves, so a gateway first lists them. A role's own leaf counts its
-grants, so that gateway can neither add nor hide one.
+grants, and another leaf counts the contracts, so that gateway can neither add nor hide one.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from .errors import ClientError, InputError
 from .gateway import Gateway, NoAnswer
 from .grants import Grant, KeyRange
 from .lists import access_pages, from_one
+from .modules import TOTALS_KEY, ContractRecord, contract_count
 from .names import name_leaves
 from .roles import (
     DEFAULT,
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
 
 # How many leaves one request can prove.
 _LEAVES_AT_ONCE = 64
+# A ledger has up to 1,000 contracts, and a few built-in applications.
+_MAX_APPLICATIONS = 1_024
 # Operators may change a role between its list and its proof, so a gateway gets this many attempts.
 _ATTEMPTS = 3
 _BLOCK_WAIT_S = 0.5
@@ -54,6 +57,16 @@ async def _leaves(reading: Reading, keys: list[bytes], at_least: int) -> tuple[i
     """Proves up to `_LEAVES_AT_ONCE` leaves. Returns the height of their block too."""
     state = (await reading._read(keys, at_least, 0, _BLOCK_WAIT_S)).state
     return state.header.height, [leaf for leaf, _ in state.leaves]
+
+
+async def many_leaves(reading: Reading, keys: list[bytes], height: int, at_once: int = _LEAVES_AT_ONCE) -> Listing[bytes | None]:
+    """Proves any number of leaves at `height` or later. None comes from an older block than the one before it."""
+    found, heights = Listing[bytes | None](), set[int]()
+    for start in range(0, len(keys), at_once):
+        height, leaves = await _leaves(reading, keys[start : start + at_once], height)
+        found.extend(leaves)
+        heights.add(height)
+    return found._at(height, len(heights) == 1)
 
 
 async def _from_a_list(reading: Reading, prove: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
@@ -79,17 +92,22 @@ async def has_added(reading: Reading, app: str, height: int) -> bool:
     return (await _leaves(reading, [application_key(app)], height))[1][0] is not None
 
 
-async def applications(reading: Reading, height: int) -> Listing[str]:
-    first = reading.trust.genesis.app
+async def added(reading: Reading, height: int) -> Listing[tuple[str, ContractRecord | None]]:
+    """All applications that operators have added, sorted by name. Those that are contracts come with their record."""
 
-    async def prove(gateway: Gateway) -> Listing[str]:
+    async def prove(gateway: Gateway) -> Listing[tuple[str, ContractRecord | None]]:
         page = (await access_pages(gateway, None, "", height))[0]
         # Always ask for the built-in ones, so that the gateway cannot hide them.
-        names = sorted({"coord", "kv", *page.applications} - {first})
-        if len(names) > _LEAVES_AT_ONCE:
+        names = sorted({"coord", "kv", *page.applications} - {reading.trust.genesis.app})
+        if len(names) > _MAX_APPLICATIONS:
             raise ProofError("it lists too many applications")
-        proven, leaves = await _leaves(reading, [application_key(name) for name in names], height)
-        return Listing([first, *(name for name, leaf in zip(names, leaves, strict=True) if leaf is not None)])._at(proven, True)
+        # The totals come last. Otherwise a contract from a later block could stand in for a hidden one.
+        leaves = await many_leaves(reading, [*map(application_key, names), TOTALS_KEY], height)
+        count = contract_count(leaves.pop())
+        found = [(name, ContractRecord.from_leaf(name, leaf)) for name, leaf in zip(names, leaves, strict=True) if leaf]
+        if sum(record is not None for _, record in found) != count:
+            raise _MismatchError("it leaves out a contract that the certified state has")
+        return Listing(found)._at(leaves.height, leaves.is_snapshot)
 
     return await _from_a_list(reading, prove)
 

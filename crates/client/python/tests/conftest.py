@@ -15,6 +15,7 @@ from typing import Any
 
 import grpc
 import pytest
+import wasmtime
 
 from quorate_client import Genesis
 from quorate_client.wire import SERVICE, message
@@ -70,6 +71,13 @@ def private_net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
     """A private testnet, which serves only clients whose keys are registered."""
     with running_net(tmp_path_factory.mktemp("private"), "--private") as net:
         yield net
+
+
+def counter_module(step: int = 1, padding: int = 0) -> bytes:
+    """Assembles the simulator's contract, whose calls add `step` to a counter. A custom section holds the `padding`."""
+    text = (ROOT / "crates/simulator/src/counter.wat").read_text(encoding="utf-8")
+    changed = f'(@custom "padding" "{"x" * padding}") (global $step i64 (i64.const {step}))'
+    return bytes(wasmtime.wat2wasm(text.replace("(global $step i64 (i64.const 1))", changed)))
 
 
 def example_genesis() -> Genesis:

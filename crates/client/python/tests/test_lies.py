@@ -68,8 +68,9 @@ class Liar:
 
         def lies(request: bytes, context: Any) -> Iterator[bytes]:
             self.asked[name] += 1
+            token = [(key, value) for key, value in context.invocation_metadata() if key == "authorization"]
             try:
-                for honest in ask(request) if stream else [ask(request)]:
+                for honest in ask(request, metadata=token) if stream else [ask(request, metadata=token)]:
                     if name == self._method:
                         self._change(honest)
                     if honest.ByteSize() or not stream:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import ROOT, Net, running_net
+from conftest import ROOT, Net, counter_module, running_net
 
 from quorate_client import Client, ClientError
 
@@ -43,8 +43,10 @@ def test_the_readme(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_guide(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plain = [example for example in examples(ROOT / "docs/develop/python.md") if "tls_trust" not in example[0]]
-    assert len(plain) == 19
+    assert len(plain) == 20
     monkeypatch.chdir(tmp_path)
+    # Building the token needs Rust, so a counter stands in for it. After one call, it too answers a query with 100.
+    Path("tokens.wasm").write_bytes(counter_module(step=50))
     # The guide takes rights away, so it gets a ledger of its own.
     with running_net(tmp_path, "--registry=closed") as net:
         (tmp_path / "mynet").symlink_to(net.directory)
