@@ -1,6 +1,9 @@
 // The client for Quorate ledgers. Browsers can load this file as it is.
 /// <reference lib="esnext.disposable" preserve="true" />
-import { checkOptions } from "./format/options.js";
+import { Contract } from "./contracts/contract.js";
+import { Queries } from "./contracts/queries.js";
+import { provenContracts } from "./contracts/records.js";
+import { READ, checkOptions } from "./format/options.js";
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
 import { lock } from "./lock/lock.js";
@@ -11,11 +14,14 @@ import { writerLedger } from "./writer/sending.js";
 import { Writer } from "./writer/writer.js";
 
 /** @import { BytesLike } from "./format/bytes.js" */
+/** @import { Freshness } from "./ledger/state.js" */
 /** @import { LockOptions } from "./lock/lock.js" */
 /** @import { HistoryOptions } from "./streams/history.js" */
 /** @import { StreamOptions } from "./streams/stream.js" */
 
 export * from "./offline.js";
+export { Contract };
+export { QueryFailedError } from "./contracts/queries.js";
 export { NotCommittedError, describeOutcome } from "./ledger/outcome.js";
 export { LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError } from "./lock/errors.js";
 export { BlocksError } from "./streams/feeds.js";
@@ -25,6 +31,8 @@ export { NoAnswerError } from "./wire/grpc.js";
 export { decodeMessage, encodeMessage } from "./wire/protobuf.js";
 export { grpcWeb } from "./wire/web.js";
 
+/** @typedef {import("./contracts/queries.js").QueryAnswer} QueryAnswer */
+/** @typedef {import("./contracts/recent.js").RecentCalls} RecentCalls */
 /** @typedef {import("./ledger/blocks.js").Block} Block */
 /** @typedef {import("./ledger/core.js").CallOptions} CallOptions */
 /** @typedef {import("./ledger/core.js").FalseAnswer} FalseAnswer */
@@ -44,6 +52,8 @@ export { grpcWeb } from "./wire/web.js";
 
 /** A client that talks to several gateways and trusts none of them. `connect` makes one. */
 export class Ledger extends LedgerClient {
+  #queries = new Queries(this.core, this.sender.key);
+
   /**
    * All blocks from a height on, verified and without gaps. The stream has no end.
    * @param {bigint | number} [from] @param {StreamOptions} [options]
@@ -101,6 +111,23 @@ export class Ledger extends LedgerClient {
   writer(options = {}) {
     checkOptions(options, ["stopOnFailure"]);
     return new Writer(writerLedger(this.core, this.sender), options);
+  }
+
+  /**
+   * A handle for a contract, which need not exist yet.
+   * @param {string} name
+   */
+  contract(name) {
+    return new Contract(name, this.core, this.sender, this.#queries);
+  }
+
+  /**
+   * The `contracts` in the order of their names. Each is proven, but a gateway could leave one out.
+   * @param {CallOptions & Freshness} [options]
+   */
+  async contracts(options = {}) {
+    checkOptions(options, READ);
+    return this.core.within(options, (signal) => provenContracts(this.core, options, signal));
   }
 
   /** For `await using`. */

@@ -1,5 +1,6 @@
 // The part of the package that needs no network: keys, the genesis, formats and proofs.
 
+export { decodeJson } from "./contracts/payloads.js";
 export {
   ClientError,
   GenesisError,
@@ -13,6 +14,7 @@ export {
   TooOldError,
 } from "./errors.js";
 export { escaped, fromHex, fromUtf8, hex, utf8 } from "./format/bytes.js";
+export { contractRefusal, isContractName } from "./format/contracts.js";
 export { Genesis, parseGenesis } from "./format/genesis.js";
 export { decodeAccessProposal, decodeMemberProposal, decodeMembersPayload } from "./format/governance.js";
 export { Certificate, Handover, Header } from "./format/header.js";
@@ -31,6 +33,7 @@ export { KeyProof, StateProof } from "./proof/state.js";
 export { Trust, verifyStatement } from "./proof/trust.js";
 
 /** @typedef {import("./format/bytes.js").BytesLike} BytesLike */
+/** @typedef {import("./format/contracts.js").ContractRecord} ContractRecord */
 /** @typedef {import("./format/keys.js").Signer} Signer */
 /** @typedef {import("./format/leaves.js").KeyRights} KeyRights */
 /** @typedef {import("./format/leaves.js").Lease} Lease */

@@ -1,6 +1,7 @@
-// Reads the payloads and proposals of the application `members`, which changes members, clients, roles and rules.
+// Reads the payloads and proposals of `members`, which changes members, clients, roles, contracts and rules.
 
 import { LayoutError } from "../errors.js";
+import { readModule } from "./contracts.js";
 import { Reader } from "./layout.js";
 import { readRegistryMode } from "./leaves.js";
 import { MAX_MEMBERS } from "./members.js";
@@ -43,6 +44,7 @@ function readReady(reader) {
 /** @param {Reader} reader */
 function readAccessChange(reader) {
   const key = () => reader.fixed(32);
+  const hash = key;
   const text = () => reader.text();
   const type = reader.u8();
   if (type === 1) return /** @type {const} */ ({ kind: "addClient", name: text(), key: key() });
@@ -70,6 +72,15 @@ function readAccessChange(reader) {
   if (type === 15) return /** @type {const} */ ({ kind: "giveRole", role: text(), key: key() });
   if (type === 16) return /** @type {const} */ ({ kind: "takeRole", role: text(), key: key() });
   if (type === 17) return /** @type {const} */ ({ kind: "setBudget", role: text(), budget: readBudget(reader) });
+  if (type === 18)
+    return /** @type {const} */ ({
+      kind: "deployContract",
+      name: text(),
+      module: readModule(reader),
+      replaces: reader.optional(hash),
+    });
+  if (type === 19) return /** @type {const} */ ({ kind: "pauseContract", name: text() });
+  if (type === 20) return /** @type {const} */ ({ kind: "resumeContract", name: text(), hash: hash() });
   throw new LayoutError("a change is of an unknown kind");
 }
 
@@ -115,6 +126,7 @@ export function decodeMembersPayload(payload) {
         signature: reader.fixed(64),
         atOnce: reader.flag(),
       });
+    if (type === 8) return /** @type {const} */ ({ kind: "upload", part: reader.rest() });
     throw new LayoutError("the payload is of an unknown kind");
   });
 }
@@ -137,7 +149,7 @@ export function decodeMemberProposal(leaf) {
 }
 
 /**
- * Reads the leaf of a proposal to change clients, operators, roles or settings, which waits for approvals.
+ * Reads the leaf of a proposal to change clients, operators, roles, contracts or settings, which waits for approvals.
  * @param {Uint8Array} leaf
  */
 export function decodeAccessProposal(leaf) {

@@ -125,6 +125,11 @@ export class Reader {
     return this.fixed(this.u32());
   }
 
+  /** All bytes that are left. */
+  rest() {
+    return this.fixed(this.#bytes.length - this.#at);
+  }
+
   /** UTF-8 text after its length in 16 bits. */
   text() {
     const text = fromUtf8(this.short());

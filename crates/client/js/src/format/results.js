@@ -2,6 +2,7 @@
 
 import { InputError, LayoutError, meaning } from "../errors.js";
 import { concat, equal, fromUtf8, hex, quoted, utf8 } from "./bytes.js";
+import { contractRefusal, isContractName } from "./contracts.js";
 import { Reader, long, u8, u32 } from "./layout.js";
 import { readLease } from "./leaves.js";
 import { MAX_OPERATIONS, decodeOperations, encodeOperations } from "./operations.js";
@@ -76,6 +77,7 @@ export const BUDGET_EXHAUSTED = "the sender has exhausted its budget";
 const [NO_CALL, OVER_BUDGET] = ["the sender's roles lack the right to call this application", BUDGET_EXHAUSTED].map(
   utf8,
 );
+const BUSY = utf8("busy");
 
 /** The result of a transaction in a block. `void` is no outcome: the block includes it, but did not execute it. */
 export class Result {
@@ -210,6 +212,12 @@ function mayExceedLimit(first) {
 }
 
 /**
+ * Whether a call of a contract has failed only because a reserve of fuel was in debt (W5).
+ * @param {Result} result
+ */
+export const isBusy = ({ code, output }) => code === "Q0415" && equal(output, BUSY);
+
+/**
  * Says why a transaction did not commit, with the error code. Null if it committed.
  * @param {Result} result
  * @param {string} app The transaction's application.
@@ -225,10 +233,18 @@ export function describeFailure(result, app, payload) {
   }
   if (isOverBudget) return `${BUDGET_EXHAUSTED} (${code})`;
   if (isOverBudget === null) return `an operation exceeds a limit, or ${BUDGET_EXHAUSTED} (${code})`;
+  if (isBusy(result)) return `the ledger is busy: earlier calls have used up the fuel for heavy calls (${code})`;
+  if (isContractName(app)) {
+    const limit = code === "Q0415" && fromUtf8(output);
+    if (limit) return `the call exceeds a limit (${code}): ${quoted(limit)}`;
+    if (code === "Q0414")
+      return `the ledger has no contract or application ${quoted(app)}, or the payload is malformed (${code})`;
+  }
   if (code !== "Q0417" || !output.length) return meaning(code);
   if (app === "members") {
-    const why = REFUSALS[output[0] - 1] ?? ROLE_REFUSALS[output[0] - FIRST_ROLE_REFUSAL] ?? `reason ${output[0]}`;
-    return `the ledger refuses the change (${code}): ${why}`;
+    const why =
+      REFUSALS[output[0] - 1] ?? ROLE_REFUSALS[output[0] - FIRST_ROLE_REFUSAL] ?? contractRefusal(result, app);
+    return `the ledger refuses the change (${code}): ${why ?? `reason ${output[0]}`}`;
   }
   return `${meaning(code)}: ${quoted(fromUtf8(output) ?? hex(output.subarray(0, 64)))}`;
 }

@@ -27,6 +27,15 @@ export class Access {
     this.key = key;
   }
 
+  /**
+   * An access that sends the token of `key` even if the ledger is not private.
+   * @param {Signer | undefined} key
+   * @returns {Access}
+   */
+  alwaysAs(key) {
+    return Object.assign(new Access(this.#ledger, key), { isNeeded: true, now: this.now });
+  }
+
   /** Notes that a gateway demands a token, and says whether later calls will have one. */
   demand() {
     this.isNeeded = true;

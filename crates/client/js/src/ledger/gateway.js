@@ -66,14 +66,15 @@ export class Gateway {
    * @param {M} method
    * @param {Request<M>} request
    * @param {AbortSignal} signal
+   * @param {{ access?: Access, patienceMs?: number }} [own] In place of the client's access, and of `PATIENCE_MS`.
    * @returns {Promise<Answer<M>>}
    */
-  async call(method, request, signal) {
+  async call(method, request, signal, { access, patienceMs = PATIENCE_MS } = {}) {
     const asked = /** @type {{ waitMs?: number }} */ (request).waitMs ?? 0;
     const waitMs = Math.floor(Math.min(asked, this.#maxWaitMs));
     const capped = Object.assign({}, request, { waitMs });
     let found;
-    for await (const answer of this.stream(method, capped, signal, waitMs + PATIENCE_MS)) {
+    for await (const answer of this.stream(method, capped, signal, waitMs + patienceMs, access)) {
       if (found) throw this.error("INTERNAL", "it sends several answers");
       found = answer;
     }
@@ -89,13 +90,14 @@ export class Gateway {
    * @param {Request<M>} request
    * @param {AbortSignal} signal
    * @param {number} [patienceMs] How long the gateway may send nothing.
+   * @param {Access} [access]
    * @returns {AsyncGenerator<Answer<M>, void>}
    */
-  async *stream(method, request, signal, patienceMs = Infinity) {
+  async *stream(method, request, signal, patienceMs = Infinity, access = this.#access) {
     if (!Object.hasOwn(METHODS, method)) throw new InputError(`there is no method ${quoted(method)}`);
     const message = encodeMessage(METHODS[method][0], /** @type {any} */ (request));
     for (let mayRepeat = true; ; mayRepeat = false) {
-      const headers = await this.#access.headers(method, signal);
+      const headers = await access.headers(method, signal);
       const scope = new Scope(signal);
       const onProgress = () =>
         void scope.limit(patienceMs, () => new NoAnswerError("DEADLINE_EXCEEDED", "it is silent"));
@@ -111,7 +113,7 @@ export class Gateway {
         const error = this.#failure(
           thrown instanceof NoAnswerError && thrown.isBroken ? thrown : (scope.signal.reason ?? thrown),
         );
-        const needsToken = error.status === "UNAUTHENTICATED" && !headers.authorization && this.#access.demand();
+        const needsToken = error.status === "UNAUTHENTICATED" && !headers.authorization && access.demand();
         if (!mayRepeat || !(error.isBroken || needsToken)) throw error;
       } finally {
         scope.end();

@@ -1,7 +1,15 @@
 // The outcome of a transaction (C3). All kinds except `refused` and `unknown` are final and proven.
 import { QuorateError, advice, meaning } from "../errors.js";
 import { fromUtf8, hex, quoted } from "../format/bytes.js";
-import { BUDGET_EXHAUSTED, decodeOutputs, deniedBy, describeFailure, failedOperation } from "../format/results.js";
+import { contractRefusal, isContractName } from "../format/contracts.js";
+import {
+  BUDGET_EXHAUSTED,
+  decodeOutputs,
+  deniedBy,
+  describeFailure,
+  failedOperation,
+  isBusy,
+} from "../format/results.js";
 
 /** @import { Operation } from "../format/operations.js" */
 /** @import { Output, Result } from "../format/results.js" */
@@ -19,6 +27,8 @@ import { BUDGET_EXHAUSTED, decodeOutputs, deniedBy, describeFailure, failedOpera
  * @property {Result} result
  * @property {Uint8Array} output The application's answer, in its own encoding.
  * @property {Output[]} outputs The same, decoded, if the application is `kv`.
+ * @property {string | null} contractRefusal Why the ledger has refused a change of a contract. An approval that finds
+ *   a bad module has one although it commits: it only ends the proposal.
  * @property {Receipt} receipt
  * @property {SignedTransaction} signed
  */
@@ -29,9 +39,10 @@ import { BUDGET_EXHAUSTED, decodeOutputs, deniedBy, describeFailure, failedOpera
  */
 /**
  * The ledger executed the transaction, and none of its operations took effect. `missingRight` is what the sender's
- * roles do not allow, such as `write the key "a"`. `isOverBudget` is null if another limit may be the cause.
+ * roles do not allow, such as `write the key "a"`. `isOverBudget` is null if another limit may be the cause. With
+ * `isBusy`, a call of a contract has lacked fuel that it may get later.
  * @typedef {Executed & Stopped & { kind: "failed", reason: string, operation: Operation | null,
- *   missingRight: string | null, isOverBudget: boolean | null }} Failed
+ *   missingRight: string | null, isOverBudget: boolean | null, isBusy: boolean }} Failed
  */
 /**
  * The transaction `usedBy` took its number, so it will never be executed. The receipt is that of `usedBy`.
@@ -96,7 +107,12 @@ function printable(outcome) {
  * @param {Outcome | NotFound} outcome
  */
 export function describeOutcome(outcome) {
-  if (outcome.kind === "committed") return `committed in block ${outcome.height}`;
+  if (outcome.kind === "committed") {
+    const ending = outcome.contractRefusal
+      ? `, and ended the proposal without a change: ${outcome.contractRefusal}`
+      : "";
+    return `committed in block ${outcome.height}${ending}`;
+  }
   if (outcome.kind === "failed") return `failed in block ${outcome.height}: ${outcome.why}`;
   if (outcome.kind === "refused") return `was refused by ${outcome.gateways.join(", ")}: ${outcome.why}`;
   if (outcome.kind === "unknown") return `has no known outcome yet (${outcome.code}): ${outcome.why}`;
@@ -112,14 +128,16 @@ export function executed(receipt, signers) {
   const { app, payload } = signed.transaction;
   const place = { txid: signed.id, height: header.height, index: transactionPath.index, timeMs: header.timeMs };
   const outputs = app === "kv" ? decodeOutputs(result.output) : [];
-  const proven = { ...place, signers, result, output: result.output, outputs, receipt, signed };
+  const answer = { result, output: result.output, outputs, contractRefusal: contractRefusal(result, app) };
+  const proven = { ...place, signers, ...answer, receipt, signed };
   if (result.kind === "committed") return printable({ kind: "committed", ...proven });
   const [code, reason] = [String(result.code), String(result.failure)];
   const operation = app === "kv" ? failedOperation(result, payload) : null;
   const name = operation && ("key" in operation ? operation.key : "name" in operation ? operation.name : null);
   const named = name && FAILURES[reason]?.replace("#", () => quoted(fromUtf8(name) ?? hex(name)));
   const why = named ? `${named} (${code})` : String(describeFailure(result, app, payload));
-  return printable({ kind: "failed", code, why, reason, operation, ...deniedBy(result, app, payload), ...proven });
+  const causes = { ...deniedBy(result, app, payload), isBusy: isBusy(result) };
+  return printable({ kind: "failed", code, why, reason, operation, ...causes, ...proven });
 }
 
 /** @param {SignedTransaction} signed @param {Receipt} receipt @returns {Superseded} */
@@ -206,6 +224,11 @@ function remedy(outcome) {
   if ("missingRight" in outcome && outcome.missingRight) return "ask an operator for the right: see `rightsOf`";
   if ("isOverBudget" in outcome && outcome.isOverBudget) {
     return "wait until the use has drained, or ask an operator for a larger budget: see `rightsOf`";
+  }
+  if (outcome.kind === "failed" && isContractName(outcome.signed.transaction.app)) {
+    if (outcome.isBusy) return "it is safe to call again";
+    if (code === "Q0414") return "check the name with `applications`, and then the payload";
+    if (code === "Q0415") return "see docs/reference/contracts.md and docs/reference/limits.md";
   }
   if (kind === "unknown") return `it may still commit: ask for its outcome before you repeat it (id ${hex(txid)})`;
   return kind === "expired" ? "it is safe to submit the same operations again" : advice(code);

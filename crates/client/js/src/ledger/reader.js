@@ -144,7 +144,8 @@ export class LedgerReader {
   }
 
   /**
-   * The ledger's `applications`, proven: that of the genesis, and then those that operators have added.
+   * The ledger's `applications`, proven: that of the genesis, and then those that operators have added. Contracts
+   * are among them, and a gateway could leave one out.
    * @param {CallOptions & Freshness} [options]
    */
   async applications(options = {}) {

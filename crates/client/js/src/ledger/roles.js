@@ -198,28 +198,41 @@ export async function provenRightsOf(core, key, freshness, signal) {
 const BUILT_IN = ["coord", "kv"];
 
 /**
- * The application of the genesis, and those that operators have added. `BUILT_IN` is always looked for, so a gateway
- * can hide only the applications of later rules.
+ * The applications that operators have added, each with its leaf, in the order of their names. `BUILT_IN` is always
+ * looked for, so a gateway can hide only contracts, and the applications of later rules.
  * @param {Core} core @param {Freshness} freshness @param {AbortSignal} signal
  */
-export async function provenApplications(core, freshness, signal) {
+export async function addedApplications(core, freshness, signal) {
   const read = await readState(core, BUILT_IN.map(roles.applicationKey), freshness, signal);
   const [place, first] = [placeOf(core, read, freshness), core.trust.genesis.app];
   /** @param {Gateway} gateway @param {AbortSignal} signal */
   async function ask(gateway, signal) {
-    const { applications } = await gateway.call("GetAccess", {}, signal);
+    const { applications, height } = await gateway.call("GetAccess", {}, signal);
+    if (height < place.height) throw gateway.error("FAILED_PRECONDITION", `it is still at block ${height}`);
     const others = [...new Set(applications)].filter((name) => name !== first && !BUILT_IN.includes(name));
-    for (let at = 0; at < others.length; at += MAX_PROVEN_KEYS) {
-      const keys = others.slice(at, at + MAX_PROVEN_KEYS).map(roles.applicationKey);
-      const { state } = await askState(core, gateway, keys, { atLeast: place.height }, signal);
-      if (state.leaves.some(({ value }) => value === null)) {
+    const found = BUILT_IN.map((name, at) => ({ name, leaf: read?.state.leaves[at].value ?? null }));
+    while (others.length > 0) {
+      const names = others.splice(0, MAX_PROVEN_KEYS);
+      const keys = names.map(roles.applicationKey);
+      const prove = async (/** @type {bigint} */ atLeast) =>
+        (await askState(core, gateway, keys, { atLeast }, signal)).state.leaves.map(({ value }) => value);
+      let leaves = await prove(place.height);
+      // The gateway may have executed a deployment that has no certificate yet.
+      if (leaves.includes(null)) leaves = await prove(height);
+      if (leaves.includes(null)) {
         throw gateway.error("ABORTED", "it lists an application that is not in the certified state");
       }
+      found.push(...names.map((name, at) => ({ name, leaf: leaves[at] })));
     }
-    return [...others, ...BUILT_IN.filter((_, at) => read?.state.leaves[at].value)];
+    return found.filter(({ leaf }) => leaf).sort((a, b) => (a.name < b.name ? -1 : 1));
   }
-  const added = read ? await core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS }) : [];
-  return { applications: [first, ...added.sort()], ...place };
+  return { added: read ? await core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS }) : [], ...place };
+}
+
+/** @param {Core} core @param {Freshness} freshness @param {AbortSignal} signal */
+export async function provenApplications(core, freshness, signal) {
+  const { added, ...place } = await addedApplications(core, freshness, signal);
+  return { applications: [core.trust.genesis.app, ...added.map(({ name }) => name)], ...place };
 }
 
 /**

@@ -53,7 +53,7 @@ export function placeOf(core, read, { guarantee = "current" }) {
 }
 
 /** @param {Core} core @param {Uint8Array} stateKey @param {Freshness} freshness @param {AbortSignal} signal */
-async function readLeaf(core, stateKey, freshness, signal) {
+export async function readLeaf(core, stateKey, freshness, signal) {
   const read = await readState(core, [stateKey], freshness, signal);
   const proof = read && new StateProof(stateKey, read.state);
   return { leaf: read?.state.leaves[0].value ?? null, proof, ...placeOf(core, read, freshness) };

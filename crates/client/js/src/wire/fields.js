@@ -19,6 +19,8 @@ export const METHODS = /** @type {const} */ ({
   GetMembers: ["GetMembersRequest", "Members"],
   GetAccess: ["GetAccessRequest", "Access"],
   GetGenesis: ["GetGenesisRequest", "Genesis"],
+  QueryContract: ["QueryContractRequest", "ContractAnswer"],
+  GetContractCalls: ["GetContractCallsRequest", "ContractCalls"],
 });
 
 /**
@@ -138,4 +140,10 @@ export const MESSAGES = {
     sessionsPerClient: "9 uint32", maxClockSkewMs: "10 uint64", },
   GetGenesisRequest: { },
   Genesis: { text: "1 string", },
+  QueryContractRequest: { name: "1 string", payload: "2 bytes", atLeast: "3 uint64", },
+  ContractAnswer: { height: "1 uint64", blockTimeMs: "2 uint64", reason: "3 uint32", output: "4 bytes",
+    fuel: "5 uint64", },
+  GetContractCallsRequest: { name: "1 string", },
+  ContractCalls: { committed: "1 uint64", failed: "2 uint64", fuel: "3 uint64", recent: "4 ContractCall[]", },
+  ContractCall: { txid: "1 bytes", height: "2 uint64", index: "3 uint32", committed: "4 bool", fuel: "5 uint64", },
 };

@@ -114,6 +114,11 @@
  *   }} Limits
  * @typedef {{ }} GetGenesisRequest
  * @typedef {{ text: string, }} Genesis
+ * @typedef {{ name: string, payload: Uint8Array, atLeast: bigint, }} QueryContractRequest
+ * @typedef {{ height: bigint, blockTimeMs: bigint, reason: number, output: Uint8Array, fuel: bigint, }} ContractAnswer
+ * @typedef {{ name: string, }} GetContractCallsRequest
+ * @typedef {{ committed: bigint, failed: bigint, fuel: bigint, recent: ContractCall[], }} ContractCalls
+ * @typedef {{ txid: Uint8Array, height: bigint, index: number, committed: boolean, fuel: bigint, }} ContractCall
  * @typedef {{ Transaction: Transaction, SubmitAndWaitRequest: SubmitAndWaitRequest,
  *   GetOutcomeRequest: GetOutcomeRequest, Outcome: Outcome, Refused: Refused, Unknown: Unknown, Path: Path,
  *   Receipt: Receipt, ProveStateRequest: ProveStateRequest, ProvenState: ProvenState, ProvenLeaf: ProvenLeaf,
@@ -133,7 +138,10 @@
  *   PeerStatus: PeerStatus, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
  *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
  *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
- *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis, }} Messages
+ *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis,
+ *   QueryContractRequest: QueryContractRequest, ContractAnswer: ContractAnswer,
+ *   GetContractCallsRequest: GetContractCallsRequest, ContractCalls: ContractCalls, ContractCall: ContractCall,
+ *   }} Messages
  */
 
 export {};

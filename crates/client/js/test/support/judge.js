@@ -7,6 +7,7 @@ import { sha256 } from "../../src/format/sha256.js";
 import { verifyClient, verifyStrict } from "../../src/format/signatures.js";
 import { leafHash, nodeHash, placeOf } from "../../src/format/state-tree.js";
 import { statementBytes } from "../../src/format/statement.js";
+import { contracts } from "./judge-contracts.js";
 import { roles } from "./judge-roles.js";
 
 const filled = (byte, length = 32) => new Uint8Array(length).fill(byte);
@@ -206,6 +207,7 @@ async function state({ fromHex }, file, expect) {
 
 const JUDGES = {
   "blocks.json": blocks,
+  "contracts.json": contracts,
   "expiries.json": (sdk, file, expect) => proofs(sdk, file, expect, ["expiry", "expiries"]),
   "genesis.json": genesis,
   "merkle.json": merkle,

@@ -1,0 +1,92 @@
+// Lets a gateway run a call and discard its writes (W7). Nothing here is proven.
+import { ClientError, ProofError, QuorateError } from "../errors.js";
+import { quoted } from "../format/bytes.js";
+import { Result, describeFailure } from "../format/results.js";
+import { conclusion, hasStatus, isAgreed } from "../ledger/failures.js";
+import { race } from "../ledger/hedging.js";
+import { Turns } from "../wire/waiting.js";
+import { decodeJson } from "./payloads.js";
+
+/** @import { Signer } from "../format/keys.js" */
+/** @import { Core } from "../ledger/core.js" */
+/** @import { Gateway } from "../ledger/gateway.js" */
+/**
+ * What one gateway says that a call would do.
+ * @typedef {object} QueryAnswer
+ * @property {Uint8Array} output
+ * @property {any} value The output as JSON, or `undefined` if it is no JSON.
+ * @property {bigint} fuel
+ * @property {bigint} height The block whose state the call has seen.
+ * @property {string} gateway
+ */
+
+/** A gateway lets 64 queries of one key wait, and refuses more. */
+const MAX_IN_FLIGHT = 32;
+/** The call would commit, is malformed, exceeds a limit, or is refused. */
+const REASONS = [0, 1, 4, 5];
+
+/** A gateway says that the call would fail. */
+export class QueryFailedError extends QuorateError {
+  name = "QueryFailedError";
+
+  /** @param {string} contract @param {number} reason @param {QueryAnswer} answer */
+  constructor(contract, reason, answer) {
+    const result = new Result("failed", answer.output, reason);
+    super(`${answer.gateway} says that the call would fail: ${describeFailure(result, contract)}`);
+    this.code = String(result.code);
+    this.answer = answer;
+  }
+}
+
+/** The queries of one key. Their token names their sender, so they cannot use that of the shared connections. */
+export class Queries {
+  #turns = new Turns(MAX_IN_FLIGHT);
+  #core;
+  #access;
+
+  /** @param {Core} core @param {Signer | undefined} key */
+  constructor(core, key) {
+    this.#core = core;
+    this.#access = core.access.alwaysAs(key);
+  }
+
+  /**
+   * @param {string} name
+   * @param {Uint8Array} payload
+   * @param {(signal: AbortSignal) => Promise<bigint>} lowest Finds the block that the call must see.
+   * @param {AbortSignal} signal
+   * @returns {Promise<QueryAnswer>}
+   */
+  async run(name, payload, lowest, signal) {
+    await this.#turns.enter(signal);
+    try {
+      const request = { name, payload, atLeast: await lowest(signal) };
+      const result = await race(this.#core, (gateway, signal) => this.#ask(gateway, request, signal), signal);
+      if ("found" in result) return result.found;
+      const { gateways, faults } = this.#core;
+      const missing = result.failures.filter((failure) => hasStatus(failure, "NOT_FOUND"));
+      throw isAgreed(missing.length, gateways.length, faults)
+        ? new ClientError(`the ledger has no contract ${quoted(name)}`)
+        : conclusion(result.failures, gateways.length, faults);
+    } finally {
+      this.#turns.leave();
+    }
+  }
+
+  /**
+   * @param {Gateway} gateway
+   * @param {import("../wire/messages.js").QueryContractRequest} request
+   * @param {AbortSignal} signal
+   */
+  async #ask(gateway, request, signal) {
+    // A query may wait behind others for longer than a read does.
+    const answer = await gateway.call("QueryContract", request, signal, { access: this.#access, patienceMs: Infinity });
+    return this.#core.judge(gateway, "QueryContract", answer, ({ reason, output, fuel, height }) => {
+      if (!REASONS.includes(reason)) throw new ProofError("its reason of failure is unknown");
+      if (height < request.atLeast) throw new ProofError("its block is older than the request allows", "state");
+      const found = { value: decodeJson(output), output, fuel, height, gateway: gateway.address };
+      if (reason !== 0) throw new QueryFailedError(request.name, reason, found);
+      return found;
+    });
+  }
+}

@@ -1,0 +1,71 @@
+// The last calls of a contract. A gateway lists them, and must then prove each with a receipt.
+import { ProofError } from "../errors.js";
+import { hex } from "../format/bytes.js";
+import { conclusion } from "../ledger/failures.js";
+import { race } from "../ledger/hedging.js";
+import { LIST_HEDGE_MS } from "../ledger/lists.js";
+import { provenOutcome } from "../ledger/receipts.js";
+
+/** @import { Core } from "../ledger/core.js" */
+/** @import { Gateway } from "../ledger/gateway.js" */
+/** @import { Committed, Failed } from "../ledger/outcome.js" */
+/**
+ * Only each `outcome` is proven.
+ * @typedef {object} RecentCalls
+ * @property {{ outcome: Committed | Failed, fuel: bigint }[]} calls The newest first.
+ * @property {number} unproven How many more it lists without a receipt, as it does for a pruned block.
+ * @property {{ committed: bigint, failed: bigint, fuel: bigint }} totals Since the gateway's start.
+ * @property {{ index: number, address: string }} gateway
+ */
+
+/** As many as a node keeps. */
+export const MAX_RECENT = 100;
+/** The newest call may have no certificate yet. */
+const RECEIPT_WAIT_MS = 500;
+
+/**
+ * @param {Core} core @param {Gateway} gateway @param {string} name @param {number} limit @param {AbortSignal} signal
+ * @returns {Promise<RecentCalls>}
+ */
+async function reportOf(core, gateway, name, limit, signal) {
+  const answer = await gateway.call("GetContractCalls", { name }, signal);
+  const { recent, ...totals } = answer;
+  const [listed, calls] = [recent.slice(0, limit), /** @type {RecentCalls["calls"]} */ ([])];
+  for (const [at, { txid, fuel }] of listed.entries()) {
+    const request = { txid, waitMs: at === 0 ? RECEIPT_WAIT_MS : 0 };
+    await core.ask(gateway, "GetOutcome", request, signal, async ({ receipt }) => {
+      if (receipt) calls.push({ outcome: await provenOutcome(core, gateway, receipt, signal, txid), fuel });
+    });
+  }
+  await core.judge(gateway, "GetContractCalls", answer, () => {
+    if (new Set(listed.map(({ txid }) => hex(txid))).size < listed.length)
+      throw new ProofError("it lists a call twice");
+    if (calls.some(({ outcome }) => outcome.signed.transaction.app !== name)) {
+      throw new ProofError("it lists a transaction that is no call of this contract");
+    }
+  });
+  calls.sort(({ outcome: a }, { outcome: b }) => Number(b.height - a.height) || b.index - a.index);
+  const { index, address } = gateway;
+  return { calls, unproven: listed.length - calls.length, totals, gateway: { index, address } };
+}
+
+/**
+ * The first report that has calls and proves them all. A node forgets its calls at a restart, and loses receipts when
+ * it prunes. So if no report is whole, returns the one that proves the most.
+ * @param {Core} core @param {string} name @param {number} limit @param {AbortSignal} signal
+ */
+export async function recentCalls(core, name, limit, signal) {
+  /** @type {RecentCalls[]} */
+  const partial = [];
+  /** @param {Gateway} gateway @param {AbortSignal} signal */
+  async function ask(gateway, signal) {
+    const report = await reportOf(core, gateway, name, limit, signal);
+    if (report.calls.length > 0 && report.unproven === 0) return report;
+    partial.push(report);
+    throw gateway.error("NOT_FOUND", "it lacks calls or their receipts");
+  }
+  const result = await race(core, ask, signal, { hedgeMs: LIST_HEDGE_MS });
+  if ("found" in result) return result.found;
+  if (partial.length === 0) throw conclusion(result.failures, core.gateways.length, core.faults);
+  return partial.sort((a, b) => b.calls.length - a.calls.length || a.unproven - b.unproven)[0];
+}
