@@ -10,6 +10,8 @@ import { Live } from "./live/live.js";
 import { Server, ServerError, secretInAddress } from "./live/server.js";
 import { blockPage } from "./pages/block.js";
 import { blocksPage } from "./pages/blocks.js";
+import { contractPage } from "./pages/contract.js";
+import { contractsPage } from "./pages/contracts.js";
 import { dataPage } from "./pages/data.js";
 import { frame, topBar } from "./pages/frame.js";
 import { membersPage } from "./pages/members.js";
@@ -36,6 +38,8 @@ const PAGES = new Map([
   ["key", keyPage],
   ["topic", topicPage],
   ["lease", leasePage],
+  ["contracts", contractsPage],
+  ["contract", contractPage],
   ["members", membersPage],
   ["client", clientPage],
   ["roles", rolesPage],

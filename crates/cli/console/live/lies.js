@@ -13,6 +13,7 @@ const WHAT = new Map([
   ["GetHeaders", "header"],
   ["GetBlock", "block"],
   ["GetHandovers", "list of members"],
+  ["GetContractCalls", "list of calls"],
   ["GetActivity", "vote"],
 ]);
 /** How much of a false answer the page keeps. */

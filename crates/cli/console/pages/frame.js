@@ -18,6 +18,7 @@ const SECTIONS = [
   ["Overview", "#/"],
   ["Blocks", "#/blocks"],
   ["Data", "#/data"],
+  ["Contracts", "#/contracts"],
   ["Members", "#/members"],
   ["Roles", "#/roles"],
   ["Verify a file", "#/verify"],

@@ -1,7 +1,8 @@
-// Finds what a text names: a transaction, a block, a key, a topic, a lease or a client. One match opens at once.
+// Finds what a text names: a transaction, a block, a key, a topic, a lease, a client or a contract. One match opens at
+// once.
 
 import { readHeaders } from "../live/chain.js";
-import { fromHex, parsePublicKey, utf8 } from "../sdk/index.js";
+import { fromHex, isContractName, parsePublicKey, utf8 } from "../sdk/index.js";
 import { asText, name, value } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { card, empty, heading, notice, reported, table } from "../ui/parts.js";
@@ -69,6 +70,13 @@ async function clients({ ledger, text, options }) {
   return named.slice(0, MAX_MATCHES);
 }
 
+/** @param {Query} query @returns {Promise<Match[]>} */
+async function contracts({ ledger, text, options }) {
+  if (!isContractName(text) || text === ledger.trust.genesis.app) return [];
+  const { applications } = await ledger.access(options);
+  return applications.includes(text) ? [{ kind: "Contract", href: to.contract(text), title: text, isExact: true }] : [];
+}
+
 /** @param {Query} query @param {"keys" | "topics" | "leases"} list @returns {Promise<Match[]>} */
 async function listed({ ledger, hasKv, bytes, options }, list) {
   if (!(await hasKv()) || bytes.length > (list === "keys" ? MAX_KEY_BYTES : MAX_NAME_BYTES)) return [];
@@ -97,7 +105,8 @@ export function searchPage({ live, query: given, signal }) {
   const query = { ledger, hasKv, bytes, text: asText(bytes)?.trim() ?? "", options: { signal, timeoutMs: TIMEOUT_MS } };
   const task = new Task(async () => {
     const lists = /** @type {const} */ (["keys", "topics", "leases"]).map((list) => listed(query, list));
-    const answers = await Promise.allSettled([transactions(query), blocks(query), clients(query), ...lists]);
+    const named = [transactions, blocks, clients, contracts].map((find) => find(query));
+    const answers = await Promise.allSettled([...named, ...lists]);
     const matches = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
     const failure = answers.find((answer) => answer.status === "rejected");
     if (matches.length === 1 && matches[0].isExact && !signal.aborted) location.replace(matches[0].href);
@@ -124,6 +133,6 @@ export function searchPage({ live, query: given, signal }) {
   }
 
   const text =
-    "Search takes a transaction’s id, a height, a client’s name or key, or the beginning of a key, topic or lease.";
+    "Search takes a transaction’s id, a height, a client’s name or key, a contract’s name, or the beginning of a key, topic or lease.";
   return { title: "Search", view: () => [heading(["Search for ", name(bytes)], text), task.show("the matches", view)] };
 }

@@ -1,10 +1,10 @@
-// Changes of members, clients, operators, roles and rules, in words.
+// Changes of members, clients, operators, roles, contracts and rules, in words.
 
-import { permissionsOf } from "../sdk/index.js";
-import { name } from "../ui/data.js";
+import { isContractName, permissionsOf, utf8 } from "../sdk/index.js";
+import { name, wholeHash } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { to } from "../ui/routes.js";
-import { count, duration, shortHash, shortKey } from "../ui/words.js";
+import { count, duration, shortHash, shortKey, size } from "../ui/words.js";
 import { budgetText, permissionDeeds } from "./roles.js";
 
 /** @typedef {import("./operations.js").Deed} Deed */
@@ -20,6 +20,14 @@ const aboutKey = (verb, what, key) => ({
 
 /** Bold, so that a name cannot pass for the rest of the sentence. @param {string} role */
 const theRole = (role) => ["the role ", h("b", null, role)];
+
+/** A failed proposal can have any name. @param {string} verb @param {string} contract @param {Deed["detail"]} [detail] @returns {Deed} */
+const aboutContract = (verb, contract, detail) => ({
+  verb,
+  subject: ["the contract ", name(utf8(contract))],
+  href: isContractName(contract) ? to.contract(contract) : undefined,
+  detail,
+});
 
 /** @param {Exclude<Change, { kind: "addGrant" | "removeGrant" }>} change @returns {Deed} */
 function accessDeed(change) {
@@ -58,6 +66,15 @@ function accessDeed(change) {
       return { verb: "end", subject: ["the lease ", name(change.name)], href: to.lease(change.name) };
     case "addApplication":
       return { verb: "add", subject: `the application ${change.name}` };
+    case "deployContract":
+      return aboutContract(change.replaces ? "upgrade" : "deploy", change.name, [
+        [`with ${size(change.module.bytes)} of code, whose SHA-256 is `, wholeHash(change.module.hash)],
+        change.replaces && [" in place of ", h("code", null, shortHash(change.replaces))],
+      ]);
+    case "pauseContract":
+      return aboutContract("pause", change.name);
+    case "resumeContract":
+      return aboutContract("resume", change.name, ["with the code whose SHA-256 is ", wholeHash(change.hash)]);
     case "giveRole":
       return aboutKey("give", [theRole(change.role), " to"], change.key);
     case "takeRole":
@@ -134,6 +151,8 @@ export function governanceDeeds(payload) {
           subject: `the rules${payload.application && ` of ${payload.application}`} to version ${payload.version}`,
         },
       ];
+    case "upload":
+      return [{ verb: "upload", subject: `${size(payload.part.length)} of a contract’s code` }];
     case "rotate":
       return [aboutKey("replace", "the sender’s key with", payload.key)];
   }

@@ -1,6 +1,13 @@
 // What a transaction does, in words: as a list of deeds, or as one line.
 
-import { LayoutError, decodeMembersPayload, decodeOperations, decodeOutputs } from "../sdk/index.js";
+import {
+  LayoutError,
+  decodeMembersPayload,
+  decodeOperations,
+  decodeOutputs,
+  isContractName,
+  utf8,
+} from "../sdk/index.js";
 import { name, value } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { to } from "../ui/routes.js";
@@ -16,6 +23,8 @@ import { governanceDeeds } from "./governance.js";
 export const MAX_SHOWN = 20;
 /** A failed transaction can name a far longer key. None exists, and its address would take long to write. */
 const MAX_KEY_BYTES = 1024;
+/** How much of a request a line shows. */
+const MAX_REQUEST = 60;
 /** By payload. Any client can send 1,024 grants, which take too long to put into words at every redraw. @type {WeakMap<Uint8Array, Deed[]>} */
 const governance = new WeakMap();
 
@@ -82,6 +91,11 @@ function keyValueDeeds({ transaction, result }, limit) {
 /** The first `limit` deeds of a transaction, and how many it has. @param {Executed} executed @param {number} limit */
 export function deedsOf(executed, limit) {
   const { app, payload } = executed.transaction;
+  if (isContractName(app)) {
+    /** @type {Deed} */
+    const call = { verb: "call", subject: name(utf8(app)), href: to.contract(app) };
+    return { deeds: [call], total: 1 };
+  }
   try {
     if (app === "kv") return keyValueDeeds(executed, limit);
     if (app === "members") {
@@ -109,7 +123,9 @@ export function oneLine(executed, others = 0) {
     total,
   } = deedsOf(executed, 1);
   const more = others ? ` and ${number(others)} more` : total > 1 && ` and ${count(total - 1, "more operation")}`;
-  return h("span.soft", null, first ? [`${first.verb} `, first.subject] : "an empty transaction", more);
+  const { app, payload } = executed.transaction;
+  const request = isContractName(app) && [" ", name(payload, MAX_REQUEST)];
+  return h("span.soft", null, first ? [`${first.verb} `, first.subject, request] : "an empty transaction", more);
 }
 
 /** @param {Deed[]} deeds */

@@ -1,6 +1,6 @@
 // The page of a verified proof of any kind: what it says, what it does not say, and its steps.
 
-import { describeFailure } from "../sdk/index.js";
+import { contractRefusal, describeFailure, isContractName } from "../sdk/index.js";
 import { name, wholeHash, wholeValue } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { card, cardHeader, fields, heading, link, linkButton, seal, verified } from "../ui/parts.js";
@@ -24,7 +24,10 @@ function transactionCard(proof, sender, title) {
     transactionCount > 1 ? `${ordinal(proof.index + 1)} of ${number(transactionCount)} in ` : "alone in ",
     link(to.block(height), `block ${number(height)}`),
   ];
+  const isCall = isContractName(proof.transaction.app);
   const facts = fields([
+    ["Request", isCall && wholeValue(proof.transaction.payload)],
+    ["Output", isCall && proof.kind === "receipt" && wholeValue(proof.result.output)],
     ["More", total > deeds.length && count(total - deeds.length, "further operation")],
     ["Sender", sender(proof.transaction.sender)],
     ["Time", proof.kind === "receipt" && moment(timeMs)],
@@ -45,6 +48,13 @@ function receipt(proof, sender) {
       title,
       card: transactionCard(proof, sender, "What it tried"),
       limit: "This transaction changed nothing, but its sender may have tried again with another.",
+    };
+  }
+  if (contractRefusal(proof.result, proof.transaction.app)) {
+    return {
+      title: ["The proposal was ", h("em.inline", null, "refused"), ` ${block}`],
+      card: transactionCard(proof, sender, "What it did"),
+      limit: "This approval committed, and ended the proposal without a change. Operators may have made another.",
     };
   }
   const limit = [
@@ -119,7 +129,9 @@ export function provenView(ledger, signal) {
   return (proof, { text, fileName, actions }) => {
     const said = statementOf(proof, sender);
     const failure =
-      proof.kind === "receipt" && describeFailure(proof.result, proof.transaction.app, proof.transaction.payload);
+      proof.kind === "receipt" &&
+      (describeFailure(proof.result, proof.transaction.app, proof.transaction.payload) ??
+        contractRefusal(proof.result, proof.transaction.app));
     const signed = [
       failure && `${sentence(failure)} `,
       h("b", null, `${whoSigned(signedBy(proof))} signed`),

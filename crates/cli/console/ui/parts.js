@@ -27,7 +27,7 @@ export const icon = (name) =>
 
 export const verified = (text = "Verified") => h("span.tag.verified", null, icon("check"), text);
 
-export const reported = () => h("span.tag.reported", null, "Reported, not proven");
+export const reported = (text = "Reported, not proven") => h("span.tag.reported", null, text);
 
 /** @param {Child} title @param {Child} beside @param {Child[]} body */
 export const card = (title, beside, ...body) => h("section.card", null, cardHeader(title, beside), body);

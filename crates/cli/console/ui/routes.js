@@ -48,6 +48,7 @@ export const to = {
   transaction: (/** @type {Uint8Array} */ txid) => `#/transaction/${hex(txid)}`,
   client: (/** @type {Uint8Array} */ key) => `#/client/${publicKeyText(key)}`,
   role: (/** @type {string} */ name) => `#/role/${encoded(utf8(name))}`,
+  contract: (/** @type {string} */ name) => `#/contract/${encoded(utf8(name))}`,
   key: (/** @type {Uint8Array} */ name) => `#/key/${encoded(name)}`,
   topic: (/** @type {Uint8Array} */ name) => `#/topic/${encoded(name)}`,
   lease: (/** @type {Uint8Array} */ name) => `#/lease/${encoded(name)}`,
