@@ -3,9 +3,11 @@
 //! Instructions are paid by the *run*, when it begins. A run ends after `loop`, `if`, `else`, `end` or
 //! `br_if`. So every branch leads to the start of a run.
 
-/// An ordinary instruction, and each local of a function that is entered.
-pub const PLAIN: u64 = 1;
-/// A memory access, a call, a division, and arithmetic or a conversion with floats.
+/// Each local of a function that is entered.
+pub const LOCAL: u64 = 1;
+/// An ordinary instruction.
+pub const PLAIN: u64 = 2;
+/// A memory access, a call, a division, a count of bits, and arithmetic or a conversion with floats.
 pub const HEAVY: u64 = 16;
 /// Each run whose instructions cost anything.
 pub const RUN: u64 = 16;
@@ -16,9 +18,13 @@ pub const BYTES_PER_UNIT: u64 = 8;
 pub const ITEM: u64 = 100;
 /// `input`, `has_role` and `finish`.
 pub const IMPORT: u64 = 500;
-/// `get`, `next`, `put` and `delete`.
+/// `get`.
 pub const LOOKUP: u64 = 5_000;
-/// Each byte of the key and the value of a `put`.
+/// `next`. A block steps over each deleted key only once, for which the `delete` has paid.
+pub const STEP: u64 = 5_000;
+/// `put` and `delete`.
+pub const CHANGE: u64 = 5_000;
+/// Each byte of the key and the value of a `put`, and of the key of a `delete`. The block holds them all.
 pub const WRITTEN_BYTE: u64 = 50;
 
 pub(crate) const fn of_bytes(bytes: usize) -> u64 {

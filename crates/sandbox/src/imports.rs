@@ -3,7 +3,7 @@
 //! All parameters and results are `i32`. A function that reads fills the contract's buffer as far as it
 //! can, and returns the full length, or −1 if there is nothing. So the host never calls the contract.
 
-use crate::fuel::{self, IMPORT, LOOKUP, WRITTEN_BYTE};
+use crate::fuel::{self, CHANGE, IMPORT, LOOKUP, STEP, WRITTEN_BYTE};
 use crate::limits::{KEY_BYTES, VALUE_BYTES};
 use crate::{Call, Ending, Fault};
 use std::ops::Range;
@@ -108,7 +108,7 @@ impl Host<'_> {
     }
 
     fn next(&mut self, from: Span, buffer: Span) -> Result<i32, Fault> {
-        self.pay(LOOKUP)?;
+        self.pay(STEP)?;
         // To step over the longest key, a contract appends a zero to it.
         let (from, buffer) = (self.take(from, KEY_BYTES + 1, Fault::LongKey)?, self.within(buffer)?);
         let key = self.state.next(&self.memory[from]);
@@ -116,7 +116,7 @@ impl Host<'_> {
     }
 
     fn put(&mut self, key: Span, value: Span) -> Result<(), Fault> {
-        self.pay(LOOKUP)?;
+        self.pay(CHANGE)?;
         let key = self.take(key, KEY_BYTES, Fault::LongKey)?;
         let value = self.take(value, VALUE_BYTES, Fault::LongValue)?;
         self.pay((key.len() + value.len()) as u64 * WRITTEN_BYTE)?;
@@ -125,8 +125,9 @@ impl Host<'_> {
     }
 
     fn delete(&mut self, key: Span) -> Result<(), Fault> {
-        self.pay(LOOKUP)?;
+        self.pay(CHANGE)?;
         let key = self.take(key, KEY_BYTES, Fault::LongKey)?;
+        self.pay(key.len() as u64 * WRITTEN_BYTE)?;
         self.state.delete(&self.memory[key]);
         Ok(())
     }

@@ -19,6 +19,7 @@ mod check;
 pub mod fuel;
 mod imports;
 pub mod limits;
+mod map_state;
 mod meter;
 mod outcome;
 mod rejection;
@@ -26,6 +27,7 @@ mod run;
 
 pub use check::{Metered, check};
 pub use imports::State;
+pub use map_state::MapState;
 pub use outcome::{Ending, EngineFailure, Fault, Outcome};
 pub use rejection::Rejection;
 pub use run::{Call, Contract};

@@ -3,7 +3,7 @@
 //! A hidden global holds the fuel that is left. Each run subtracts its price, and traps if the rest is
 //! negative. Two hidden helpers charge for the instructions whose work depends on an operand.
 
-use crate::fuel::{BYTES_PER_UNIT, HEAVY, PLAIN, RUN};
+use crate::fuel::{BYTES_PER_UNIT, HEAVY, LOCAL, PLAIN, RUN};
 use crate::limits::{FUNCTION_BYTES, LOCALS, OPERANDS, PAGE_BYTES};
 use crate::rejection::{Rejection, at_most};
 use wasm_encoder::{BlockType, Function, InstructionSink};
@@ -37,7 +37,7 @@ pub(crate) fn function(
     body.get_locals_reader()?.into_iter().try_for_each(|locals| need_number(locals?.1))?;
 
     let mut out = bytes[..reader.original_position() - start].to_vec();
-    let (mut run, mut price) = (Vec::new(), u64::from(validator.len_locals()) * PLAIN);
+    let (mut run, mut price) = (Vec::new(), u64::from(validator.len_locals()) * LOCAL);
     while !reader.eof() {
         let at = reader.original_position();
         price += price_of(reader.clone())?;
@@ -86,8 +86,8 @@ fn price_of(mut reader: BinaryReader<'_>) -> Result<u64, Rejection> {
         },
         // calls; loads and stores; memory.grow; divisions and remainders of i32, and of i64
         0x10 | 0x11 | 0x28..=0x3e | 0x40 | 0x6d..=0x70 | 0x7f..=0x82 => HEAVY,
-        // arithmetic with floats; conversions to and from them
-        0x8b..=0xa6 | 0xa8..=0xab | 0xae..=0xbb => HEAVY,
+        // clz, ctz and popcnt of i32, and of i64; arithmetic with floats; conversions to and from them
+        0x67..=0x69 | 0x79..=0x7b | 0x8b..=0xa6 | 0xa8..=0xab | 0xae..=0xbb => HEAVY,
         // unreachable; branches; drop, select; variables; all other instructions for numbers
         0x00 | 0x0c..=0x0f | 0x1a | 0x1b | 0x20..=0x24 | 0x3f..=0xc4 => PLAIN,
         0xfc => match reader.read_var_u32()? {

@@ -54,13 +54,21 @@ pub enum Fault {
     Arithmetic,
 }
 
+impl Fault {
+    /// Whether the call has exceeded a limit. Otherwise it has trapped.
+    pub const fn is_limit(self) -> bool {
+        matches!(self, Self::OutOfFuel | Self::TooDeep | Self::LongKey | Self::LongValue | Self::LongOutput)
+    }
+}
+
 /// The engine has failed, or the machine lacks memory. This says nothing about the contract.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the engine for contracts has failed: {0}")]
 pub struct EngineFailure(String);
 
 impl EngineFailure {
-    pub(crate) fn of(why: impl ToString) -> Self {
+    /// A failure with this cause.
+    pub fn of(why: impl ToString) -> Self {
         Self(why.to_string())
     }
 }

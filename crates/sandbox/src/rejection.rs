@@ -60,7 +60,15 @@ impl Rejection {
 impl From<BinaryReaderError> for Rejection {
     fn from(error: BinaryReaderError) -> Self {
         // The message may quote a name from the module.
-        Self::Invalid(format!("{} (at byte {})", shown(error.message()), error.offset()))
+        let why = format!("{} (at byte {})", shown(error.message()), error.offset());
+        // The validator tells a disabled feature from a mistake only by its words.
+        let is_feature =
+            ["enabled", "proposal", "feature", "multiple memories"].iter().any(|word| why.contains(word));
+        if is_feature {
+            Self::Forbidden(format!("a newer feature ({})", shown(error.message())))
+        } else {
+            Self::Invalid(why)
+        }
     }
 }
 

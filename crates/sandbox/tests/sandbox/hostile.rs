@@ -87,5 +87,5 @@ fn a_contract_cannot_reach_its_fuel() {
         assert!(check(&module("", body)).unwrap_err().to_string().contains("out of bounds"), "{body}");
     }
     let own = r#"(global (export "fuel") (mut i64) (i64.const 0))"#;
-    assert_eq!(run(own, "(global.set 0 (i64.const 1000000))").1, 18);
+    assert_eq!(run(own, "(global.set 0 (i64.const 1000000))").1, 20);
 }

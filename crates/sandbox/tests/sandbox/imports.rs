@@ -16,6 +16,17 @@ fn committed(output: &str) -> Ending {
 }
 
 #[test]
+fn the_example_of_the_reference_stores_and_returns_its_payload() {
+    let page = include_str!("../../../../docs/reference/contracts.md");
+    let text = page.split_once("```wat\n").unwrap().1.split_once("```").unwrap().0;
+    let contract = crate::Contract::new(&crate::check(&wat::parse_str(text).unwrap()).unwrap()).unwrap();
+    let (input, mut keys) = ([&[0; 148][..], b"hello"].concat(), Keys::default());
+    let outcome =
+        contract.call(&crate::Call { input: &input, fuel: 500_000, max_output: 5 }, &mut keys).unwrap();
+    assert_eq!((outcome.ending, &*keys.0[&b"last"[..]]), (Ending::Committed(b"hello".into()), &b"hello"[..]));
+}
+
+#[test]
 fn a_contract_reads_as_much_as_its_buffer_holds_and_learns_the_length() {
     let stored = of("put", &[0, 3, 0, 14]);
     for (read, length, buffer) in [
@@ -68,10 +79,10 @@ fn imports_have_fixed_prices() {
         ("get", &[0, 8, 0, 16], 5_000 + 1 + 10 + 2),
         ("next", &[0, 0, 0, 800], 5_000 + 1),
         ("put", &[0, 8, 0, 80], 5_000 + 1 + 10 + 88 * 50),
-        ("delete", &[0, 8], 5_000 + 1),
+        ("delete", &[0, 8], 5_000 + 1 + 8 * 50),
     ] {
         let mut keys = Keys([(vec![0; 8], [1; 80][..].into())].into());
-        let others = 16 + arguments.len() as u64 + 16 + 1;
+        let others = 16 + 2 * arguments.len() as u64 + 16 + 2;
         let used = run_on(&mut keys, "", &format!("{} return", of(name, arguments))).1;
         assert_eq!(used, others + price, "{name} {arguments:?}");
     }

@@ -6,14 +6,14 @@ use quorate_sandbox::{Ending, Fault};
 /// Each line has an instruction, the type of its operands, its result for 7 and 2, and its price. Comparisons
 /// and `eqz` give an `i32`. `i` stands for both `i32` and `i64`, and `f` for both floats.
 const NUMERIC: &str = "
-    i.eqz 1 0 1; i.eq 2 0 1; i.ne 2 1 1; i.lt_s 2 0 1; i.lt_u 2 0 1; i.gt_s 2 1 1; i.gt_u 2 1 1
-    i.le_s 2 0 1; i.le_u 2 0 1; i.ge_s 2 1 1; i.ge_u 2 1 1
-    f.eq 2 0 1; f.ne 2 1 1; f.lt 2 0 1; f.gt 2 1 1; f.le 2 0 1; f.ge 2 1 1
-    i32.clz 1 29 1; i64.clz 1 61 1; i.ctz 1 0 1; i.popcnt 1 3 1; i.add 2 9 1; i.sub 2 5 1; i.mul 2 14 1
+    i.eqz 1 0 2; i.eq 2 0 2; i.ne 2 1 2; i.lt_s 2 0 2; i.lt_u 2 0 2; i.gt_s 2 1 2; i.gt_u 2 1 2
+    i.le_s 2 0 2; i.le_u 2 0 2; i.ge_s 2 1 2; i.ge_u 2 1 2
+    f.eq 2 0 2; f.ne 2 1 2; f.lt 2 0 2; f.gt 2 1 2; f.le 2 0 2; f.ge 2 1 2
+    i32.clz 1 29 16; i64.clz 1 61 16; i.ctz 1 0 16; i.popcnt 1 3 16; i.add 2 9 2; i.sub 2 5 2; i.mul 2 14 2
     i.div_s 2 3 16; i.div_u 2 3 16; i.rem_s 2 1 16; i.rem_u 2 1 16
-    i.and 2 2 1; i.or 2 7 1; i.xor 2 5 1; i.shl 2 28 1; i.shr_s 2 1 1; i.shr_u 2 1 1; i.rotl 2 28 1
-    i32.rotr 2 0xc0000001 1; i64.rotr 2 0xc000000000000001 1
-    i.extend8_s 1 7 1; i.extend16_s 1 7 1; i64.extend32_s 1 7 1
+    i.and 2 2 2; i.or 2 7 2; i.xor 2 5 2; i.shl 2 28 2; i.shr_s 2 1 2; i.shr_u 2 1 2; i.rotl 2 28 2
+    i32.rotr 2 0xc0000001 2; i64.rotr 2 0xc000000000000001 2
+    i.extend8_s 1 7 2; i.extend16_s 1 7 2; i64.extend32_s 1 7 2
     f.abs 1 7 16; f.neg 1 -7 16; f.ceil 1 7 16; f.floor 1 7 16; f.trunc 1 7 16; f.nearest 1 7 16
     f.sqrt 1 2.6457513110645907 16; f.add 2 9 16; f.sub 2 5 16; f.mul 2 14 16; f.div 2 3.5 16
     f.min 2 2 16; f.max 2 7 16; f.copysign 2 7 16";
@@ -40,7 +40,7 @@ fn assert_computes(name: &str, from: &str, values: &[&str], to: &str, result: &s
             bits("", to, &format!("({to}.const {result})")),
             "{expression}"
         );
-        let others = 16 + values.len() as u64 + 1;
+        let others = 16 + 2 * values.len() as u64 + 2;
         assert_eq!(run(&fields, &format!("(drop {expression})")).1, others + price, "{expression}");
     }
 }
@@ -67,14 +67,14 @@ fn numeric_instructions_have_fixed_results_and_prices() {
 
 #[test]
 fn conversions_have_fixed_results_and_prices() {
-    assert_computes("i32.wrap_i64", "i64", &["0x100000007"], "i32", "7", 1);
-    assert_computes("i64.extend_i32_s", "i32", &["-1"], "i64", "-1", 1);
-    assert_computes("i64.extend_i32_u", "i32", &["-1"], "i64", "0xffffffff", 1);
+    assert_computes("i32.wrap_i64", "i64", &["0x100000007"], "i32", "7", 2);
+    assert_computes("i64.extend_i32_s", "i32", &["-1"], "i64", "-1", 2);
+    assert_computes("i64.extend_i32_u", "i32", &["-1"], "i64", "0xffffffff", 2);
     assert_computes("f32.demote_f64", "f64", &["0.1"], "f32", "0.1", 16);
     assert_computes("f64.promote_f32", "f32", &["0.5"], "f64", "0.5", 16);
     for (int, float, one) in [("i32", "f32", "0x3f800000"), ("i64", "f64", "0x3ff0000000000000")] {
-        assert_computes(&format!("{int}.reinterpret_{float}"), float, &["1"], int, one, 1);
-        assert_computes(&format!("{float}.reinterpret_{int}"), int, &[one], float, "1", 1);
+        assert_computes(&format!("{int}.reinterpret_{float}"), float, &["1"], int, one, 2);
+        assert_computes(&format!("{float}.reinterpret_{int}"), int, &[one], float, "1", 2);
         for (float, sign) in [("f32", "s"), ("f32", "u"), ("f64", "s"), ("f64", "u")] {
             assert_computes(&format!("{int}.trunc_{float}_{sign}"), float, &["7.9"], int, "7", 16);
             assert_computes(&format!("{int}.trunc_sat_{float}_{sign}"), float, &["nan"], int, "0", 16);
@@ -119,10 +119,10 @@ fn loads_and_stores_reach_the_last_byte_and_no_further() {
             [(last, Ending::Committed(Vec::new())), (last + 1, Ending::Failed(Fault::Address))]
         {
             let store = format!("({of_type}.store{narrow} (i32.const {at}) ({of_type}.const 7))");
-            assert_eq!(run("", &store), (ending.clone(), 34), "{store}");
+            assert_eq!(run("", &store), (ending.clone(), 36), "{store}");
             for sign in if narrow.is_empty() { &[""][..] } else { &["_s", "_u"] } {
                 let load = format!("({of_type}.load{narrow}{sign} (i32.const {at}))");
-                assert_eq!(run("", &format!("(drop {load})")), (ending.clone(), 34), "{load}");
+                assert_eq!(run("", &format!("(drop {load})")), (ending.clone(), 36), "{load}");
                 if at == last {
                     let stored = bits("", of_type, &format!("{store} {load}"));
                     assert_eq!(stored, bits("", of_type, &format!("({of_type}.const 7)")), "{load}");
@@ -138,28 +138,28 @@ fn control_and_memory_have_fixed_prices() {
     for (body, price) in [
         ("", 0),
         ("nop (block (loop nop))", 0),
-        ("return", 17),
+        ("return", 18),
         ("(local i32 f64)", 18),
-        ("(local i32) (local.set 0 (local.tee 0 (local.get 0)))", 20),
-        ("(global.set 0 (global.get 0))", 18),
-        ("(drop (select (i32.const 1) (i32.const 2) (i32.const 0)))", 21),
-        ("(drop (block (result i32) (i32.const 1)))", 18 + 17),
-        ("(if (i32.const 1) (then (drop (i32.const 0))) (else (call $f)))", 18 + 18),
-        ("(if (i32.const 0) (then (drop (i32.const 0))) (else (call $f)))", 18 + 32 + 18),
-        ("(block (br_if 0 (i32.const 1)) (call $f))", 18),
+        ("(local i32) (local.set 0 (local.tee 0 (local.get 0)))", 23),
+        ("(global.set 0 (global.get 0))", 20),
+        ("(drop (select (i32.const 1) (i32.const 2) (i32.const 0)))", 26),
+        ("(drop (block (result i32) (i32.const 1)))", 20 + 18),
+        ("(if (i32.const 1) (then (drop (i32.const 0))) (else (call $f)))", 20 + 20),
+        ("(if (i32.const 0) (then (drop (i32.const 0))) (else (call $f)))", 20 + 32 + 18),
+        ("(block (br_if 0 (i32.const 1)) (call $f))", 20),
         // A run is paid whole, although a branch leaves it.
-        ("(block (br 0) (call $f))", 33),
-        ("(block (block (br_table 0 1 (i32.const 1))) (call $f))", 18),
+        ("(block (br 0) (call $f))", 34),
+        ("(block (block (br_table 0 1 (i32.const 1))) (call $f))", 20),
         (
             "(local i32) (loop (br_if 0 (i32.ne (local.tee 0 (i32.add (local.get 0) (i32.const 1))) (i32.const 10))))",
-            17 + 230,
+            17 + 300,
         ),
-        ("(call_indirect (i32.const 0))", 33 + 18),
-        ("(drop (memory.size))", 18),
-        ("(drop (memory.grow (i32.const 2)))", 34 + 16_384),
-        ("(drop (memory.grow (i32.const 255)))", 34),
-        ("(memory.fill (i32.const 0) (i32.const 0) (i32.const 807))", 35 + 100),
-        ("(memory.copy (i32.const 0) (i32.const 1) (i32.const 808))", 35 + 101),
+        ("(call_indirect (i32.const 0))", 34 + 18),
+        ("(drop (memory.size))", 20),
+        ("(drop (memory.grow (i32.const 2)))", 36 + 16_384),
+        ("(drop (memory.grow (i32.const 255)))", 36),
+        ("(memory.fill (i32.const 0) (i32.const 0) (i32.const 807))", 38 + 100),
+        ("(memory.copy (i32.const 0) (i32.const 1) (i32.const 808))", 38 + 101),
     ] {
         assert_eq!(run(fields, body), (Ending::Committed(Vec::new()), price), "{body}");
     }
