@@ -14,6 +14,7 @@ use crate::state::State;
 use crate::versions::version_in;
 use own_leaves::OwnLeaves;
 use quorate_state::tree::Changes;
+use quorate_types::contracts::part_in;
 use quorate_types::roles::{Allowance, LedgerChange};
 use quorate_types::{
     AccessRequest, Epoch, ErrorCode, LedgerTime, MemberSet, PublicKey, RuleSet, StateKey, Transaction,
@@ -198,6 +199,7 @@ impl AdmissionControl {
                     !changes.iter().all(|change| change.is_known_to(active.last_change_kind))
                 }
                 Ok(_) => true,
+                Err(_) if part_in(&transaction.payload).is_some() => active.contracts.is_none(),
                 Err(_) => {
                     active.access.is_none() && AccessRequest::from_payload(&transaction.payload).is_ok()
                 }

@@ -51,7 +51,12 @@ impl Execution {
     /// Creates the result of a transaction that the application refuses. `why` becomes the
     /// transaction's output, and appears in the client's receipt.
     pub fn failed(why: impl Into<Vec<u8>>) -> Self {
-        Self::Failed { reason: FailReason::Application, operation: 0, output: why.into() }
+        Self::failure(FailReason::Application, why)
+    }
+
+    /// A failure that concerns no single operation.
+    pub(crate) fn failure(reason: FailReason, output: impl Into<Vec<u8>>) -> Self {
+        Self::Failed { reason, operation: 0, output: output.into() }
     }
 
     /// Enforces the output limit on this result. If the output exceeds `limit` bytes, a success

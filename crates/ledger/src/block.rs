@@ -43,6 +43,18 @@ pub struct ExecutedBlock {
     pub panics: Vec<ApplicationPanic>,
     /// The largest leaf that the block has written, if it exceeds [`SAFE_LEAF_BYTES`].
     pub oversized_leaf: Option<OversizedLeaf>,
+    /// The calls of contracts, in order.
+    pub contract_calls: Vec<ContractCall>,
+}
+
+/// A transaction that has reached a contract. All replicas count the same fuel, but no block records it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ContractCall {
+    /// The transaction's place in its block.
+    pub index: u32,
+    /// The fuel that it has used.
+    pub fuel: u64,
 }
 
 /// Up to this size of key and value together, a leaf can be fetched on every ledger (T2). A leaf

@@ -1,5 +1,6 @@
 //! The errors that keep a ledger from starting or from executing its next block, and refusals.
 
+use quorate_types::contracts::ContractRefusal;
 use quorate_types::genesis::GenesisError;
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{QuorumError, Refusal, Seq, raise};
@@ -55,7 +56,7 @@ pub struct UnknownRules {
     pub known: u32,
 }
 
-/// The code of a [`Refusal`] or a [`RoleRefusal`].
+/// The code of a [`Refusal`], a [`RoleRefusal`] or a [`ContractRefusal`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Refused(pub(crate) u8);
 
@@ -68,5 +69,19 @@ impl From<Refusal> for Refused {
 impl From<RoleRefusal> for Refused {
     fn from(refusal: RoleRefusal) -> Self {
         Self(refusal.code())
+    }
+}
+
+impl From<ContractRefusal> for Refused {
+    fn from(refusal: ContractRefusal) -> Self {
+        Self(refusal.code())
+    }
+}
+
+impl Refused {
+    /// W3: whether a module has failed its check.
+    pub(crate) fn concerns_module(self) -> bool {
+        use ContractRefusal::{BadModule, MissingPart, WrongParts};
+        matches!(ContractRefusal::from_code(self.0), Some(MissingPart | WrongParts | BadModule))
     }
 }

@@ -3,14 +3,15 @@
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::apps::kv::{self, BlindPuts, Sweeps};
-use crate::block::{ApplicationPanic, PANIC_OUTPUT};
+use crate::block::{ApplicationPanic, ContractCall, PANIC_OUTPUT};
 use crate::budgets::Budgets;
 use crate::config::LedgerConfig;
+use crate::contracts::{Callee, Reserves};
 use crate::coord;
 use crate::governance::GovernanceCall;
 use crate::governance::members::Epochs;
 use crate::governance::registry::{is_registered, remove_ended_keys};
-use crate::namespace::{BlockState, Namespace};
+use crate::namespace::{BlockState, Layer, Namespace};
 use crate::panics;
 use crate::program::Chosen;
 use crate::sessions::{Sessions, check_validity};
@@ -18,8 +19,9 @@ use crate::state::State;
 use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
+use quorate_types::contracts::part_in;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::roles::{self, KeyRange, Rights};
+use quorate_types::roles;
 use quorate_types::{
     FailReason, LedgerTime, OperationOutput, Seq, SignedTransaction, Transaction, TransactionId,
     TransactionNonce, TransactionResult, VoidReason, governance, operation,
@@ -43,6 +45,7 @@ pub(crate) struct BlockEffects {
     /// provisionally say that it did not. `Machine` corrects the outputs when it applies the block.
     pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
+    pub(crate) contract_calls: Vec<ContractCall>,
 }
 
 pub(crate) struct BlockExecution<'a> {
@@ -69,6 +72,9 @@ pub(crate) struct BlockExecution<'a> {
     allows_blind_puts: bool,
     blind_puts: BlindPuts,
     panics: Vec<ApplicationPanic>,
+    /// `None` if the rules have no contracts.
+    reserves: Option<Reserves<'a>>,
+    contract_calls: Vec<ContractCall>,
 }
 
 impl<'a> BlockExecution<'a> {
@@ -109,6 +115,8 @@ impl<'a> BlockExecution<'a> {
             allows_blind_puts: before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),
             panics: Vec::new(),
+            reserves: active.ledger.contracts.map(|rules| Reserves::new(before.leaves(), rules, time)),
+            contract_calls: Vec::new(),
         }
     }
 
@@ -158,7 +166,7 @@ impl<'a> BlockExecution<'a> {
         let (execution, put_cost) = if allowance.is_some_and(|allowance| allowance.is_exhausted()) {
             (refusal(&transaction.app, FailReason::LimitExceeded, roles::OVER_BUDGET_OUTPUT), 0)
         } else if transaction.app == governance::APP {
-            (self.governance_call(id, transaction), 0)
+            self.governance_call(id, transaction)
         } else {
             self.run(id, signed)
         };
@@ -181,34 +189,25 @@ impl<'a> BlockExecution<'a> {
 
     /// Passes the payload to its application. Also returns what the stored keys cost.
     fn run(&mut self, id: TransactionId, signed: &SignedTransaction) -> (Execution, usize) {
-        let transaction = &signed.transaction;
-        let named = self.running.iter().find(|(application, _)| application.name() == transaction.app);
-        let Some((application, active)) = named else {
-            return (
-                Execution::Failed { reason: FailReason::Malformed, operation: 0, output: Vec::new() },
-                0,
-            );
-        };
-        let rules = self.active.ledger;
-        let output_limit = self.output_left.clamp(rules.min_output_bytes, rules.max_output_bytes);
+        let (transaction, rules) = (&signed.transaction, self.active.ledger);
         let context = TransactionContext {
             height: self.height,
             index: u32::try_from(self.results.len()).unwrap_or(u32::MAX),
             time: self.time,
             sender: transaction.sender,
             id,
-            output_limit,
+            output_limit: self.output_left.clamp(rules.min_output_bytes, rules.max_output_bytes),
         };
+        let named = self.running.iter().find(|(application, _)| application.name() == transaction.app);
+        let Some((application, active)) = named else { return self.call_contract(&context, transaction) };
         let mut namespace = Namespace::new(&self.state, application.name(), *active);
         namespace.sender = Some(transaction.sender);
         namespace.max_tx_bytes = self.config.parameters.max_transaction_bytes;
         // A13: `kv` and `coord` check each operation. Other applications need the right to call.
-        namespace.rights = self.before.limited_rights(&transaction.sender, application.name());
-        if transaction.app != operation::APP
-            && !Arc::ptr_eq(application, &coord::BUILT_IN)
-            && namespace.rights.take().is_some_and(|rights| !rights.may(Rights::Write, &KeyRange::ALL))
-        {
-            return (refusal(&transaction.app, FailReason::Application, roles::NO_CALL_OUTPUT), 0);
+        if transaction.app == operation::APP || Arc::ptr_eq(application, &coord::BUILT_IN) {
+            namespace.rights = self.before.limited_rights(&transaction.sender, application.name());
+        } else if !self.before.may_call(&transaction.sender, application.name()) {
+            return (Execution::failed(roles::NO_CALL_OUTPUT), 0);
         }
         namespace.defers_sweeps = is_built_in_kv(application);
         namespace.blind_puts = (namespace.defers_sweeps && self.allows_blind_puts).then(Vec::new);
@@ -222,21 +221,53 @@ impl<'a> BlockExecution<'a> {
             Execution::Failed { reason, operation: 0, output }
         });
         self.rewrites_left = self.rewrites_left.saturating_sub(rewrite_limit - namespace.rewrites_left);
-        let execution = execution.within(output_limit);
+        let execution = execution.within(context.output_limit);
+        if matches!(execution, Execution::Committed { .. }) {
+            self.blind_puts.add(self.results.len(), namespace.blind_puts.take().unwrap_or_default());
+        }
+        let written = (namespace.put_cost, namespace.into_changes());
+        self.conclude(execution, written)
+    }
+
+    /// W4: like [`Self::run`], for a name that no application of this program has.
+    fn call_contract(
+        &mut self,
+        context: &TransactionContext,
+        transaction: &Transaction,
+    ) -> (Execution, usize) {
+        let name = &transaction.app;
+        let Some((record, reserves)) = self.before.contract(name).zip(self.reserves.as_mut()) else {
+            return (Execution::failure(FailReason::Malformed, []), 0);
+        };
+        if !self.before.may_call(&transaction.sender, name) {
+            return (Execution::failed(roles::NO_CALL_OUTPUT), 0);
+        }
+        let mut namespace = Namespace::new(&self.state, name, self.active);
+        namespace.sender = Some(transaction.sender);
+        let (callee, client) =
+            (Callee { name, record: &record, modules: &self.before.modules }, namespace.client());
+        let (execution, fuel) =
+            callee.call(context, (&transaction.payload, reserves.fuel_for(client)), &mut namespace);
+        reserves.draw(client, fuel);
+        self.contract_calls.push(ContractCall { index: context.index, fuel });
+        let written = (namespace.put_cost, namespace.into_changes());
+        self.conclude(execution, written)
+    }
+
+    /// Counts the output of an application, and keeps its changes if it has committed.
+    fn conclude(&mut self, execution: Execution, (put_cost, changes): (usize, Layer)) -> (Execution, usize) {
         let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
         self.output_left = self.output_left.saturating_sub(output.len());
         if matches!(execution, Execution::Failed { .. }) {
             return (execution, 0);
         }
-        self.blind_puts.add(self.results.len(), namespace.blind_puts.take().unwrap_or_default());
-        let (put_cost, changes) = (namespace.put_cost, namespace.into_changes());
         self.state.merge(changes);
         (execution, put_cost)
     }
 
     /// Executes a governance transaction, such as a membership change or a rules upgrade (section G
-    /// of `docs/internals/protocol.md`).
-    fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> Execution {
+    /// of `docs/internals/protocol.md`). Also returns what a stored part of a module costs.
+    fn governance_call(&mut self, id: TransactionId, transaction: &Transaction) -> (Execution, usize) {
         let call = GovernanceCall {
             config: self.config,
             active: self.active.ledger,
@@ -249,7 +280,10 @@ impl<'a> BlockExecution<'a> {
             sender: transaction.sender,
             id,
         };
-        call.execute(&transaction.payload, &mut self.state)
+        match part_in(&transaction.payload) {
+            Some(part) => call.upload(part, &mut self.state),
+            None => (call.execute(&transaction.payload, &mut self.state), 0),
+        }
     }
 
     /// Ends the block, and returns the results and changes. Fails if any read of the state failed
@@ -259,9 +293,12 @@ impl<'a> BlockExecution<'a> {
         let sweeps = if defers_sweeps { Sweeps::of(&mut self.state) } else { Sweeps::default() };
         self.sessions.write_to(&mut self.state);
         self.budgets.write_to(&mut self.state);
+        if let Some(reserves) = &self.reserves {
+            reserves.write_to(&mut self.state);
+        }
         let (changes, tails) = self.state.into_changes()?;
-        let Self { results, consumed, blind_puts, panics, .. } = self;
-        Ok(BlockEffects { results, consumed, changes, tails, sweeps, blind_puts, panics })
+        let Self { results, consumed, blind_puts, panics, contract_calls, .. } = self;
+        Ok(BlockEffects { results, consumed, changes, tails, sweeps, blind_puts, panics, contract_calls })
     }
 }
 

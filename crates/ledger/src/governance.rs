@@ -3,13 +3,15 @@
 //! [`GovernanceCall::execute`] decodes a payload and passes it on, trying these kinds in order:
 //!
 //! 1. [`raise`] moves the ledger or its application to the next version of its rules.
-//! 2. [`access`] changes clients, operators, settings, applications and roles.
+//! 2. [`access`] changes clients, operators, settings, applications, contracts and roles.
 //! 3. [`members`] changes the members, which ends the epoch.
 //!
 //! A proposal of the last two kinds waits in the state until enough operators have approved it.
 //! [`registry`] reads the result: who may send transactions, and which settings apply.
+//! [`code`] stores the parts of modules, and checks a module for the last approval.
 
 mod access;
+mod code;
 pub(crate) mod members;
 mod raise;
 pub(crate) mod registry;
@@ -40,7 +42,7 @@ fn conclude(decided: Result<Changes, Refused>, state: &mut BlockState<'_>) -> Ex
 
 /// A failure without output.
 fn failed(reason: FailReason) -> Execution {
-    Execution::Failed { reason, operation: 0, output: Vec::new() }
+    Execution::failure(reason, [])
 }
 
 /// The context in which a governance transaction executes.
@@ -81,7 +83,15 @@ impl GovernanceCall<'_> {
         let Ok(asked) = Governance::from_payload(payload) else {
             return failed(FailReason::Malformed);
         };
-        conclude(self.decide(asked, state), state)
+        let approved = if let Governance::Approve { proposal, .. } = asked { Some(proposal) } else { None };
+        match (self.decide(asked, state), approved) {
+            // W3: a failed approval could be repeated, and each time all replicas would check the module.
+            (Err(refused), Some(proposal)) if refused.concerns_module() => {
+                state.merge_own([(StateKey::AccessProposal(proposal).to_bytes(), None)].into());
+                Execution::committed([refused.0])
+            }
+            (decided, _) => conclude(decided, state),
+        }
     }
 
     fn decide(&self, asked: Governance, state: &BlockState<'_>) -> Result<Changes, Refused> {

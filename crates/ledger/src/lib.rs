@@ -19,8 +19,8 @@
 //! 2. [`machine`] gets the ordered batch, and `execution` runs its transactions one by one.
 //! 3. `sessions` uses up the transaction's number, so that the transaction runs at most once.
 //! 4. Unless the sender has exhausted its budget (`budgets`), the payload goes to `governance` if it
-//!    changes the ledger itself. Otherwise it goes to the [`application`], which is built in (`apps`)
-//!    or added by the program. The sender's `roles` must allow that.
+//!    changes the ledger itself. Otherwise it goes to the [`application`], which is built in (`apps`),
+//!    added by the program, or one of the [`contracts`]. The sender's `roles` must allow that.
 //! 5. The application reads and writes its keys through a [`namespace`], which collects the changes.
 //! 6. [`machine`] applies the changes to the [`state`], and seals the [`block`].
 //!
@@ -32,6 +32,7 @@ mod apps;
 pub mod block;
 mod budgets;
 mod config;
+pub mod contracts;
 pub mod coord;
 mod error;
 mod execution;
@@ -55,7 +56,7 @@ mod versions;
 pub use admission::{Admission, AdmissionControl};
 pub use application::{Application, Execution, TransactionContext};
 pub use apps::{add_applications, applications, built_in_applications, kv};
-pub use block::{ApplicationPanic, ExecutedBlock, OversizedLeaf, SAFE_LEAF_BYTES, SealedBlock};
+pub use block::{ApplicationPanic, ContractCall, ExecutedBlock, OversizedLeaf, SAFE_LEAF_BYTES, SealedBlock};
 pub use budgets::Account;
 pub use error::{LedgerError, UnknownRules};
 pub use genesis::genesis_header;

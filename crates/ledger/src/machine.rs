@@ -192,7 +192,8 @@ impl Machine {
     /// Executes the next batch (N9). Pass `None` as `batch` to execute the null batch (M5).
     ///
     /// # Errors
-    /// If a page of the state cannot be read or written. The process must then stop (D3).
+    /// If a page of the state cannot be read or written, or the engine for contracts fails. The
+    /// process must then stop (D3, W6).
     ///
     /// # Panics
     /// If `seq` is not the next height, or if the program does not know the rules: see
@@ -230,7 +231,16 @@ impl Machine {
         batch: Option<Arc<HashedBatch>>,
         effects: BlockEffects,
     ) -> io::Result<Arc<ExecutedBlock>> {
-        let BlockEffects { mut results, consumed, changes, tails, sweeps, blind_puts, panics } = effects;
+        let BlockEffects {
+            mut results,
+            consumed,
+            changes,
+            tails,
+            sweeps,
+            blind_puts,
+            panics,
+            contract_calls,
+        } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
             MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, signed)));
@@ -280,7 +290,13 @@ impl Machine {
         let trees = (transactions_tree, results_tree);
         let pending_work = self.pending_work;
         let sealed = SealedBlock { header, header_hash, batch, results, consumed, pending_work, trees };
-        Ok(Arc::new(ExecutedBlock { sealed: Arc::new(sealed), own_changes, panics, oversized_leaf }))
+        Ok(Arc::new(ExecutedBlock {
+            sealed: Arc::new(sealed),
+            own_changes,
+            panics,
+            oversized_leaf,
+            contract_calls,
+        }))
     }
 
     /// Simulates a memory fault by flipping a bit in the in-memory value of `key`. This replica's
@@ -288,6 +304,11 @@ impl Machine {
     /// test divergence detection (K4). Returns `false` if `key` has no value to corrupt.
     pub fn corrupt(&mut self, key: &[u8]) -> bool {
         self.state.write().corrupt(key)
+    }
+
+    /// Simulates a failure of the engine for contracts: the next block with a call fails (W6).
+    pub fn break_engine(&self) {
+        self.state.read().modules.is_broken.store(true, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Keeps the pages that blocks replace between two checkpoints from filling the disk. Readers

@@ -10,13 +10,14 @@ use crate::leaves::Leaves;
 use crate::roles::{ClientRights, first_key, role_names};
 use crate::versions::ActiveRules;
 use key::Key;
-use layer::{Found, Layer};
+use layer::Found;
+pub(crate) use layer::Layer;
 use quorate_state::tree::{Changes, Tree};
 use quorate_state::{Glimpse, Outline, Tail, Tails};
 use quorate_types::roles::{self, Rights};
 use quorate_types::{PublicKey, RuleSet, StateKey, TransactionId};
 use searches::Searches;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -32,7 +33,8 @@ pub(crate) struct BlockState<'a> {
     leaves: &'a Leaves,
     tree: &'a Tree,
     changes: Layer,
-    /// The error from the first failed read of `tree`. If it is set, the block is discarded.
+    /// The first failure of a read of `tree`, or of the engine for contracts. If it is set, the block
+    /// is discarded.
     failure: OnceCell<io::Error>,
     searches: RefCell<Searches>,
     /// One key that is known to be absent from `tree`: the first that a lookup failed to find. This
@@ -47,6 +49,8 @@ pub(crate) struct BlockState<'a> {
     /// The cached refusals of proposals that have enough approvals but cannot be applied to this
     /// state.
     refused: RefCell<BTreeMap<TransactionId, Refused>>,
+    /// How many modules the block has checked (W3).
+    pub(crate) checked_modules: Cell<usize>,
 }
 
 impl<'a> BlockState<'a> {
@@ -61,6 +65,7 @@ impl<'a> BlockState<'a> {
             persons: OnceCell::new(),
             rotations: BTreeSet::new(),
             refused: RefCell::default(),
+            checked_modules: Cell::new(0),
         }
     }
 
@@ -96,10 +101,15 @@ impl<'a> BlockState<'a> {
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         let key = &Key::from(key.to_vec());
         let found = self.find(key, true).unwrap_or_else(|error| {
-            self.failure.get_or_init(|| error);
+            self.fail(error);
             None
         });
         Some(with_tail(found?.value?, self.changes.tail(key)))
+    }
+
+    /// Discards the block: [`BlockState::into_changes`] will return the first such error.
+    pub(crate) fn fail(&self, error: io::Error) {
+        self.failure.get_or_init(|| error);
     }
 
     /// The first application key that is `from` or greater.
@@ -115,7 +125,7 @@ impl<'a> BlockState<'a> {
     /// [`BlockState::into_changes`] reports the failure, even if the application catches the panic.
     fn or_abort<T>(&self, read: io::Result<T>) -> T {
         read.unwrap_or_else(|error| {
-            self.failure.get_or_init(|| error);
+            self.fail(error);
             std::panic::resume_unwind(Box::new("the state cannot be read"))
         })
     }
@@ -267,9 +277,16 @@ impl<'a> Namespace<'a> {
 
     /// Whether the sender had the role `name` before this block. Every sender has the role `default`.
     pub fn has_role(&self, name: &str) -> bool {
-        self.sender.is_some()
-            && (name == roles::DEFAULT
-                || role_names(self.block.leaves, self.client()).any(|held| held == name))
+        self.sender.is_some() && self.roles().any(|held| held == name)
+    }
+
+    /// The roles that the sender had before this block.
+    pub(crate) fn roles(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        std::iter::once(roles::DEFAULT).chain(role_names(self.block.leaves, self.client()))
+    }
+
+    pub(crate) fn block(&self) -> &'a BlockState<'a> {
+        self.block
     }
 
     /// A13: whether the sender has `rights` on `key`. Always true inside a custom application, for

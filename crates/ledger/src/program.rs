@@ -7,7 +7,7 @@ use crate::error::{LedgerError, UnknownRules};
 use crate::leaves::{Leaves, prefixed};
 use crate::versions::{ActiveRules, Versions};
 use quorate_crypto::{Ed25519Verifier, Verifier};
-use quorate_types::roles::RoleKey;
+use quorate_types::roles::{BUILT_IN, RoleKey};
 use quorate_types::{Genesis, raise, rules};
 use std::sync::Arc;
 
@@ -54,13 +54,14 @@ impl Program {
 
 impl Chosen {
     /// A10: the applications that run in the block after `leaves`, each with the rules that it
-    /// follows. That of the genesis comes first.
+    /// follows. That of the genesis comes first. Contracts are not among them.
     pub(crate) fn running(
         &self,
         leaves: &Leaves,
         active: ActiveRules,
     ) -> Vec<(Arc<dyn Application>, ActiveRules)> {
-        let added = prefixed(leaves, &RoleKey::APPLICATIONS, &[]).map(|(key, _)| {
+        let added = prefixed(leaves, &RoleKey::APPLICATIONS, &[]).filter(|(_, leaf)| ***leaf == *BUILT_IN);
+        let added = added.map(|(key, _)| {
             let application = built_in(&key[RoleKey::APPLICATIONS.len()..]);
             let application = application.expect("a program has every application that its rules list");
             (application, ActiveRules { application: rules::FIRST, ..active })

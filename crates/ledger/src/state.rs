@@ -1,8 +1,10 @@
 //! The state after the last executed block. Replicas answer reads from this state.
 
+mod contracts;
 mod rights;
 
 use crate::config::LedgerConfig;
+use crate::contracts::Modules;
 use crate::governance::members;
 use crate::governance::registry::{self, is_registered, registry_mode};
 use crate::leaves::{Leaves, change, prefixed};
@@ -32,6 +34,7 @@ pub struct State {
     own: Leaves,
     /// The grants among those leaves, arranged for searching.
     roles: RoleIndex,
+    pub(crate) modules: Arc<Modules>,
 }
 
 /// A shared handle on the state. Many threads can read the state while [`crate::Machine`] executes
@@ -69,6 +72,7 @@ impl State {
         let own = own.collect::<Result<_, _>>()?;
         Ok(Self {
             roles: RoleIndex::of(&own),
+            modules: Arc::default(),
             config,
             height: header.height,
             time: header.time,
@@ -90,6 +94,7 @@ impl State {
     ) -> (Header, Digest) {
         own_changes.iter().for_each(|(key, value)| change(&mut self.own, key, value.as_ref()));
         self.roles.follow(&self.own, own_changes);
+        self.modules.follow(&self.own, own_changes);
         let header = header(self.tree.root(), &self.own);
         (self.height, self.time, self.header_hash) = (header.height, header.time, header_hash(&header));
         (header, self.header_hash)

@@ -78,6 +78,7 @@
 
 pub mod access;
 pub mod bytes;
+pub mod contracts;
 pub mod coord;
 pub mod error_code;
 pub mod genesis;

@@ -147,6 +147,9 @@ mutants! {
     FreeFailures "m106" "failed transactions are not charged"
     EmptyDefaultAllowsAll "m107" "the role `default` allows everything again once its last grant is gone"
     ChargeVoid "m108" "void transactions are charged"
+    IgnoreFuelDebt "m109" "a call gets the whole limit of fuel although a reserve is in debt"
+    RunPausedContract "m110" "a paused contract runs"
+    ReplaceAnyModule "m111" "a deployment replaces another module than it names"
 }
 
 #[cfg(feature = "mutants")]

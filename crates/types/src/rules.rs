@@ -14,6 +14,7 @@
 //! version, a backup could refuse a proposal that a correct primary had checked under another
 //! version.
 
+use crate::contracts::{self, ContractRules};
 use std::ops::RangeInclusive;
 
 /// The first version of the rules. A ledger follows it as long as the ledger's state records no
@@ -94,6 +95,8 @@ pub struct RuleSet {
     pub roles: Option<RoleRules>,
     /// Limits the values that `expire` rewrites. `None` if this version has no such limit.
     pub rewrites: Option<RewriteLimit>,
+    /// The rules for contracts. `None` if this version has none.
+    pub contracts: Option<ContractRules>,
 }
 
 /// The rules for roles and budgets (A11 to A15).
@@ -192,6 +195,7 @@ const VERSION_1: RuleSet = RuleSet {
     built_ins: &[],
     roles: None,
     rewrites: None,
+    contracts: None,
 };
 
 const VERSION_2: RuleSet = RuleSet {
@@ -252,14 +256,22 @@ const VERSION_5: RuleSet = RuleSet {
     ..VERSION_4
 };
 
-/// The trial version, which exists only for upgrade tests. No release includes it.
-#[cfg(feature = "trial-rules")]
 const VERSION_6: RuleSet = RuleSet {
     version: 6,
+    summary: "operators can deploy, upgrade and pause contracts",
+    last_change_kind: 20,
+    contracts: Some(contracts::RULES),
+    ..VERSION_5
+};
+
+/// The trial version, which exists only for upgrade tests. No release includes it.
+#[cfg(feature = "trial-rules")]
+const VERSION_7: RuleSet = RuleSet {
+    version: 7,
     summary: "for tests: one more operation, and longer keys",
     last_operation_kind: crate::operation::TRIAL_KIND,
     max_key_bytes: 2_048,
-    ..VERSION_5
+    ..VERSION_6
 };
 
 /// All versions, oldest first.
@@ -269,8 +281,9 @@ const TABLE: &[RuleSet] = &[
     VERSION_3,
     VERSION_4,
     VERSION_5,
-    #[cfg(feature = "trial-rules")]
     VERSION_6,
+    #[cfg(feature = "trial-rules")]
+    VERSION_7,
 ];
 
 impl RuleSet {

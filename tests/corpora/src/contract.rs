@@ -1,35 +1,8 @@
 //! The target for the sandbox of contracts.
 
-use quorate_sandbox::{Call, Contract, Ending, Fault, Outcome, State, check};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use quorate_sandbox::{Call, Contract, Ending, Fault, MapState, Outcome, check};
 
 const FUEL: u32 = 200_000;
-
-#[derive(Debug, Default, PartialEq)]
-struct Keys(BTreeMap<Vec<u8>, Arc<[u8]>>);
-
-impl State for Keys {
-    fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
-        self.0.get(key).cloned()
-    }
-
-    fn next(&self, from: &[u8]) -> Option<Vec<u8>> {
-        self.0.range(from.to_vec()..).next().map(|(key, _)| key.clone())
-    }
-
-    fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.0.insert(key.to_vec(), value.into());
-    }
-
-    fn delete(&mut self, key: &[u8]) {
-        self.0.remove(key);
-    }
-
-    fn has_role(&self, name: &str) -> bool {
-        name.len().is_multiple_of(2)
-    }
-}
 
 /// Checks `bytes` as a module, and calls it if it is a contract.
 ///
@@ -38,10 +11,10 @@ impl State for Keys {
 pub fn contract(bytes: &[u8]) {
     let Ok(metered) = check(bytes) else { return };
     let contract = Contract::new(&metered).expect("the engine must translate what the check accepts");
-    let call = |fuel: u64| -> (Outcome, Keys) {
+    let call = |fuel: u64| -> (Outcome, MapState) {
         let call =
             Call { input: b"a payload", fuel: fuel.try_into().expect("it is small"), max_output: 1_000 };
-        let mut keys = Keys::default();
+        let mut keys = MapState { roles: vec![String::new()], ..MapState::default() };
         (contract.call(&call, &mut keys).expect("the engine must not fail"), keys)
     };
     let first = call(FUEL.into());

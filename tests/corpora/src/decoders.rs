@@ -8,6 +8,7 @@ use quorate_codec::{decode, decode_message, decode_record, encode, encode_messag
 use quorate_crypto::{Cache, verify_one};
 use quorate_storage::StoredBlock;
 use quorate_test_signer::TestVerifier;
+use quorate_types::contracts::{ContractRecord, Reserve, Totals};
 use quorate_types::layout::LayoutError;
 use quorate_types::operation::{OperationOutput, StoredValue};
 use quorate_types::roles::{Grant, LedgerChange, PendingChanges, Permission, RoleNames, RoleRecord, Usage};
@@ -85,7 +86,7 @@ pub(crate) fn canonical<T: PartialEq + Debug>(
 /// decode.
 pub fn layouts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    match kind % 22 {
+    match kind % 25 {
         0 => canonical(bytes, Transaction::from_signed_bytes, Transaction::signed_bytes),
         1 => canonical(bytes, Operations::from_payload, Operations::to_payload),
         2 => canonical(bytes, OperationOutput::list_from_bytes, |list| OperationOutput::list_to_bytes(list)),
@@ -111,7 +112,10 @@ pub fn layouts(bytes: &[u8]) {
         18 => grant(bytes),
         19 => canonical(bytes, RoleRecord::from_bytes, |record| record.to_bytes()),
         20 => canonical(bytes, RoleNames::from_bytes, RoleNames::to_bytes),
-        _ => canonical(bytes, Usage::from_bytes, |usage| usage.to_bytes()),
+        21 => canonical(bytes, Usage::from_bytes, |usage| usage.to_bytes()),
+        22 => canonical(bytes, ContractRecord::from_bytes, ContractRecord::to_bytes),
+        23 => canonical(bytes, Totals::from_bytes, |totals| totals.to_bytes()),
+        _ => canonical(bytes, Reserve::from_bytes, |reserve| reserve.to_bytes()),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::{bundle, member, receipt};
 use quorate_codec::{encode, encode_message, encode_record};
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proof::genesis_file;
+use quorate_types::contracts::{ContractChange, ContractRecord, Module, Reserve, Totals};
 use quorate_types::operation::{OperationOutput, StoredValue};
 use quorate_types::roles::{
     Budget, Grant, KeyRange, LedgerChange, PendingChanges, Rights, RoleNames, RoleRecord, Usage,
@@ -150,6 +151,25 @@ fn fixed_layouts(seeds: &mut Vec<Seed>) {
     for (tag, layout) in (0..).zip(layouts.into_iter().chain(role_layouts(pending))) {
         seeds.push(("layouts", format!("layout-{tag}"), tagged(tag, &layout)));
     }
+    for (tag, layout) in contract_layouts() {
+        seeds.push(("layouts", format!("contracts-{tag}"), tagged(tag, &layout)));
+    }
+}
+
+fn contract_layouts() -> [(u8, Vec<u8>); 4] {
+    let (name, hash) = (|| "tokens".to_owned(), quorate_types::Digest([1; 32]));
+    let module = Module { hash, bytes: 70_000, parts: vec![hash; 2] };
+    let changes = [
+        ContractChange::Deploy { name: name(), module: module.clone(), replaces: Some(hash) },
+        ContractChange::Pause { name: name() },
+        ContractChange::Resume { name: name(), hash },
+    ];
+    [
+        (16, LedgerChange::to_payload(&changes.map(Into::into))),
+        (22, ContractRecord { paused: true, deployed: Seq::new(7), module }.to_bytes()),
+        (23, Totals { contracts: 1, running_bytes: 70_000 }.to_bytes()),
+        (24, Reserve { taken: 1 << 20, time: LedgerTime(5) }.to_bytes()),
+    ]
 }
 
 fn role_layouts(pending: PendingAccess) -> [Vec<u8>; 6] {

@@ -128,6 +128,7 @@ impl GovernanceCall<'_> {
         // impossible change at once, instead of when the last approval arrives.
         let made = self.make(&changes, rules, state)?;
         if !self.needs_more(&[self.sender], state) {
+            self.check_module(&changes, state)?;
             return Ok(made);
         }
         let until = self.time.plus_millis(self.active.proposal_lasts_ms);
@@ -182,7 +183,12 @@ impl GovernanceCall<'_> {
             let pending = PendingChanges { approvals, ..pending()? };
             return Ok([(key, Some(Arc::from(pending.to_bytes())))].into());
         }
-        let mut changes = state.make_approved(proposal, || self.make(&pending()?.changes, rules, state))?;
+        let mut changes = state.make_approved(proposal, || {
+            let changes = pending()?.changes;
+            let made = self.make(&changes, rules, state)?;
+            self.check_module(&changes, state)?;
+            Ok(made)
+        })?;
         changes.insert(key, None);
         Ok(changes)
     }

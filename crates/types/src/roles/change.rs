@@ -4,6 +4,7 @@
 use super::{Budget, Grant};
 use crate::access::{AccessChange, MAX_CHANGES, PROPOSE, PendingAccess, read_text};
 use crate::bytes::PublicKey;
+use crate::contracts::ContractChange;
 use crate::layout::{LayoutError, Reader, Writer};
 use crate::time::LedgerTime;
 
@@ -51,6 +52,14 @@ pub enum LedgerChange {
         /// The new budget.
         budget: Budget,
     },
+    /// Deploys, upgrades, pauses or resumes a contract.
+    Contract(ContractChange),
+}
+
+impl From<ContractChange> for LedgerChange {
+    fn from(change: ContractChange) -> Self {
+        Self::Contract(change)
+    }
 }
 
 impl From<AccessChange> for LedgerChange {
@@ -98,6 +107,7 @@ impl LedgerChange {
             Self::GiveRole { role, client } => drop(writer.u8(15).short(role.as_bytes()).fixed(&client.0)),
             Self::TakeRole { role, client } => drop(writer.u8(16).short(role.as_bytes()).fixed(&client.0)),
             Self::SetBudget { role, budget } => drop(writer.u8(17).short(role.as_bytes()).u64(budget.0)),
+            Self::Contract(change) => change.write(writer),
         }
     }
 
@@ -110,6 +120,7 @@ impl LedgerChange {
             15 => Self::GiveRole { role: read_text(reader)?, client: PublicKey(reader.array()?) },
             16 => Self::TakeRole { role: read_text(reader)?, client: PublicKey(reader.array()?) },
             17 => Self::SetBudget { role: read_text(reader)?, budget: Budget(reader.u64()?) },
+            kind @ 18..=20 => Self::Contract(ContractChange::read(kind, reader)?),
             _ => {
                 *reader = start;
                 Self::Access(AccessChange::read(reader)?)

@@ -11,7 +11,8 @@ pub const BUILT_IN: &[u8] = &[1];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RoleKey<'a> {
-    /// An application that operators have added (A10). The leaf is [`BUILT_IN`].
+    /// An application that operators have added (A10). The leaf is [`BUILT_IN`], or a
+    /// [`crate::contracts::ContractRecord`].
     Application(&'a str),
     /// A role that operators have changed or given. The leaf is a [`RoleRecord`].
     Role(&'a str),

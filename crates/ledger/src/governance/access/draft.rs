@@ -2,6 +2,7 @@
 //! The changes go, in order, to a copy of the affected state, so the ledger can discard them all if
 //! one fails.
 
+mod contracts;
 mod roles;
 
 use super::own_proposals;
@@ -35,6 +36,8 @@ pub(super) struct Draft<'s, 'b> {
     left: BTreeSet<PublicKey>,
     /// Whether the set of operators or the required number of approvals has changed.
     is_council_changed: bool,
+    /// Whether a change has named a module.
+    has_module: bool,
 }
 
 impl<'s, 'b> Draft<'s, 'b> {
@@ -48,6 +51,7 @@ impl<'s, 'b> Draft<'s, 'b> {
             next_keys: OnceCell::new(),
             left: BTreeSet::new(),
             is_council_changed: false,
+            has_module: false,
         }
     }
 

@@ -1,3 +1,4 @@
+mod contracts;
 mod random;
 mod roles;
 mod settings;

@@ -24,6 +24,7 @@ impl Draft<'_, '_> {
                 let record = self.role(role)?;
                 self.set_role(role, RoleRecord { budget: *budget, ..record });
             }
+            LedgerChange::Contract(change) => self.change_contract(change)?,
             _ => unreachable!("every kind of change that the rules know is made here"),
         }
         Ok(())
