@@ -1513,6 +1513,67 @@ pub struct Genesis {
     #[prost(string, tag = "1")]
     pub text: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueryContractRequest {
+    /// The contract's name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub payload: ::prost::alloc::vec::Vec<u8>,
+    /// The node waits up to 2 s until it has executed the block with this height, and otherwise fails
+    /// with `FAILED_PRECONDITION`.
+    #[prost(uint64, tag = "3")]
+    pub at_least: u64,
+}
+/// What a call would do.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ContractAnswer {
+    /// The block whose state the call has seen, and its time.
+    #[prost(uint64, tag = "1")]
+    pub height: u64,
+    #[prost(uint64, tag = "2")]
+    pub block_time_ms: u64,
+    /// 0 if the call would commit. Otherwise the reason of its failure, as in a result: 1 for a
+    /// malformed payload, 4 for a limit, and 5 for a refusal, a trap, a pause or a missing right.
+    #[prost(uint32, tag = "3")]
+    pub reason: u32,
+    #[prost(bytes = "vec", tag = "4")]
+    pub output: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "5")]
+    pub fuel: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetContractCallsRequest {
+    /// The contract's name. For an unknown name, the answer has no calls.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ContractCalls {
+    /// Sums over all calls that the node has executed since its start.
+    #[prost(uint64, tag = "1")]
+    pub committed: u64,
+    #[prost(uint64, tag = "2")]
+    pub failed: u64,
+    #[prost(uint64, tag = "3")]
+    pub fuel: u64,
+    /// Up to 100 calls, the newest first.
+    #[prost(message, repeated, tag = "4")]
+    pub recent: ::prost::alloc::vec::Vec<ContractCall>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ContractCall {
+    #[prost(bytes = "vec", tag = "1")]
+    pub txid: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub height: u64,
+    #[prost(uint32, tag = "3")]
+    pub index: u32,
+    #[prost(bool, tag = "4")]
+    pub committed: bool,
+    #[prost(uint64, tag = "5")]
+    pub fuel: u64,
+}
 /// Generated client implementations.
 pub mod ledger_client {
     #![allow(
@@ -2162,6 +2223,53 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "GetGenesis"));
             self.inner.unary(req, path, codec).await
         }
+        /// Runs a call of a contract on this node's state, and discards its writes (W7). On every ledger,
+        /// the request needs an access token, whose key is the call's sender. Fails with `NOT_FOUND` if
+        /// the ledger has no such contract, and with `RESOURCE_EXHAUSTED` if too many queries wait.
+        pub async fn query_contract(
+            &mut self,
+            request: impl tonic::IntoRequest<super::QueryContractRequest>,
+        ) -> std::result::Result<tonic::Response<super::ContractAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/QueryContract",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "QueryContract"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the last calls of a contract that this node has executed, with their fuel, which no
+        /// block records. The node keeps them in memory only.
+        pub async fn get_contract_calls(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetContractCallsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ContractCalls>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/GetContractCalls",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "GetContractCalls"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2354,6 +2462,19 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetGenesisRequest>,
         ) -> std::result::Result<tonic::Response<super::Genesis>, tonic::Status>;
+        /// Runs a call of a contract on this node's state, and discards its writes (W7). On every ledger,
+        /// the request needs an access token, whose key is the call's sender. Fails with `NOT_FOUND` if
+        /// the ledger has no such contract, and with `RESOURCE_EXHAUSTED` if too many queries wait.
+        async fn query_contract(
+            &self,
+            request: tonic::Request<super::QueryContractRequest>,
+        ) -> std::result::Result<tonic::Response<super::ContractAnswer>, tonic::Status>;
+        /// Returns the last calls of a contract that this node has executed, with their fuel, which no
+        /// block records. The node keeps them in memory only.
+        async fn get_contract_calls(
+            &self,
+            request: tonic::Request<super::GetContractCallsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ContractCalls>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct LedgerServer<T> {
@@ -3423,6 +3544,96 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetGenesisSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/QueryContract" => {
+                    #[allow(non_camel_case_types)]
+                    struct QueryContractSvc<T: Ledger>(pub Arc<T>);
+                    impl<
+                        T: Ledger,
+                    > tonic::server::UnaryService<super::QueryContractRequest>
+                    for QueryContractSvc<T> {
+                        type Response = super::ContractAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::QueryContractRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::query_contract(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = QueryContractSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/GetContractCalls" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetContractCallsSvc<T: Ledger>(pub Arc<T>);
+                    impl<
+                        T: Ledger,
+                    > tonic::server::UnaryService<super::GetContractCallsRequest>
+                    for GetContractCallsSvc<T> {
+                        type Response = super::ContractCalls;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetContractCallsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::get_contract_calls(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetContractCallsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -20,7 +20,7 @@ pub(crate) fn too_large(what: &str, size: usize, most: usize) -> String {
     format!("{what} is {size}{unit}; at most {most} are allowed")
 }
 
-fn at_most(what: &'static str, size: usize, most: usize) -> Result<(), ClientError> {
+pub(crate) fn at_most(what: &'static str, size: usize, most: usize) -> Result<(), ClientError> {
     if size <= most { Ok(()) } else { Err(ClientError::TooLarge { what, size, most }) }
 }
 
@@ -117,6 +117,7 @@ pub(crate) fn check_change(change: &LedgerChange) -> Result<(), ClientError> {
         | LedgerChange::GiveRole { role: name, .. }
         | LedgerChange::TakeRole { role: name, .. }
         | LedgerChange::SetBudget { role: name, .. } => name.len(),
+        LedgerChange::Contract(change) => change.name().len(),
         _ => 0,
     };
     at_most("a name or bound in a change", longest, u16::MAX.into())

@@ -2,6 +2,7 @@
 
 mod access;
 mod blocked;
+mod contract;
 mod download;
 mod names;
 mod raises;
@@ -14,6 +15,7 @@ pub use access::{
     Access, AccessProposal, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership,
     Newest, OperatorKey,
 };
+pub use contract::{Contract, QueryAnswer};
 pub use download::{Leaves, StateDownload};
 
 use crate::checks::{check_application, check_operations};
@@ -167,9 +169,13 @@ impl Client {
 
     /// How many bytes of operations fit into one transaction.
     pub(crate) fn payload_room(&self) -> usize {
-        let payload = Operations::default().to_payload();
+        self.room_after(operation::APP, Operations::default().to_payload())
+    }
+
+    /// How many more bytes fit into a transaction for `app` that has `payload`.
+    fn room_after(&self, app: &str, payload: Vec<u8>) -> usize {
         let sender = PublicKey([0; 32]);
-        let empty = self.transaction(operation::APP, payload, (SessionId::ZERO, Number::ZERO), sender);
+        let empty = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), sender);
         let most = self.trust().genesis().parameters.max_transaction_bytes as usize;
         most.saturating_sub(empty.signed_len() + Signature::LEN)
     }

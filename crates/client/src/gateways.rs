@@ -12,7 +12,7 @@ mod pool;
 mod reason;
 mod trust;
 
-pub(crate) use auth::{Api, Credentials};
+pub(crate) use auth::{Api, Credentials, token_header};
 pub(crate) use clock::{Clock, wall_ms};
 pub(crate) use connector::Certificates;
 pub(crate) use gateway::{Gateway, Limit, needs_token};

@@ -85,8 +85,8 @@ mod writer;
 
 pub use builder::Builder;
 pub use client::{
-    Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Evidence,
-    Leaves, Membership, Newest, OperatorKey, StateDownload,
+    Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Contract,
+    Evidence, Leaves, Membership, Newest, OperatorKey, QueryAnswer, StateDownload,
 };
 pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
@@ -113,7 +113,6 @@ pub use quorate_proof::{
     VerifiedReceipt,
 };
 pub use quorate_types::operation::StoredValue;
-pub use quorate_types::roles;
 pub use quorate_types::text_file::TextFileError;
 pub use quorate_types::{
     AccessChange, AccessRequest, Approval, BlockCertificate, CertificateKind, Digest, Epoch, ErrorCode,
@@ -123,6 +122,7 @@ pub use quorate_types::{
     StateKey, StateLeaves, StateParts, TopicLeaf, Transaction, TransactionId, TransactionResult,
     ViewTimeouts, VoidReason,
 };
+pub use quorate_types::{contracts, roles};
 
 /// The old name of [`ProvenOutcome`].
 #[deprecated(note = "renamed to `ProvenOutcome`")]

@@ -13,6 +13,7 @@ pub(crate) mod budget;
 pub(crate) mod certificate;
 pub(crate) mod chain;
 pub(crate) mod connections;
+pub(crate) mod contracts;
 pub(crate) mod delivery;
 pub(crate) mod expiring;
 pub(crate) mod headers;

@@ -235,6 +235,8 @@ pub struct TestnetSection {
     /// The name of a key to corrupt. Once the key exists in the ledger, the replica flips a bit of
     /// its value in memory. The replica's state then differs from that of the other replicas.
     pub corrupt_key: Option<String>,
+    /// Makes the engine for contracts fail at every call, once the node has started.
+    pub fail_contracts: bool,
 }
 
 /// Why a configuration cannot be used.
@@ -251,7 +253,7 @@ pub enum ConfigError {
     #[error("environment variable {0}: {1}")]
     Environment(String, String),
     #[error(
-        "testnet.slow-log-sync-ms, fail-log-sync-after and corrupt-key need testnet.fault-injection = true"
+        "testnet.slow-log-sync-ms, fail-log-sync-after, fail-contracts and corrupt-key need testnet.fault-injection = true"
     )]
     FaultInjection,
     #[error("peer.gateways-cert and peer.gateways-key belong together: set both or none")]
@@ -383,6 +385,7 @@ impl FileConfig {
         let faults = &config.testnet;
         let any = faults.slow_log_sync_ms > 0
             || faults.fail_log_sync_after.is_some()
+            || faults.fail_contracts
             || faults.corrupt_key.is_some();
         if any && !faults.fault_injection {
             return Err(ConfigError::FaultInjection);

@@ -1,6 +1,7 @@
 //! Shows and changes who may send transactions, and who may read the ledger.
 
 mod claims;
+mod contracts;
 mod lists;
 mod members;
 mod proven;

@@ -97,12 +97,18 @@ impl Issuer {
         if let Some(token) = token.as_mut().filter(lasts) {
             return token.header.clone();
         }
-        let until_ms = now + TOKEN_LIFETIME_MS;
-        let header = AccessToken::issue(&self.key, &self.ledger, until_ms).to_header();
-        let header: MetadataValue<Ascii> = header.parse().expect("hex digits and dots");
-        *token = Some(Token { header: header.clone(), until_ms });
+        let header = token_header(&self.key, &self.ledger, now);
+        *token = Some(Token { header: header.clone(), until_ms: now + TOKEN_LIFETIME_MS });
         header
     }
+}
+
+/// A new token. `now_ms` is the time by the gateways' clocks.
+pub(crate) fn token_header(key: &Ed25519Signer, ledger: &LedgerId, now_ms: u64) -> MetadataValue<Ascii> {
+    AccessToken::issue(key, ledger, now_ms + TOKEN_LIFETIME_MS)
+        .to_header()
+        .parse()
+        .expect("hex digits and dots")
 }
 
 impl Interceptor for Credentials {
@@ -111,7 +117,9 @@ impl Interceptor for Credentials {
             .extensions()
             .get::<GrpcMethod<'_>>()
             .is_some_and(|called| PUBLIC_METHODS.contains(&called.method()));
-        if let Some(issuer) = self.0.as_ref().filter(|_| !public && self.are_sent()) {
+        // A query has the token of its sender, who may share the connections of another key.
+        let has_own = request.metadata().contains_key("authorization");
+        if let Some(issuer) = self.0.as_ref().filter(|_| !public && !has_own && self.are_sent()) {
             request.metadata_mut().insert("authorization", issuer.header());
         }
         Ok(request)

@@ -34,6 +34,8 @@ pub(crate) struct Pool {
     pub(crate) local_delay: HedgeDelay,
     /// The response times of reads whose answer needs the signatures of a quorum.
     pub(crate) proven_delay: HedgeDelay,
+    /// The response times of queries of contracts.
+    pub(crate) query_delay: HedgeDelay,
 }
 
 impl Pool {
@@ -45,6 +47,7 @@ impl Pool {
             clock,
             local_delay: HedgeDelay::default(),
             proven_delay: HedgeDelay::default(),
+            query_delay: HedgeDelay::default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The outcome of a transaction (C3).
 
 use quorate_proof::{Expiry, Receipt, VerifiedReceipt};
+use quorate_types::contracts::{BUSY_OUTPUT, ContractRefusal};
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{
     ErrorCode, FailReason, LedgerTime, OperationOutput, Refusal, TransactionId, TransactionResult,
@@ -46,6 +47,19 @@ impl ProvenOutcome {
     /// budgets have.
     pub fn role_refusal(&self) -> Option<RoleRefusal> {
         RoleRefusal::from_code(self.refusal_code()?)
+    }
+
+    /// Like [`ProvenOutcome::refusal`], for the reasons that only changes of contracts have. A *committed*
+    /// approval can have one too: it has found that the module is bad, and ended the proposal.
+    pub fn contract_refusal(&self) -> Option<ContractRefusal> {
+        let is_change = self.receipt.transaction.transaction.app == governance::APP;
+        let [code] = self.output() else { return None };
+        ContractRefusal::from_code(*code).filter(|_| is_change)
+    }
+
+    /// Whether this call of a contract has failed only because a reserve of fuel was in debt.
+    pub fn is_busy(&self) -> bool {
+        self.failure() == Some((FailReason::LimitExceeded, 0)) && self.output() == BUSY_OUTPUT
     }
 
     fn refusal_code(&self) -> Option<u8> {

@@ -72,8 +72,9 @@ pub(crate) struct Reader(Arc<Call>);
 
 struct Call {
     shared: Arc<Shared>,
-    /// The key of the caller's valid token, and when that token expires. Unset as long as the ledger
-    /// is not private.
+    /// The request's header with the token.
+    header: Option<HeaderValue>,
+    /// The key of the caller's valid token, and when that token expires. Unset until it is needed.
     token: OnceLock<(PublicKey, u64)>,
     /// The rights that the call needs. `None` until its handler has named them.
     needs: Mutex<Option<Vec<Need>>>,
@@ -93,14 +94,23 @@ impl Reader {
         !is_private(&state) || self.0.token.get().is_some_and(|(key, _)| state.reads_everything(key))
     }
 
-    /// Like [`Reader::check`], but first verifies the header `token` if that is due. The token is
-    /// verified once, as soon as the ledger is private.
-    fn admit(&self, token: Option<&HeaderValue>) -> Result<(), Denied> {
+    /// The caller's key, which must be registered. This needs a token even if the ledger is not private.
+    pub(crate) fn key(&self) -> Result<PublicKey, Denied> {
+        if let Some((key, _)) = self.0.token.get() {
+            return Ok(*key);
+        }
         let shared = &self.0.shared;
-        if self.0.token.get().is_none() && is_private(&shared.state.read()) {
-            let verified = verify(shared, token).map_err(Denied::Token)?;
-            let (key, _) = *self.0.token.get_or_init(|| verified);
-            access_log::reader(key, || access_log::name_of(&shared.state.read(), &key));
+        let verified = verify(shared, self.0.header.as_ref()).map_err(Denied::Token)?;
+        let (key, _) = *self.0.token.get_or_init(|| verified);
+        access_log::reader(key, || access_log::name_of(&shared.state.read(), &key));
+        Ok(key)
+    }
+
+    /// Like [`Reader::check`], but first verifies the token if that is due. The token is verified once,
+    /// as soon as the ledger is private.
+    fn admit(&self) -> Result<(), Denied> {
+        if self.0.token.get().is_none() && is_private(&self.0.shared.state.read()) {
+            self.key()?;
         }
         self.check()
     }
@@ -137,18 +147,18 @@ pub(crate) async fn check(State(shared): State<Arc<Shared>>, mut request: Reques
         Demand::Everything => Some(vec![Need::Everything]),
     };
     let (is_stream, is_grpc) = (BLOCK_STREAMS.contains(&path), is_grpc(request.headers()));
-    let token = request.headers().get(header::AUTHORIZATION).cloned();
-    let reader = Reader(Arc::new(Call { shared, token: OnceLock::new(), needs: Mutex::new(needs) }));
+    let header = request.headers().get(header::AUTHORIZATION).cloned();
+    let reader = Reader(Arc::new(Call { shared, header, token: OnceLock::new(), needs: Mutex::new(needs) }));
     request.extensions_mut().insert(reader.clone());
     let answered = async {
-        reader.admit(token.as_ref())?;
+        reader.admit()?;
         let mut answer = pin!(next.run(request));
         loop {
             let response = tokio::time::timeout(REGISTRY_CHECK, &mut answer).await;
             if response.as_ref().is_ok_and(is_success) {
                 lock(&reader.0.needs).get_or_insert_with(|| vec![Need::Everything]);
             }
-            reader.admit(token.as_ref())?;
+            reader.admit()?;
             if let Ok(response) = response {
                 return Ok::<_, Denied>(response);
             }

@@ -37,17 +37,7 @@ impl Service {
         access_log::reads(|| asked.keys.iter().map(|key| access_log::state_key(key)).collect());
         reader.needs(asked.keys.iter().cloned().map(Need::Key))?;
         let wait = Duration::from_millis(asked.wait_ms.into()).min(MAX_WAIT);
-        let new_enough = async {
-            while !self.is_new_enough(&asked) {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        };
-        if self.within(wait, new_enough).await.is_none() {
-            let height = self.shared.state.read().height();
-            return Err(Status::failed_precondition(format!(
-                "this replica's last block, {height}, is older than the request allows"
-            )));
-        }
+        self.reach((asked.at_least, asked.not_before_ms), wait).await?;
         self.check_readable()?;
         let Snapshot { height, tree, .. } = self.shared.state.snapshot();
         if height == Seq::ZERO {
@@ -72,9 +62,25 @@ impl Service {
         if is_short { read(self) } else { self.slowly(read).await }
     }
 
-    fn is_new_enough(&self, asked: &v1::ProveStateRequest) -> bool {
+    /// Waits until the last executed block has at least the `wanted` height and time.
+    pub(super) async fn reach(&self, wanted: (u64, u64), wait: Duration) -> Result<(), Status> {
+        let new_enough = async {
+            while !self.is_new_enough(wanted) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        if self.within(wait, new_enough).await.is_none() {
+            let height = self.shared.state.read().height();
+            return Err(Status::failed_precondition(format!(
+                "this replica's last block, {height}, is older than the request allows"
+            )));
+        }
+        Ok(())
+    }
+
+    fn is_new_enough(&self, (height, time_ms): (u64, u64)) -> bool {
         let state = self.shared.state.read();
-        state.height().get() >= asked.at_least && state.time().0 >= asked.not_before_ms
+        state.height().get() >= height && state.time().0 >= time_ms
     }
 
     /// Waits until a certificate proves the block at `height`, then returns the block's header and

@@ -256,6 +256,20 @@ impl Ledger for Service {
         self.state_slice(request.into_inner()).await.map(Response::new)
     }
 
+    async fn query_contract(
+        &self,
+        request: Request<v1::QueryContractRequest>,
+    ) -> Result<Response<v1::ContractAnswer>, Status> {
+        Self::query_contract(self, &reader_of(&request), request.into_inner()).await.map(Response::new)
+    }
+
+    async fn get_contract_calls(
+        &self,
+        request: Request<v1::GetContractCallsRequest>,
+    ) -> Result<Response<v1::ContractCalls>, Status> {
+        Ok(Response::new(self.shared.metrics.contracts.calls_of(&request.get_ref().name)))
+    }
+
     async fn get_genesis(
         &self,
         _request: Request<v1::GetGenesisRequest>,

@@ -3,6 +3,7 @@
 
 use crate::api::access_log;
 use crate::api::budget::Call;
+use crate::api::contracts::Queries;
 use crate::api::http::json::expiry_tables::ExpiryTables;
 use crate::api::lists::held::HeldStates;
 use crate::api::receipts::Receipts;
@@ -19,6 +20,7 @@ const THREADS: usize = 4;
 /// What the reads of one node share.
 pub(crate) struct Reading {
     threads: Arc<Semaphore>,
+    pub(super) queries: Queries,
     pub(super) receipts: Mutex<Receipts>,
     pub(super) expiry_tables: Arc<ExpiryTables>,
     pub(super) held_states: Arc<Mutex<HeldStates>>,
@@ -31,6 +33,7 @@ impl Default for Reading {
         let threads = Arc::new(Semaphore::new(THREADS));
         Self {
             threads,
+            queries: Queries::default(),
             receipts: Mutex::default(),
             expiry_tables: Arc::default(),
             held_states: Arc::default(),
@@ -52,10 +55,23 @@ impl Service {
     {
         let of_connection = Call::current().turn().await;
         let of_node = self.reading.threads.clone().acquire_owned().await;
+        self.on_thread((of_connection, of_node), read).await
+    }
+
+    /// Runs `read` on another thread, and holds `permits` meanwhile.
+    pub(super) async fn on_thread<T, E>(
+        &self,
+        permits: impl Send + 'static,
+        read: impl FnOnce(&Self) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<Status> + Send + 'static,
+    {
         let service = self.clone();
         // The permits travel with the read. So a client gains no turn by cancelling its call, and
         // finished answers cannot pile up while the network's threads are busy.
-        let read = access_log::on_thread(move || (read(&service), of_connection, of_node));
+        let read = access_log::on_thread(move || (read(&service), permits));
         match tokio::task::spawn_blocking(read).await {
             Ok((found, ..)) => found,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),

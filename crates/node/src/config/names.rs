@@ -21,7 +21,10 @@ const KEYS: [(&str, &[&str]); 7] = [
     ("log", &["level", "format"]),
     ("threads", &["runtime", "verify"]),
     ("storage", &["retain-blocks", "block-file-mib", "max-disk-mib", "cache-mib"]),
-    ("testnet", &["fault-injection", "slow-log-sync-ms", "fail-log-sync-after", "corrupt-key"]),
+    (
+        "testnet",
+        &["fault-injection", "slow-log-sync-ms", "fail-log-sync-after", "corrupt-key", "fail-contracts"],
+    ),
 ];
 
 /// Each key in the form `section.key`.

@@ -1,5 +1,5 @@
-//! Ends the process when the node must not continue: its disk failed (D3), its state is damaged, or
-//! its program is too old.
+//! Ends the process when the node must not continue: its disk (D3) or its engine for contracts (W6)
+//! failed, its state is damaged, or its program is too old.
 
 use quorate_ledger::UnknownRules;
 use quorate_types::ErrorCode;
@@ -34,6 +34,19 @@ pub(crate) fn state_is_damaged(error: &std::io::Error) -> ! {
         text.code
     );
     tracing::error!(event = "state_read_failed", %error, "the stored state is damaged; stopping");
+    std::process::exit(i32::from(text.exit))
+}
+
+/// Ends the process because a call of a contract has no result. Other replicas may have one, so this
+/// replica must not invent it. Exits as after a disk failure, so that service managers restart the node.
+pub(crate) fn engine_failed(error: &std::io::Error) -> ! {
+    let text = ErrorCode::DiskFailed.text();
+    let _ = writeln!(
+        std::io::stderr(),
+        "error[{}]: a block cannot be executed\n  why: {error}\n  fix: check that the machine has free memory, and start the node again; if all nodes stop here, they need a corrected program",
+        text.code
+    );
+    tracing::error!(event = "engine_failed", %error, "the engine for contracts has failed; stopping");
     std::process::exit(i32::from(text.exit))
 }
 

@@ -1,6 +1,7 @@
 //! The metrics of `/metrics`, in the Prometheus text format. Names begin with `quorate_`. Times are
 //! in seconds, and sizes in bytes. No label names a client.
 
+mod contracts;
 #[cfg(test)]
 mod page;
 mod peers;
@@ -91,6 +92,7 @@ pub struct Metrics {
     pool_bytes: Gauge,
     refused: Family<ReasonLabel, Counter>,
     over_budget: Counter,
+    pub(crate) contracts: contracts::Contracts,
     verify_batch: Histogram,
     verify_seconds: Histogram,
     sync_seconds: Family<FileLabel, Histogram>,
@@ -253,6 +255,7 @@ impl Metrics {
                 "mempool_rejected",
                 "transactions that this node refused because its queue for verifying signatures was full"
             ),
+            contracts: contracts::Contracts::new(r),
             over_budget: counter(
                 r,
                 "mempool_over_budget",

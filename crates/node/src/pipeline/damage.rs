@@ -2,8 +2,9 @@
 //! part of its stores and could miss the damage. So the running node marks the damaged store for
 //! repair at the next startup.
 
-use crate::diagnostics::fatal::{disk_failed, state_is_damaged};
+use crate::diagnostics::fatal::{disk_failed, engine_failed, state_is_damaged};
 use crate::pipeline::shared::{Closed, Shared};
+use quorate_ledger::contracts::is_engine_failure;
 use quorate_pbft::{Phase, ReplicaStatus};
 use quorate_storage::state::{is_damage, mark_damaged};
 use quorate_storage::{BlockStore, RealDisk};
@@ -21,6 +22,7 @@ impl Shared {
         let error = match result {
             Ok(found) => return found,
             Err(error) if is_damage(&error) => error,
+            Err(error) if is_engine_failure(&error) => engine_failed(&error),
             Err(error) => disk_failed("state", &error),
         };
         self.mark_state_damaged(&error);

@@ -208,6 +208,7 @@ fn report_oversized_leaf(shared: &Shared, block: &ExecutedBlock) {
 fn store(shared: &Shared, block: &ExecutedBlock) {
     let bytes = block.batch.as_ref().map_or(0, |batch| batch.batch().size());
     shared.metrics.executed_block(block.results.len(), bytes);
+    shared.metrics.contracts.record(block);
     let (mut committed, mut failed, mut void) = (0, 0, 0);
     for result in &block.results {
         *match result {

@@ -249,6 +249,9 @@ fn spawn_execution(
 ) -> JoinHandle<Option<Stores>> {
     let (shared, core) = (shared.clone(), core.clone());
     let retain_blocks = config.storage.retain_blocks;
+    if config.testnet.fail_contracts {
+        machine.break_engine();
+    }
     let corruption = Corruption::of(config.testnet.corrupt_key.clone());
     spawn("execution", move || execution::run(machine, &shared, &inputs, &core, retain_blocks, corruption))
 }

@@ -29,7 +29,7 @@ const REFUSALS = [
   "the contract is not paused",
   "a proposal may name only one module",
   "the ledger would have more than 1,000 contracts",
-  "the contracts that are not paused would have more than 16 MiB of code",
+  "the contracts that are not paused would have more than 8 MiB of code",
   "this block has checked too many modules: try again",
   "a part of the module was never uploaded",
   "the parts do not make up the module that the proposal names",

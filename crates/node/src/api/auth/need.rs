@@ -79,7 +79,9 @@ impl Need {
     /// Whether the client that has the registered key `reader` has this right.
     pub(super) fn is_met(&self, state: &State, reader: &PublicKey) -> bool {
         let within = |key, may: &dyn Fn(&str, &[u8]) -> bool| {
-            StateKey::is_own(key) || split(key).is_some_and(|(app, rest)| may(app, rest))
+            // The keys of `members` are the code of contracts.
+            StateKey::is_own(key)
+                || split(key).is_some_and(|(app, rest)| app == governance::APP || may(app, rest))
         };
         state.reads_everything(reader)
             || match self {

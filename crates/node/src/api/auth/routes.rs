@@ -38,14 +38,16 @@ const PUBLIC: [&str; 13] = [
 const PUBLIC_BEGINNINGS: [&str; 2] = ["/grpc.", "/v1/errors/"];
 
 /// These routes show the ledger's own records, hashes and votes, but no application's data. A name
-/// follows each path that ends with a slash.
-const FOR_REGISTERED: [&str; 17] = [
+/// follows each path that ends with a slash. A query checks the right to call by itself.
+const FOR_REGISTERED: [&str; 20] = [
     "/v1/genesis",
     "/v1/members",
     "/v1/clients",
     "/v1/clients/",
     "/v1/operators",
     "/v1/applications",
+    "/v1/contracts",
+    "/v1/query/",
     "/v1/roles",
     "/v1/roles/",
     "/v1/rights/",
@@ -57,6 +59,7 @@ const FOR_REGISTERED: [&str; 17] = [
     "/quorate.v1.Ledger/DeclareRules",
     "/quorate.v1.Ledger/PutRaiseProposal",
     "/quorate.v1.Ledger/GetRaiseProposals",
+    "/quorate.v1.Ledger/QueryContract",
 ];
 
 const BY_REQUEST: [&str; 13] = [

@@ -4,6 +4,7 @@
 mod access;
 mod blocks;
 mod changes;
+mod contracts;
 mod description;
 mod escaped;
 pub(crate) mod expiry_tables;
@@ -64,6 +65,8 @@ pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Rout
         .routes(routes!(access::client))
         .routes(routes!(access::operators))
         .routes(routes!(roles::applications))
+        .routes(routes!(contracts::contracts))
+        .routes(routes!(contracts::query))
         .routes(routes!(roles::list))
         .routes(routes!(roles::role))
         .routes(routes!(roles::rights))

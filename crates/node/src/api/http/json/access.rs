@@ -14,6 +14,7 @@ use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_ledger::State as LedgerState;
 use quorate_proof::{KeyProof, KeyRights};
+use quorate_types::contracts::ContractChange;
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{AccessChange, KeyRecord, NamedKey, PublicKey, StateKey, rules};
 use serde::{Deserialize, Serialize};
@@ -233,7 +234,8 @@ struct Proposal {
 struct Change {
     /// One of: add-client, remove-client, freeze-client, unfreeze-client, add-operator,
     /// remove-operator, approvals, registry, member-address, view-timeouts, end-lease,
-    /// add-application, add-grant, remove-grant, give-role, take-role, set-budget.
+    /// add-application, add-grant, remove-grant, give-role, take-role, set-budget, deploy-contract,
+    /// pause-contract, resume-contract.
     kind: &'static str,
     key: Option<String>,
     /// The name of whatever the change concerns: a new client, a new operator, a member, a lease, an
@@ -241,7 +243,7 @@ struct Change {
     name: Option<Bytes>,
     /// The new value, if the change affects a setting or a member's addresses. If the change adds a
     /// spare key for an operator, the field holds that operator's existing key. A budget is a
-    /// number of bytes per day, or `unlimited`.
+    /// number of bytes per day, or `unlimited`. For a contract, it is the hash of the module to run.
     value: Option<String>,
     /// The grant that the change adds or removes. Other changes lack this field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -264,6 +266,13 @@ impl From<LedgerChange> for Change {
             LedgerChange::SetBudget { role, budget } => {
                 let value = budget.limit().map_or_else(|| "unlimited".to_owned(), |bytes| bytes.to_string());
                 Self { value: Some(value), ..named("set-budget", role) }
+            }
+            LedgerChange::Contract(ContractChange::Deploy { name, module, .. }) => {
+                Self { value: Some(module.hash.to_string()), ..named("deploy-contract", name) }
+            }
+            LedgerChange::Contract(ContractChange::Pause { name }) => named("pause-contract", name),
+            LedgerChange::Contract(ContractChange::Resume { name, hash }) => {
+                Self { value: Some(hash.to_string()), ..named("resume-contract", name) }
             }
             _ => Self { kind: "unknown", ..Self::default() },
         }

@@ -9,7 +9,7 @@ use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder};
 const TOKEN: &str = "token";
 
 pub(super) fn add_refusals(description: &mut OpenApi) {
-    let how = "Only a private ledger needs it. `quorate key token` prints the whole header.";
+    let how = "Only a private ledger, and a query of a contract, need it. `quorate key token` prints the whole header.";
     let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("authorization", how)));
     description.components.get_or_insert_default().add_security_scheme(TOKEN, scheme);
     let refusal = |why: &str| {
@@ -30,10 +30,11 @@ pub(super) fn add_refusals(description: &mut OpenApi) {
                 Demand::Everything => ", or the client's roles lack the right to read all applications",
             };
             let why = format!("the ledger is private, and the request has no valid access token{or}");
-            responses.insert("401".to_owned(), refusal(&why));
-            // The empty requirement makes the token optional.
+            // The empty requirement makes the token optional. A route that always needs one says so itself.
+            let optional = (!responses.contains_key("401")).then(SecurityRequirement::default);
+            responses.entry("401".to_owned()).or_insert_with(|| refusal(&why));
             let token = SecurityRequirement::new(TOKEN, Vec::<String>::new());
-            operation.security = Some(vec![SecurityRequirement::default(), token]);
+            operation.security = Some(optional.into_iter().chain([token]).collect());
         }
     }
 }

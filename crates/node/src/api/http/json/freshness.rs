@@ -95,8 +95,17 @@ impl Freshness {
         service: &Service,
         read: impl FnOnce(&Service) -> Result<(u64, u64, Response), Problem> + Send + 'static,
     ) -> Result<Response, Problem> {
+        self.around(service, service.slowly(read)).await
+    }
+
+    /// Like [`Freshness::records`], for a read that waits for its own turn.
+    pub(super) async fn around(
+        self,
+        service: &Service,
+        read: impl Future<Output = Result<(u64, u64, Response), Problem>>,
+    ) -> Result<Response, Problem> {
         let caught_up = self.catch_up(service).await?;
-        let (height, block_time_ms, response) = service.slowly(read).await?;
+        let (height, block_time_ms, response) = read.await?;
         if let Some(caught_up) = caught_up {
             caught_up.certified(service, Seq::new(height)).await?;
         }

@@ -2,7 +2,8 @@
 
 use super::leases::Lease;
 use super::shapes::Bytes;
-use quorate_types::roles::{OVER_BUDGET_OUTPUT, RoleRefusal};
+use quorate_types::contracts::ContractRefusal;
+use quorate_types::roles::RoleRefusal;
 use quorate_types::{
     ErrorCode, FailReason, OperationOutput, Operations, Refusal, TransactionResult, governance, operation,
 };
@@ -92,7 +93,7 @@ impl Decoded {
                     FailReason::Application => {
                         lacked_right(app, payload, *operation, output).or_else(|| refusal(app, output))
                     }
-                    FailReason::LimitExceeded => exhausted_budget(output),
+                    FailReason::LimitExceeded => exceeded_limit(app, output),
                     _ => None,
                 };
                 let failed = Self::because("failed", (*reason).into(), told);
@@ -120,6 +121,7 @@ fn refusal(app: &str, output: &[u8]) -> Option<String> {
     let code = *output.first()?;
     let known = Refusal::from_code(code).map(|known| known.to_string());
     let known = known.or_else(|| Some(RoleRefusal::from_code(code)?.to_string()));
+    let known = known.or_else(|| Some(ContractRefusal::from_code(code)?.to_string()));
     Some(
         known
             .filter(|_| app == governance::APP)
@@ -137,12 +139,12 @@ fn lacked_right(app: &str, payload: &[u8], index: u32, output: &[u8]) -> Option<
 }
 
 /// A15: in `kv`, an exhausted budget has the same result as a first operation that exceeds a limit.
-/// The standard explanation names both causes.
-fn exhausted_budget(output: &[u8]) -> Option<String> {
-    (output == OVER_BUDGET_OUTPUT).then(|| String::from_utf8_lossy(output).into_owned())
+/// The standard explanation names both causes. For other applications, the output names the limit.
+fn exceeded_limit(app: &str, output: &[u8]) -> Option<String> {
+    (app != operation::APP && !output.is_empty()).then(|| String::from_utf8_lossy(output).into_owned())
 }
 
-fn in_words(reason: FailReason) -> &'static str {
+pub(super) fn in_words(reason: FailReason) -> &'static str {
     match reason {
         FailReason::Malformed => "malformed operations",
         FailReason::CasMismatch => "compare-and-set did not match",
@@ -157,6 +159,7 @@ fn in_words(reason: FailReason) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_types::roles::OVER_BUDGET_OUTPUT;
 
     #[test]
     fn another_application_returns_its_bytes() {

@@ -1,0 +1,97 @@
+//! The records of contracts, and the parts of their modules. All that is read here is proven.
+
+use super::Access;
+use super::proven::own_key;
+use crate::checks::{MAX_KEYS, at_most, check_application, invalid};
+use crate::error::{ClientError, Error};
+use quorate_crypto::sha256;
+use quorate_types::contracts::{
+    ContractRecord, ContractRefusal, MAX_PARTS, MODULE_BYTES, Module, PART_BYTES, upload_payload,
+};
+use quorate_types::roles::RoleKey;
+use quorate_types::{Digest, StateKey, governance};
+
+/// How many parts one proof covers.
+const PARTS_AT_ONCE: usize = 16;
+
+impl Access<'_> {
+    /// Returns the record of the contract `name`. `None` if the ledger has no such contract.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::newest`].
+    pub async fn contract(&self, name: &str) -> Result<Option<ContractRecord>, ClientError> {
+        check_application(name)?;
+        Ok(self.contracts_among(&[name.to_owned()]).await?.pop().map(|(_, record)| record))
+    }
+
+    /// Returns the contracts, sorted by name. The list is as complete as that of [`Access::applications`].
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::newest`].
+    pub async fn contracts(&self) -> Result<Vec<(String, ContractRecord)>, ClientError> {
+        let access = self.since(self.floor().await?);
+        access.contracts_among(&access.applications().await?).await
+    }
+
+    async fn contracts_among(&self, names: &[String]) -> Result<Vec<(String, ContractRecord)>, ClientError> {
+        let (height, mut found) = (self.floor().await?, Vec::new());
+        for some in names.chunks(MAX_KEYS) {
+            let keys: Vec<_> = some.iter().map(|name| RoleKey::Application(name).to_bytes()).collect();
+            let keys: Vec<_> = keys.iter().map(|key| own_key(key)).collect();
+            let leaves = some.iter().zip(self.leaves(&keys, height).await?.values);
+            found.extend(
+                leaves.filter_map(|(name, leaf)| {
+                    Some((name.clone(), ContractRecord::from_bytes(&leaf?).ok()?))
+                }),
+            );
+        }
+        Ok(found)
+    }
+
+    /// Stores the module `wasm` in the ledger, and returns what a proposal must name. Skips the parts that
+    /// the ledger has, so an interrupted upload resumes. The client must sign as an operator.
+    ///
+    /// # Errors
+    /// If `wasm` is too large or no binary module, or the transaction of a part does not commit.
+    pub async fn upload(&self, wasm: &[u8]) -> Result<Module, Error> {
+        if !wasm.starts_with(b"\0asm") {
+            return Err(invalid("the module", "it is not binary WebAssembly".to_owned()).into());
+        }
+        let part_bytes = PART_BYTES.min(self.client.room_after(governance::APP, upload_payload(&[])));
+        at_most("the module", wasm.len(), MODULE_BYTES.min(MAX_PARTS * part_bytes))?;
+        let parts: Vec<_> = wasm.chunks(part_bytes).map(sha256).collect();
+        for (part, stored) in wasm.chunks(part_bytes).zip(self.parts(&parts).await?) {
+            if stored.is_none() {
+                self.client.execute_payload(governance::APP, &upload_payload(part)).await?.committed()?;
+            }
+        }
+        Ok(Module {
+            hash: sha256(wasm),
+            bytes: wasm.len().try_into().expect("the length was checked"),
+            parts,
+        })
+    }
+
+    /// Fetches the bytes of a module that a record or a proposal names. The inner error says why the ledger
+    /// could not join them either.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::newest`].
+    pub async fn module(&self, module: &Module) -> Result<Result<Vec<u8>, ContractRefusal>, ClientError> {
+        let parts: Option<Vec<_>> = self.parts(&module.parts).await?.into_iter().collect();
+        Ok(match parts.map(|parts| parts.concat()) {
+            None => Err(ContractRefusal::MissingPart),
+            Some(wasm) if wasm.len() == module.bytes as usize && sha256(&wasm) == module.hash => Ok(wasm),
+            Some(_) => Err(ContractRefusal::WrongParts),
+        })
+    }
+
+    async fn parts(&self, hashes: &[Digest]) -> Result<Vec<Option<Vec<u8>>>, ClientError> {
+        let (height, mut parts) = (self.floor().await?, Vec::new());
+        for some in hashes.chunks(PARTS_AT_ONCE) {
+            let keys: Vec<_> = some.iter().map(|hash| StateKey::Of(governance::APP, &hash.0)).collect();
+            parts.extend(self.leaves(&keys, height).await?.values);
+        }
+        Ok(parts)
+    }
+}

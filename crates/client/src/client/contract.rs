@@ -1,0 +1,158 @@
+//! Calls, queries and deploys one contract.
+
+use super::{Client, deadline_after};
+use crate::checks::{at_most, invalid};
+use crate::error::{ClientError, Error};
+use crate::gateways::{Api, token_header, wall_ms};
+use crate::submit::Outcome;
+use quorate_api::v1;
+use quorate_types::FailReason;
+use quorate_types::contracts::{self, ContractChange};
+use quorate_types::roles::LedgerChange;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The first and the longest pause before a busy call is signed again. No debt lasts longer than a second.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+impl Client {
+    /// Returns a handle for the contract `name`, which need not exist yet.
+    pub fn contract<'c>(&'c self, name: &'c str) -> Contract<'c> {
+        Contract { client: self, name }
+    }
+}
+
+/// A handle for one contract. Payloads and outputs are bytes; the contract SDK makes them JSON.
+///
+/// ```no_run
+/// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
+/// let tokens = client.contract("tokens");
+/// tokens.call(r#"{"issue":{"amount":100}}"#).await?.committed()?;
+/// let answer = tokens.query(r#"{"balance":{}}"#).await?;
+/// assert_eq!((answer.failure, &answer.output[..]), (None, &b"100"[..]));
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct Contract<'c> {
+    client: &'c Client,
+    name: &'c str,
+}
+
+/// What one gateway says that a call would do. Nothing here is proven.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryAnswer {
+    /// The gateway.
+    pub endpoint: String,
+    /// The block whose state the call has seen.
+    pub height: u64,
+    /// Why the call would fail. `None` if it would commit.
+    pub failure: Option<FailReason>,
+    /// The output, or the text of the failure.
+    pub output: Vec<u8>,
+    /// The fuel that the call has used.
+    pub fuel: u64,
+}
+
+impl Contract<'_> {
+    /// Sends `payload` in a transaction. While a receipt proves that the call was
+    /// [busy](crate::ProvenOutcome::is_busy), signs it again after a pause, until the client's timeout.
+    /// So the call takes effect at most once.
+    ///
+    /// # Errors
+    /// Like [`Client::execute`]. Also if no contract can have this name or get this payload.
+    pub async fn call(&self, payload: impl AsRef<[u8]>) -> Result<Outcome, ClientError> {
+        self.check(payload.as_ref())?;
+        let (deadline, mut pause) = (deadline_after(self.client.timeout), FIRST_PAUSE);
+        loop {
+            let begun = Instant::now();
+            let hasty = self.client.with_timeout(deadline.saturating_duration_since(begun));
+            let outcome = hasty.execute_payload(self.name, payload.as_ref()).await?;
+            // A known failure is more useful than a last attempt whose outcome stays unknown.
+            let has_time = Instant::now() + 2 * (pause + begun.elapsed()) < deadline;
+            if !has_time || !matches!(&outcome, Outcome::Failed(done) if done.is_busy()) {
+                return Ok(outcome);
+            }
+            tokio::time::sleep(pause).await;
+            pause = LONGEST_PAUSE.min(2 * pause);
+        }
+    }
+
+    /// Lets one gateway run `payload` with this client as its sender, and discard the writes. An honest
+    /// gateway's answer includes the block of [`crate::Access::newest`], but **a gateway can lie**.
+    ///
+    /// # Errors
+    /// If the client has no registered key, the ledger has no such contract, or no gateway answers.
+    pub async fn query(&self, payload: impl AsRef<[u8]>) -> Result<QueryAnswer, ClientError> {
+        self.check(payload.as_ref())?;
+        self.query_since(self.client.access().newest().await?.height, payload).await
+    }
+
+    /// Like [`Contract::query`], but any state from block `height` on will do. This saves a round of requests.
+    ///
+    /// # Errors
+    /// Like [`Contract::query`].
+    pub async fn query_since(
+        &self,
+        height: u64,
+        payload: impl AsRef<[u8]>,
+    ) -> Result<QueryAnswer, ClientError> {
+        let (client, pool, payload) = (self.client, &self.client.pool, payload.as_ref());
+        self.check(payload)?;
+        let now = wall_ms().saturating_add_signed(client.clock_ahead_ms());
+        let token =
+            token_header(client.key.as_ref().ok_or(ClientError::NoKey)?, &client.trust().ledger(), now);
+        let ask = |mut api: Api| {
+            let asked = v1::QueryContractRequest {
+                name: self.name.to_owned(),
+                payload: payload.to_vec(),
+                at_least: height,
+            };
+            let mut request = tonic::Request::new(asked);
+            request.metadata_mut().insert("authorization", token.clone());
+            async move { api.query_contract(request).await }
+        };
+        let check = |answer: v1::ContractAnswer| match u8::try_from(answer.reason)
+            .ok()
+            .and_then(FailReason::from_code)
+        {
+            None if answer.reason != 0 => Err("its reason of failure is unknown".to_owned()),
+            _ if answer.height < height => Err("it is from an older block than was asked for".to_owned()),
+            failure => Ok((failure, answer)),
+        };
+        let (endpoint, (failure, v1::ContractAnswer { height, output, fuel, .. })) =
+            client.in_time(pool.first_valid(&pool.query_delay, ask, |_| None, check)).await?;
+        Ok(QueryAnswer { endpoint, height, failure, output, fuel })
+    }
+
+    /// Uploads the module `wasm`, and proposes it as this contract, or as its upgrade. The changes `with`
+    /// follow in the same proposal, so that no call comes before the first roles. The client must sign as
+    /// an operator. The outcome is that of [`crate::Access::propose_changes`].
+    ///
+    /// Only the last approval checks the module: see [`crate::ProvenOutcome::contract_refusal`].
+    /// `quorate_sandbox::check` does so beforehand, and names the cause.
+    ///
+    /// # Errors
+    /// Like [`crate::Access::upload`].
+    pub async fn deploy(&self, wasm: &[u8], with: Vec<LedgerChange>) -> Result<Outcome, Error> {
+        self.check(&[])?;
+        let access = self.client.access();
+        let replaces = access.contract(self.name).await?.map(|record| record.module.hash);
+        let change = ContractChange::Deploy {
+            name: self.name.to_owned(),
+            module: access.upload(wasm).await?,
+            replaces,
+        };
+        Ok(access.propose_changes([change.into()].into_iter().chain(with).collect()).await?)
+    }
+
+    fn check(&self, payload: &[u8]) -> Result<(), ClientError> {
+        contracts::check_name(self.name).map_err(|why| invalid("the contract's name", why.to_string()))?;
+        if !contracts::is_payload(payload) {
+            return Err(invalid("the payload", "it must not begin with a zero byte".to_owned()));
+        }
+        at_most("the payload", payload.len(), self.client.room_after(self.name, Vec::new()))
+    }
+}

@@ -1,0 +1,120 @@
+//! Answers queries of contracts (W7).
+
+use crate::api::access_log;
+use crate::api::auth::Reader;
+use crate::api::service::Service;
+use crate::pipeline::channel::lock;
+use crate::pipeline::shared::wall_millis;
+use quorate_api::v1;
+use quorate_ledger::Execution;
+use quorate_ledger::contracts::{Answer, is_engine_failure};
+use quorate_types::contracts::check_name;
+use quorate_types::{LedgerTime, PublicKey};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+use tokio::sync::{Mutex as Turn, OwnedMutexGuard};
+use tonic::Status;
+
+/// How long a query waits for the block that it must see.
+const BLOCK_WAIT: Duration = Duration::from_secs(2);
+/// How many queries may wait or run, and how many of one key. Each holds a payload.
+const MAX_QUERIES: usize = 256;
+const MAX_QUERIES_EACH: usize = 64;
+
+/// One query runs at a time, so that queries take at most one core. Keys take turns.
+#[derive(Default)]
+pub(crate) struct Queries {
+    running: Arc<Turn<()>>,
+    /// Each query holds its key's queue, so the references count the queries.
+    queues: Mutex<BTreeMap<PublicKey, Weak<Turn<()>>>>,
+}
+
+impl Queries {
+    /// A place in the queue of `sender`.
+    fn place(&self, sender: PublicKey) -> Result<Arc<Turn<()>>, Status> {
+        let mut queues = lock(&self.queues);
+        queues.retain(|_, queue| queue.strong_count() > 0);
+        let all: usize = queues.values().map(Weak::strong_count).sum();
+        let own = queues.entry(sender).or_default();
+        if all >= MAX_QUERIES || own.strong_count() >= MAX_QUERIES_EACH {
+            return Err(Status::resource_exhausted(
+                "too many queries wait at this node: ask another one, or try again later",
+            ));
+        }
+        let queue = own.upgrade().unwrap_or_default();
+        *own = Arc::downgrade(&queue);
+        Ok(queue)
+    }
+
+    async fn turn(&self, place: Arc<Turn<()>>) -> [OwnedMutexGuard<()>; 2] {
+        [place.lock_owned().await, self.running.clone().lock_owned().await]
+    }
+}
+
+impl Service {
+    pub(crate) async fn query_contract(
+        &self,
+        reader: &Reader,
+        asked: v1::QueryContractRequest,
+    ) -> Result<v1::ContractAnswer, Status> {
+        let sender = reader.key()?;
+        check_name(&asked.name)
+            .map_err(|why| Status::not_found(format!("there is no such contract: {why}")))?;
+        access_log::reads(|| json!({ "contract": asked.name }));
+        let most = self.shared.trust.genesis().parameters.max_transaction_bytes as usize;
+        if asked.payload.len() > most {
+            return Err(Status::invalid_argument(format!("a payload may have at most {most} bytes")));
+        }
+        let place = self.reading.queries.place(sender)?;
+        self.reach((asked.at_least, 0), BLOCK_WAIT).await?;
+        let turn = self.reading.queries.turn(place).await;
+        self.on_thread(turn, move |service| service.run_query(sender, &asked)).await
+    }
+
+    fn run_query(
+        &self,
+        sender: PublicKey,
+        asked: &v1::QueryContractRequest,
+    ) -> Result<v1::ContractAnswer, Status> {
+        self.check_readable()?;
+        let query = self.shared.state.read().query(&asked.name, sender);
+        let query =
+            query.ok_or_else(|| Status::not_found(format!("the ledger has no contract {}", asked.name)))?;
+        let Answer { height, time, execution, fuel, .. } = match query
+            .run(&asked.payload, LedgerTime(wall_millis()))
+        {
+            Err(error) if is_engine_failure(&error) => return Err(Status::unavailable(error.to_string())),
+            answer => self.or_stop(answer)?,
+        };
+        let (reason, output) = match execution {
+            Execution::Committed { output } => (0, output),
+            Execution::Failed { reason, output, .. } => (reason.code().into(), output),
+        };
+        Ok(v1::ContractAnswer { height: height.get(), block_time_ms: time.0, reason, output, fuel })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+
+    #[test]
+    fn one_key_can_neither_fill_the_queue_nor_keep_the_turn() {
+        let queries = Queries::default();
+        let places = |key| Vec::from_iter(std::iter::from_fn(|| queries.place(PublicKey([key; 32])).ok()));
+        let [mut flood, mut other, third, fourth, fifth] = [1, 2, 3, 4, 5].map(places);
+        assert_eq!([&flood, &other, &third, &fourth, &fifth].map(Vec::len), [64, 64, 64, 64, 0]);
+
+        let running = queries.turn(flood.remove(0)).now_or_never().unwrap();
+        let (mut again, mut later) =
+            (pin!(queries.turn(flood.remove(0))), pin!(queries.turn(other.remove(0))));
+        assert!(again.as_mut().now_or_never().is_none() && later.as_mut().now_or_never().is_none());
+        drop(running);
+        assert!(again.now_or_never().is_none() && later.now_or_never().is_some());
+        assert_eq!(places(5).len(), 2);
+    }
+}
