@@ -1,5 +1,6 @@
 //! Tests writes, reads and watches, through the command line, gRPC and HTTP.
 
+pub(crate) mod contracts;
 mod grpc;
 mod guides;
 mod habits;

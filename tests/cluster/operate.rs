@@ -12,7 +12,7 @@ mod node_files;
 pub(crate) mod operating;
 mod organisations;
 mod pair;
-mod proposals;
+pub(crate) mod proposals;
 mod raises;
 pub(crate) mod recording;
 pub(crate) mod reopened;

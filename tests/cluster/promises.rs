@@ -1,6 +1,7 @@
 //! Tests that the programs, data and installations of released versions keep working.
 
 mod bundles_for_released_clients;
+mod contracts_for_released_clients;
 mod migration;
 mod old_installation;
 mod pairs;

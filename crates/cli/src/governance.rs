@@ -5,12 +5,14 @@
 //! - `council` proposes a change of access rights, and says who else must approve it.
 //! - `words` describes such changes, and the rights of a key. `seats` describes members, and
 //!   `roles` applications, roles and budgets.
+//! - `contracts` checks modules, and describes the changes of contracts.
 //! - `proposal` finds a proposal of any kind. `voters` counts its approvals, `details` compares it
 //!   with the state, and `fate` says how it ended.
 //! - `wait` waits until a change is in force.
 //! - `raising` collects the signatures that raise the rules.
 //! - `setup` gives a testnet the newest rules and `coord`.
 
+pub(crate) mod contracts;
 pub(crate) mod council;
 pub(crate) mod details;
 pub(crate) mod fate;
@@ -64,6 +66,11 @@ pub(crate) async fn submit_call(
     {
         let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id);
         return Err(failure.fix(role_advice(refusal)));
+    }
+    if let Outcome::Failed(done) | Outcome::Committed(done) = &outcome
+        && let Some(refusal) = done.contract_refusal()
+    {
+        return Err(contracts::refused(refusal).txid(done.verified.id));
     }
     committed(outcome)
 }

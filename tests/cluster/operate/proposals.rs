@@ -17,7 +17,7 @@ fn as_operator(number: usize, line: &str) -> Vec<&str> {
 }
 
 /// Runs a command that must succeed. Returns its stdout, followed by its stderr.
-fn text(net: &Net<'_>, operator: usize, line: &str) -> String {
+pub(crate) fn text(net: &Net<'_>, operator: usize, line: &str) -> String {
     let output = net.run(&[&["--timeout", "60s"], &as_operator(operator, line)[..]].concat());
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success(), "{line}: {said}");
@@ -25,25 +25,25 @@ fn text(net: &Net<'_>, operator: usize, line: &str) -> String {
 }
 
 /// Runs a command that must succeed. Returns its document, which must match its schema.
-fn json(net: &Net<'_>, operator: usize, line: &str) -> Value {
+pub(crate) fn json(net: &Net<'_>, operator: usize, line: &str) -> Value {
     let document = net.json(&as_operator(operator, line));
     check(net.place, &document);
     document
 }
 
-fn refusal(net: &Net<'_>, operator: usize, line: &str, exit: i32) -> String {
+pub(crate) fn refusal(net: &Net<'_>, operator: usize, line: &str, exit: i32) -> String {
     net.fail(&[&["--timeout", "60s"], &as_operator(operator, line)[..]].concat(), exit).to_string()
 }
 
-fn propose(net: &Net<'_>, operator: usize, line: &str) -> String {
+pub(crate) fn propose(net: &Net<'_>, operator: usize, line: &str) -> String {
     json(net, operator, line)["proposal"].as_str().unwrap().to_owned()
 }
 
-fn approve(net: &Net<'_>, operator: usize, id: &str) -> Value {
+pub(crate) fn approve(net: &Net<'_>, operator: usize, id: &str) -> Value {
     json(net, operator, &format!("proposal approve {id}"))
 }
 
-fn show(net: &Net<'_>, id: &str) -> Value {
+pub(crate) fn show(net: &Net<'_>, id: &str) -> Value {
     json(net, 1, &format!("proposal show {id}"))
 }
 
@@ -52,7 +52,7 @@ fn new_key(net: &Net<'_>, name: &str) -> String {
 }
 
 #[track_caller]
-fn has(said: &str, parts: &[&str]) {
+pub(crate) fn has(said: &str, parts: &[&str]) {
     for part in parts {
         assert!(said.contains(part), "{part:?} is missing from:\n{said}");
     }

@@ -34,11 +34,16 @@ fn released_clients_read_blocks_with_bundles_and_see_no_change_of_kv() {
     let net = place.testnet(&[]);
     net.succeed(&["kv", "put", "before", "1"]);
     tokio::runtime::Runtime::new().unwrap().block_on(send_bundles(&net));
+    see_no_change_in_between(&net);
+}
+
+/// Writes the key `after`. Released clients must read all blocks, and see only `before` and `after` change.
+pub(super) fn see_no_change_in_between(net: &Net<'_>) {
     let end = net.json(&["kv", "put", "after", "1"])["height"].as_u64().unwrap();
 
     // Each stream prints lines of JSON. These are the values of `field`, up to the line that has `last`.
     let follow = |mut command: std::process::Command, field: &str, last: Value| {
-        let (seen, errors) = (place.path("seen"), place.path("errors"));
+        let (seen, errors) = (net.place.path("seen"), net.place.path("errors"));
         command.stdout(File::create(&seen).unwrap()).stderr(File::create(&errors).unwrap());
         let (mut process, mut values) = (Process(command.spawn().unwrap()), Vec::new());
         until(&format!("the released client prints the {field} {last}"), || {
@@ -51,13 +56,13 @@ fn released_clients_read_blocks_with_bundles_and_see_no_change_of_kv() {
         values.truncate(values.iter().position(|value| *value == last).unwrap() + 1);
         values
     };
-    let changes = old_command(&net, &["-o", "jsonl", "kv", "watch", "--prefix", "", "--from", "1"]);
+    let changes = old_command(net, &["-o", "jsonl", "kv", "watch", "--prefix", "", "--from", "1"]);
     assert_eq!(follow(changes, "key", "after".into()), ["before", "after"]);
-    assert_eq!(follow(old_python(&net, FOLLOW), "key", "after".into()), ["before", "after"]);
-    let blocks = old_command(&net, &["-o", "jsonl", "block", "watch", "--from", "1"]);
+    assert_eq!(follow(old_python(net, FOLLOW), "key", "after".into()), ["before", "after"]);
+    let blocks = old_command(net, &["-o", "jsonl", "block", "watch", "--from", "1"]);
     assert_eq!(follow(blocks, "height", end.into()), (1..=end).collect::<Vec<_>>());
     for height in 1..=end {
-        let shown = old_command(&net, &["block", "show", &height.to_string()]).output().unwrap();
+        let shown = old_command(net, &["block", "show", &height.to_string()]).output().unwrap();
         assert!(shown.status.success(), "block {height}: {shown:?}");
     }
 }

@@ -114,6 +114,7 @@ impl<'p> Console<'p> {
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("HOME", self.place.path("home"))
+            .envs(self.place.environment.clone())
             .stdin(Stdio::null())
             .stdout(log.as_file().try_clone().unwrap())
             .stderr(log.as_file().try_clone().unwrap())

@@ -23,27 +23,28 @@ pub(crate) struct Place {
 
 impl Place {
     /// Waits until no other test runs, and keeps others from starting. The replicas listen on
-    /// 127.77.`number`.1.
-    pub(crate) fn new(number: u8) -> Self {
+    /// 127.77.`number`.1, and from 256 on in 127.78.
+    pub(crate) fn new(number: u16) -> Self {
         Self::with(Kind::Alone, number)
     }
 
     /// Like [`Place::new`], but for a test whose result does not depend on timing. Such tests may
     /// run at the same time, so each must pass a different `number`, which selects the IP address
     /// of its replicas.
-    pub(crate) fn beside_others(number: u8) -> Self {
+    pub(crate) fn beside_others(number: u16) -> Self {
         Self::with(Kind::Busy, number)
     }
 
     /// Like [`Place::beside_others`], but for a test that spends most of its time waiting. Such a
     /// test runs in parallel only with tests of the same kind.
-    pub(crate) fn waiting(number: u8) -> Self {
+    pub(crate) fn waiting(number: u16) -> Self {
         Self::with(Kind::Waiting, number)
     }
 
-    fn with(kind: Kind, number: u8) -> Self {
+    fn with(kind: Kind, number: u16) -> Self {
         let turn = Turn::take(kind);
-        let (dir, address) = (tempfile::tempdir().unwrap(), format!("127.77.{number}.1"));
+        let (dir, address) =
+            (tempfile::tempdir().unwrap(), format!("127.{}.{}.1", 77 + number / 256, number % 256));
         Self { _turn: turn, dir, address, environment: Vec::new() }
     }
 

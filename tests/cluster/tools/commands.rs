@@ -180,6 +180,13 @@ fn every_command_runs_against_a_live_testnet() {
     run.insert("console".to_owned());
     // The tests in ledger/proxy.rs cover `proxy`.
     run.insert("proxy".to_owned());
+    // The tests in ledger/contracts.rs and its folder cover these, and check their documents.
+    let contracts = "new build test deploy call query watch list show pause resume".split(' ');
+    run.extend(
+        contracts
+            .map(|verb| format!("contract {verb}"))
+            .chain(["app pause", "app resume"].map(str::to_owned)),
+    );
     // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());
     // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.

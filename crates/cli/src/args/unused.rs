@@ -5,10 +5,13 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 /// The commands that talk to no ledger of the user's choice, and sign with no key of the user's.
-const SELF_CONTAINED: [&str; 11] = [
+const SELF_CONTAINED: [&str; 14] = [
     "dev",
     "testnet",
     "tls",
+    "contract new",
+    "contract build",
+    "contract test",
     "node run",
     "node check",
     "node downgrade",

@@ -4,6 +4,7 @@ mod app;
 mod bench;
 mod block;
 mod bulk;
+mod contract;
 mod history;
 mod hold;
 mod kv;
@@ -20,6 +21,7 @@ use crate::schema::Document;
 use app::App;
 use block::Block;
 use clap::Subcommand;
+use contract::Contract;
 use history::History;
 use hold::{Elect, Hold, Lease};
 use kv::Kv;
@@ -49,6 +51,9 @@ pub(crate) enum Command {
     /// List and add applications, and read the state of one other than `kv`
     #[command(subcommand, alias = "apps")]
     App(App),
+    /// Write, deploy, call and watch contracts: applications in WebAssembly
+    #[command(subcommand, alias = "contracts")]
+    Contract(Contract),
     /// Run a command while holding an exclusive lock
     #[command(
         after_help = "Example:\n  quorate lock backup -- ./backup.sh\n\nExit codes: the exit code of the \
@@ -83,6 +88,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     topic::DOCUMENTS,
     history::DOCUMENTS,
     app::DOCUMENTS,
+    contract::DOCUMENTS,
     hold::DOCUMENTS,
     leases::DOCUMENTS,
     block::DOCUMENTS,
@@ -95,6 +101,7 @@ impl Command {
             Self::Kv(Kv::Get(get)) => get.key_use(),
             Self::History(_)
             | Self::App(App::Get { .. } | App::List)
+            | Self::Contract(Contract::List | Contract::Show { .. } | Contract::Watch { .. })
             | Self::Kv(Kv::History { .. } | Kv::List { .. } | Kv::Watch { .. })
             | Self::Topic(
                 Topic::History { .. } | Topic::List { .. } | Topic::Read { .. } | Topic::Watch { .. },
@@ -114,6 +121,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Topic(command) => online(topic::run(context, command)),
         Command::History(asked) => online(history::run(context, asked)),
         Command::App(command) => online(app::run(context, command)),
+        Command::Contract(command) => contract::run(context, command),
         Command::Lock(hold) => return online(hold::run(context, &hold, false)),
         Command::Elect(elect) => return online(hold::run(context, &elect.hold, elect.restart)),
         Command::Lease(Lease::End { name, wait }) => online(leases::revoke(&wait.onto(context), name)),

@@ -1,6 +1,6 @@
 //! "Operate": the commands that set up a ledger, change it, back it up and watch over it.
 
-mod access;
+pub(super) mod access;
 mod backup;
 mod debug;
 mod genesis;

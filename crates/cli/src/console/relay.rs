@@ -17,7 +17,7 @@ use tonic::server::{Grpc, ServerStreamingService};
 
 /// The methods that a page may call. The others make a node sign or store something, hand out the
 /// whole state, or need a stream of requests, which gRPC-web lacks.
-const METHODS: [&str; 17] = [
+const METHODS: [&str; 18] = [
     "SubmitAndWait",
     "GetOutcome",
     "ReadLocal",
@@ -35,6 +35,7 @@ const METHODS: [&str; 17] = [
     "GetAccess",
     "GetRaiseProposals",
     "GetGenesis",
+    "GetContractCalls",
 ];
 /// The only one of them with more than one answer.
 const SUBSCRIBE: &str = "Subscribe";

@@ -47,12 +47,25 @@ pub(crate) fn need_rules(active: u32) -> Result {
 
 /// Like [`need_rules`], for applications, roles and budgets.
 fn need_role_rules(active: u32) -> Result {
-    if has_roles(active) {
+    need_rules_for("the applications, roles and budgets", has_roles, active)
+}
+
+fn need_contract_rules(active: u32) -> Result {
+    need_rules_for(
+        "the contracts",
+        |version| rules::rules(version).is_none_or(|rules| rules.contracts.is_some()),
+        active,
+    )
+}
+
+/// Fails unless the version `active` `allows` changes of `what`.
+fn need_rules_for(what: &str, allows: fn(u32) -> bool, active: u32) -> Result {
+    if allows(active) {
         return Ok(());
     }
-    let first = (active..).find(|version| has_roles(*version)).unwrap_or(0);
+    let first = (active..).find(|version| allows(*version)).unwrap_or(0);
     Err(Failure::new(ErrorCode::ChangeRefused)
-        .what("the applications, roles and budgets of this ledger cannot change yet")
+        .what(format!("{what} of this ledger cannot change yet"))
         .why(format!(
             "the ledger follows version {active} of its rules, and such changes need version {first}"
         ))
@@ -73,6 +86,11 @@ impl Council {
     /// Like [`Council::meet`], for changes of applications, roles and budgets.
     pub(crate) async fn meet_on_roles(context: &Context) -> Result<Self> {
         Self::meet_if(context, need_role_rules).await
+    }
+
+    /// Like [`Council::meet`], for changes of contracts.
+    pub(crate) async fn meet_on_contracts(context: &Context) -> Result<Self> {
+        Self::meet_if(context, need_contract_rules).await
     }
 
     async fn meet_if(context: &Context, check_rules: fn(u32) -> Result) -> Result<Self> {
@@ -118,6 +136,7 @@ impl Council {
             if let Some(obstacle) = finding.obstacle {
                 return Err(Failure::new(ErrorCode::ChangeRefused).why(obstacle).fix(match step {
                     Step::AddApplication(_) | Step::Allow(..) => "list the applications: quorate app list",
+                    Step::Contract(_) => "list the contracts: quorate contract list",
                     _ => "see a role, and who has it: quorate role show ROLE",
                 }));
             }

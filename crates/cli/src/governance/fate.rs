@@ -1,8 +1,8 @@
 //! Finds out what became of a proposal that is no longer pending.
 //!
-//! The state keeps no record of it. A proposal ends in one of four ways: a last approval carries it
-//! out, its proposer withdraws it, its proposer is removed, or it expires. Certified blocks show
-//! the approvals and the withdrawal, and the state shows the other two causes.
+//! The state keeps no record of it. A proposal ends in one of five ways: a last approval carries it
+//! out or refuses its module, its proposer withdraws it, its proposer is removed, or it expires. Certified
+//! blocks show the approvals and the withdrawal, and the state shows the other two causes.
 
 use super::details;
 use super::proposal::{Proposal, RETRY_PAUSE, Sight};
@@ -12,6 +12,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::time;
 use quorate_client::{Client, Outcome, TransactionResult};
+use quorate_types::contracts::ContractRefusal;
 use quorate_types::{ErrorCode, Governance, TransactionId, governance};
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ const SEARCH_LIMIT: Duration = Duration::from_secs(10);
 pub(crate) enum Fate {
     /// The last approval is in this block.
     CarriedOut(u64),
+    /// The last approval, in this block, has found that the module is bad (W3).
+    Refused(u64, ContractRefusal),
     Withdrawn(u64),
     /// A raise of the rules, which is withdrawn in no block.
     RaiseWithdrawn,
@@ -59,6 +62,7 @@ impl Ended {
     pub(crate) fn state(&self) -> &'static str {
         match self.fate {
             Fate::CarriedOut(_) => "carried-out",
+            Fate::Refused(..) => "refused",
             Fate::Withdrawn(_) | Fate::RaiseWithdrawn => "withdrawn",
             Fate::Cancelled(_) => "cancelled",
             Fate::Expired => "expired",
@@ -71,6 +75,7 @@ impl Ended {
         let until = time(self.proposal.until.0);
         match self.fate {
             Fate::CarriedOut(height) => format!("was carried out in block {height}"),
+            Fate::Refused(height, why) => format!("was refused in block {height}: {why}"),
             Fate::Withdrawn(height) => format!("was withdrawn by its proposer in block {height}"),
             Fate::RaiseWithdrawn => "was withdrawn by its proposer".to_owned(),
             Fate::Cancelled(height) => format!("was cancelled, because block {height} removed its proposer"),
@@ -129,6 +134,7 @@ pub(crate) async fn of_id(
         Outcome::Committed(done) => done,
         Outcome::Failed(done) => {
             let reason = done.refusal().map(|refusal| format!(": {refusal}"));
+            let reason = reason.or(done.contract_refusal().map(|refusal| format!(": {refusal}")));
             let reason =
                 reason.or(done.role_refusal().map(|refusal| format!(": {refusal}"))).unwrap_or_default();
             return Err(
@@ -177,7 +183,7 @@ async fn search(
     (first, mut approved): (u64, Option<u64>),
     now: &Sight,
 ) -> Result<Ended> {
-    let mut withdrawn = None;
+    let (mut withdrawn, mut refused) = (None, None);
     let read = async {
         let mut blocks = client.blocks(first);
         loop {
@@ -192,13 +198,17 @@ async fn search(
             let height = block.header.height.get();
             for (_, signed, result) in &block.transactions {
                 let sent = &signed.transaction;
-                if sent.app != governance::APP || !matches!(result, TransactionResult::Committed { .. }) {
+                let (governance::APP, TransactionResult::Committed { output }) = (&*sent.app, result) else {
                     continue;
-                }
+                };
                 match Governance::from_payload(&sent.payload) {
                     Ok(Governance::Approve { proposal: id, .. }) if id == proposal.id => {
                         proposal.approvals.push(sent.sender);
                         approved = Some(height);
+                        refused = output
+                            .first()
+                            .and_then(|code| ContractRefusal::from_code(*code))
+                            .map(|why| Fate::Refused(height, why));
                     }
                     Ok(Governance::Withdraw { proposal: id }) if id == proposal.id => {
                         withdrawn = Some(height)
@@ -216,7 +226,7 @@ async fn search(
     let rights = access.rights_of(&[proposal.proposer]).await?.pop();
     let proposer_left = rights.and_then(|rights| rights.operator_record?.left).map(|height| height.get());
     let seen = Seen { withdrawn, approved, proposer_left, is_late: now.time > proposal.until, is_complete };
-    let fate = match seen.fate() {
+    let fate = match refused.or(seen.fate()) {
         Some(fate) => fate,
         None => {
             let voters = Voters::proven(client, access, std::slice::from_ref(&proposal)).await?;

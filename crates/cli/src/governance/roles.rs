@@ -8,6 +8,7 @@ pub(crate) mod outlook;
 use crate::budget;
 pub(crate) use crate::denial::arguments;
 use crate::names::word;
+use quorate_types::contracts::ContractChange;
 use quorate_types::roles::{Budget, Grant, KeyRange, LedgerChange, Permission, Verb};
 use quorate_types::{AccessChange, PublicKey};
 use serde_json::{Value, json};
@@ -78,6 +79,7 @@ impl Right {
 pub(crate) enum Step<'c> {
     Access(&'c AccessChange),
     AddApplication(&'c str),
+    Contract(&'c ContractChange),
     Allow(&'c str, Right),
     Revoke(&'c str, Right),
     Give(&'c str, PublicKey),
@@ -109,6 +111,7 @@ pub(crate) fn steps(all: &[LedgerChange]) -> Vec<Step<'_>> {
             LedgerChange::GiveRole { role, client } => steps.push(Step::Give(role, *client)),
             LedgerChange::TakeRole { role, client } => steps.push(Step::Take(role, *client)),
             LedgerChange::SetBudget { role, budget } => steps.push(Step::SetBudget(role, *budget)),
+            LedgerChange::Contract(change) => steps.push(Step::Contract(change)),
             _ => unreachable!("every kind of change that this program decodes is described here"),
         }
     }

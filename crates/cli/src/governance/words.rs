@@ -118,6 +118,7 @@ pub(crate) fn one_of(
     let text = match one {
         Step::Access(one) => change(one, names),
         Step::AddApplication(name) => format!("the ledger gains the application {}", word(name)),
+        Step::Contract(change) => super::contracts::words(change),
         Step::Allow(role, right) => format!("role {} may {}", word(role), right.text()),
         Step::Revoke(role, right) => format!("role {} loses its grant to {}", word(role), right.text()),
         Step::Give(role, key) => format!("{} gets the role {}", known(key, names), word(role)),

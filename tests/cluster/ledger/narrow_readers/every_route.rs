@@ -3,6 +3,7 @@
 
 use super::wire::{self, Heard, MARKER};
 use super::{Ledger, commit, id_of, in_acme, key, posted, put};
+use crate::ledger::contracts::{counter, deploy_counter};
 use crate::support::harness::{Place, until};
 use prost::Message;
 use quorate_api::v1::get_state_request::What;
@@ -115,6 +116,14 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         ("GetStateSlice", slice.encode_to_vec(), Hidden),
         ("DeclareRules", Vec::new(), Fails(9)),
         ("PutRaiseProposal", Vec::new(), Fails(3)),
+        (
+            "QueryContract",
+            v1::QueryContractRequest { name: "count".into(), ..Default::default() }.encode_to_vec(),
+            Shows("lack the right to call"),
+        ),
+        ("GetContractCalls", v1::GetContractCallsRequest { name: "count".into() }.encode_to_vec(), Refused),
+        prove(&[StateKey::Of("members", &quorate_crypto::sha256(&counter(1)).0)], Shows("has_role")),
+        prove(&[StateKey::Of("count", b"")], Refused),
     ];
     // The paths of absent keys end at other keys' leaves.
     let absent: Vec<_> = (0..64).map(|number| format!("acme/{number}")).collect();
@@ -180,6 +189,8 @@ fn http_calls(known: &Known) -> Vec<(&'static str, String, String, Expect)> {
         get("GET /v1/rights/{key}", &owner, Shows("owner")),
         get("GET /v1/roles/{name}", "owner", Shows("owner")),
         get("GET /v1/errors/{code}", "Q0304", Works),
+        get("GET /v1/contracts", "", Shows("count")),
+        get("POST /v1/query/{contract}", "count", Shows("lack the right to call")),
         post(&known.own, Shows(OWN)),
         post(&known.expired, Fails(422)),
     ];
@@ -233,6 +244,7 @@ async fn no_route_shows_a_reader_what_lies_outside_its_range() {
     let names = ["other".to_owned(), format!("acme.{MARKER}"), format!("acme0{MARKER}")];
     let secrets = Operations(names.iter().flat_map(|name| stored(name, MARKER)).collect());
     let foreign = commit(&other, other.sign(&secrets).unwrap()).await;
+    deploy_counter(&ledger.net);
     let write = || ledger.post(&other.sign(&Operations(vec![put("other", MARKER)])).unwrap());
     while write()["height"].as_u64().unwrap() < 17 {}
     let (address, tokens) = (ledger.net.api(0), [&narrow, &auditor].map(|key| ledger.token(key)));

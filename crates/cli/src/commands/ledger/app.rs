@@ -1,5 +1,6 @@
 //! `quorate app`: lists and adds applications, and reads the state of one other than `kv`.
 
+use crate::commands::ledger::contract::Switch;
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::escape::shown;
@@ -33,6 +34,9 @@ pub(crate) enum App {
         /// Key
         #[arg(value_name = "KEY")]
         name: OsString,
+        /// Application or contract; by default, the application of the genesis
+        #[arg(long, value_name = "NAME")]
+        app: Option<String>,
         /// KEY is written in hex, with two digits for each byte
         #[arg(long)]
         hex: bool,
@@ -53,17 +57,20 @@ pub(crate) enum App {
     },
     /// List the ledger's applications
     List,
+    #[command(flatten)]
+    Switch(Switch),
 }
 
 pub(crate) async fn run(context: &Context, command: App) -> Result {
     match command {
-        App::Get { name, hex, receipt } => get(context, name, hex, receipt).await,
+        App::Get { name, app, hex, receipt } => get(context, (app, name), hex, receipt).await,
         App::Add { name, wait } => {
             names::check_new(&name)?;
             let council = Council::meet_on_roles(&wait.onto(context)).await?;
             council.decide_on_roles(vec![LedgerChange::AddApplication(name)]).await
         }
         App::List => list(context).await,
+        App::Switch(switch) => switch.run(context).await,
     }
 }
 
@@ -81,7 +88,12 @@ async fn list(context: &Context) -> Result {
     Ok(())
 }
 
-async fn get(context: &Context, name: OsString, hex: bool, receipt: Option<PathBuf>) -> Result {
+async fn get(
+    context: &Context,
+    (app, name): (Option<String>, OsString),
+    hex: bool,
+    receipt: Option<PathBuf>,
+) -> Result {
     let key = name.into_vec();
     let key = if hex {
         hex::decode(&key).map_err(|error| {
@@ -92,13 +104,23 @@ async fn get(context: &Context, name: OsString, hex: bool, receipt: Option<PathB
         key
     };
     let client = context.client(None).await?;
-    let application = client.trust().genesis().app.clone();
+    if let Some(app) = &app
+        && !client.access().applications().await?.contains(app)
+    {
+        return Err(Failure::input(
+            format!("the ledger has no application {}", word(app)),
+            "a name must be spelled exactly as in the ledger",
+        )
+        .fix("list the applications: quorate app list"));
+    }
+    let application = app.unwrap_or_else(|| client.trust().genesis().app.clone());
     if application == operation::APP {
         return Err(Failure::input(
-            "this ledger has no application other than kv",
+            "the command names no application other than kv",
             "quorate app reads the state of other applications",
         )
-        .fix("read its keys: quorate kv get KEY"));
+        .fix("read its keys: quorate kv get KEY")
+        .fix("or name a contract: --app NAME"));
     }
     let state_key = StateKey::Of(&application, &key);
     let read = client.read_current(&[state_key]).await?;

@@ -198,7 +198,7 @@ fn from_hex(text: &str) -> Result<SignedTransaction> {
     Ok(SignedTransaction { transaction, signature })
 }
 
-fn dry(context: &Context, client: &Client, signed: &SignedTransaction) -> Result {
+pub(super) fn dry(context: &Context, client: &Client, signed: &SignedTransaction) -> Result {
     if let Some(code) = client.static_fault(signed) {
         return Err(Failure::new(code));
     }

@@ -2,7 +2,7 @@
 
 mod add;
 mod file;
-pub(super) mod keys;
+pub(in crate::commands) mod keys;
 mod show;
 mod taken_names;
 

@@ -11,10 +11,11 @@ use crate::governance::proposal::{Matter, Prefix, Proposal, look};
 use crate::governance::raising::proposals::Raises;
 use crate::governance::voters::Voters;
 use crate::governance::wait::Wait;
-use crate::governance::{as_operator, details, fate};
+use crate::governance::{as_operator, contracts, details, fate};
 use crate::schema::{Document, Fields};
 use clap::Subcommand;
 use quorate_client::Client;
+use quorate_types::contracts::ContractRefusal::{AlreadyPaused, NotPaused, OtherModule};
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{ErrorCode, Refusal};
 use serde_json::{Value, json};
@@ -136,7 +137,8 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
             let is_last = voters.count(&proposal) + 1 >= usize::from(voters.need);
             member::approve(context, (&client, height), (proposal.id, change, is_last), ready, more).await
         }
-        Matter::Access(_) => {
+        Matter::Access(changes) => {
+            contracts::check_proposed(client.access().since(height), changes).await?;
             let council = Council::of(context, client.clone(), client.access().since(height)).await?;
             council.approve(&proposal, &voters, more).await
         }
@@ -175,7 +177,9 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
             .fix(voters.way_out(proposal))
             .fix("then propose what is still wanted")
     };
-    if (0..=u8::MAX).filter_map(RoleRefusal::from_code).any(|refusal| failure.is_why(refusal)) {
+    if (0..=u8::MAX).filter_map(RoleRefusal::from_code).any(|refusal| failure.is_why(refusal))
+        || [OtherModule, AlreadyPaused, NotPaused].iter().any(|refusal| failure.is_why(refusal))
+    {
         return impossible(failure);
     }
     let mut refusals = (1..).map_while(Refusal::from_code);

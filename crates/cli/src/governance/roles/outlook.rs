@@ -5,14 +5,16 @@ use super::{Right, Step};
 use crate::budget;
 use crate::escape::shell_word;
 use crate::failure::Result;
+use crate::governance::contracts;
 use crate::governance::details::Detail;
 use crate::governance::proposal::prove;
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
 use quorate_client::{AccessSettings, Client};
 use quorate_crypto::public_key_to_text;
+use quorate_types::contracts::{ContractChange, ContractRecord};
 use quorate_types::roles::{Budget, DEFAULT, Grant, Rights, Role, RoleKey, RoleNames, Verb};
-use quorate_types::{AccessChange, PublicKey, RegistryMode, StateKey, rules};
+use quorate_types::{AccessChange, PublicKey, RegistryMode, Seq, StateKey, rules};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +27,7 @@ pub(crate) struct Outlook {
     pub(super) registry: RegistryMode,
     pub(super) built_ins: &'static [&'static str],
     pub(super) applications: Vec<String>,
+    pub(super) contracts: BTreeMap<String, ContractRecord>,
     /// `default`, the roles that the steps name, and the roles of clients that lose one.
     pub(super) roles: BTreeMap<String, Role>,
     /// The first key of each client that the steps name.
@@ -55,7 +58,7 @@ impl Outlook {
                     names.insert((*role).to_owned());
                     keys.insert(*key);
                 }
-                Step::Access(_) | Step::AddApplication(_) => {}
+                Step::Access(_) | Step::AddApplication(_) | Step::Contract(_) => {}
             }
         }
         let found = access.rights_of(&Vec::from_iter(keys)).await?.into_iter();
@@ -81,7 +84,8 @@ impl Outlook {
         }
         let built_ins = rules::rules(settings.rules).unwrap_or_else(rules::newest).built_ins;
         let applications = access.applications().await?;
-        Ok(Self { registry: settings.registry, built_ins, applications, roles, first, held })
+        let contracts = access.contracts().await?.into_iter().collect();
+        Ok(Self { registry: settings.registry, built_ins, applications, contracts, roles, first, held })
     }
 
     /// The role `name`, which must be `default` or occur in the steps.
@@ -112,6 +116,14 @@ impl Outlook {
             Step::Access(AccessChange::SetRegistry(mode)) => self.registry = *mode,
             Step::Access(_) => {}
             Step::AddApplication(name) => self.applications.push((*name).to_owned()),
+            Step::Contract(change) => {
+                let name = change.name().to_owned();
+                if let Ok(record) = change.applied_to(self.contracts.get(&name), Seq::ZERO)
+                    && self.contracts.insert(name.clone(), record).is_none()
+                {
+                    self.applications.push(name);
+                }
+            }
             Step::Allow(name, right) | Step::Revoke(name, right) => {
                 change(name, &|role| {
                     role.grants.retain(|grant| !right.grants.contains(grant));
@@ -134,6 +146,9 @@ impl Outlook {
         match step {
             Step::Access(_) => false,
             Step::AddApplication(name) => self.applications.iter().any(|known| known == name),
+            Step::Contract(change) => {
+                self.contracts.get(change.name()).is_some_and(|record| contracts::holds(change, record))
+            }
             Step::Allow(role, right) => right.grants.iter().all(|grant| has(role, grant)),
             Step::Revoke(role, right) => !right.grants.iter().any(|grant| has(role, grant)),
             Step::Give(role, key) => self.holds_role(key, role),
@@ -152,6 +167,9 @@ impl Outlook {
                 word(name),
                 words(self.built_ins.iter().copied())
             )),
+            Step::Contract(change) => {
+                Some(change.applied_to(self.contracts.get(change.name()), Seq::ZERO).err()?.to_string())
+            }
             Step::Allow(_, right) => {
                 let app = right.grants[0].app.as_ref().filter(|app| !self.applications.contains(app))?;
                 let known = words(self.applications.iter().map(String::as_str));
@@ -175,7 +193,20 @@ impl Outlook {
         let by_default = |grants: &[Grant]| grants.iter().all(|grant| allows(default, grant));
         let mut warnings = Vec::new();
         match step {
-            Step::Access(_) | Step::AddApplication(_) => {}
+            Step::Contract(ContractChange::Deploy { name, replaces, .. }) => {
+                let call = Grant { app: Some(name.clone()), rights: Rights::Write, ..Grant::EVERYTHING };
+                if self.contracts.get(name).is_some_and(|record| record.paused) {
+                    warnings.push(format!(
+                        "the contract stays paused; to run it: quorate contract resume {name}"
+                    ));
+                } else if replaces.is_none() && !self.roles.values().any(|role| allows(role, &call)) {
+                    warnings.push(format!("the role default may not call it; to let a role do so: quorate role allow ROLE call --app {name}"));
+                }
+            }
+            // A contract asks for its roles by their names, so they need no grants.
+            Step::Give(role, _)
+                if role.split_once('.').is_some_and(|(name, _)| self.contracts.contains_key(name)) => {}
+            Step::Access(_) | Step::AddApplication(_) | Step::Contract(_) => {}
             Step::Allow(role, right) => {
                 if *role != DEFAULT && by_default(&right.grants) {
                     warnings.push(format!("the role default already allows this to every key; {NARROW}"));
@@ -282,6 +313,7 @@ impl Outlook {
         let mut document = match step {
             Step::Access(_) => json!({}),
             Step::AddApplication(name) => json!({ "action": "add-application", "application": name }),
+            Step::Contract(change) => contracts::document(change),
             Step::Allow(role, right) => json!({ "action": "allow", "role": role, "grant": right.document() }),
             Step::Revoke(role, right) => {
                 json!({ "action": "revoke", "role": role, "grant": right.document() })

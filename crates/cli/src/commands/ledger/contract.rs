@@ -1,0 +1,143 @@
+//! `quorate contract`: from a new project to a deployed contract and its calls.
+//!
+//! `project` makes and builds a project with cargo, and `replay` repeats its tests in the sandbox.
+//! `deploy` proposes changes, `call` sends and watches calls, and `show` lists what runs. The SDK and the
+//! templates are in this crate's folder `contract`.
+
+mod call;
+mod deploy;
+mod project;
+mod replay;
+mod show;
+
+pub(super) use deploy::Switch;
+
+use crate::context::Context;
+use crate::failure::Result;
+use crate::outcome::Write;
+use crate::runtime::online;
+use crate::schema::{Document, Fields, SENDER, WRITTEN};
+use crate::watch::Watch;
+use call::Request;
+use clap::Subcommand;
+use project::Template;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum Contract {
+    /// Make a folder with a contract in Rust, its tests and the SDK
+    #[command(after_help = "Example:\n  quorate contract new tokens")]
+    New {
+        /// Name of the contract and of the folder
+        name: String,
+        /// The contract to start from
+        #[arg(long, value_enum, default_value = "token")]
+        template: Template,
+    },
+    /// Compile a contract, check the module, and print its SHA-256
+    ///
+    /// The same sources, Cargo.lock and compiler give the same hash in any folder.
+    Build {
+        /// Folder of the contract
+        #[arg(default_value = ".")]
+        folder: PathBuf,
+    },
+    /// Run a contract's tests, repeat their calls in the real sandbox, and print the fuel
+    Test {
+        /// Folder of the contract
+        #[arg(default_value = ".")]
+        folder: PathBuf,
+        /// Arguments for `cargo test`, such as the name of a test
+        #[arg(last = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Build and upload a contract, and propose to deploy or upgrade it
+    ///
+    /// You sign as an operator. The module runs from the block after the last approval. An upgrade
+    /// keeps the contract's data.
+    #[command(
+        after_help = "Examples:\n  quorate contract deploy tokens --give issuer=client\n  quorate contract \
+                            deploy tokens --wasm tokens.wasm --key operator.pem"
+    )]
+    Deploy(deploy::Deploy),
+    /// Call a contract in a transaction, and print its proven output
+    #[command(after_help = "Example:\n  quorate contract call tokens '{\"issue\":{\"amount\":100}}'")]
+    Call {
+        #[command(flatten)]
+        request: Request,
+        /// Sign and print the transaction without sending it
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        write: Write,
+    },
+    /// Ask one gateway what a call would return, without a transaction or a proof
+    #[command(after_help = "Example:\n  quorate contract query tokens '{\"balance\":{}}'")]
+    Query(Request),
+    /// Print each committed call of a contract with its output, from verified blocks
+    Watch {
+        /// Name of the contract
+        name: String,
+        /// Print failed calls too
+        #[arg(long)]
+        failed: bool,
+        #[command(flatten)]
+        watch: Watch,
+    },
+    /// List the contracts
+    List,
+    /// Show a contract's module, and whether it is paused
+    Show {
+        /// Name of the contract
+        name: String,
+        /// Write the module to this file, which must not exist
+        #[arg(long, value_name = "FILE")]
+        save: Option<PathBuf>,
+    },
+    #[command(flatten)]
+    Switch(Switch),
+}
+
+pub(super) fn run(context: &Context, command: Contract) -> Result {
+    match command {
+        Contract::New { name, template } => project::create(context.output, &name, template),
+        Contract::Build { folder } => project::build(context.output, &folder),
+        Contract::Test { folder, arguments } => replay::test(context.output, &folder, &arguments),
+        Contract::Deploy(asked) => online(asked.run(context)),
+        Contract::Call { request, dry_run, write } => online(call::call(context, request, dry_run, &write)),
+        Contract::Query(request) => online(call::query(context, request)),
+        Contract::Watch { name, failed, watch } => online(call::watch(context, &name, failed, watch)),
+        Contract::List => online(show::list(context)),
+        Contract::Show { name, save } => online(show::one(context, &name, save.as_deref())),
+        Contract::Switch(switch) => online(switch.run(context)),
+    }
+}
+
+const MODULE: Fields = &[("hash", "hash"), ("bytes", "integer")];
+
+pub(super) const DOCUMENTS: &[Document] = &[
+    ("contract.new", &[("name", "string"), ("files", "strings")], &[]),
+    ("contract.build", MODULE, &[("file", "string"), ("compiler", "string")]),
+    ("contract.test", &[("calls", "objects")], &[]),
+    ("contract.call", WRITTEN, &[]),
+    (
+        "contract.query",
+        &[("output", "bytes"), ("fuel", "integer"), ("height", "integer"), ("endpoint", "string")],
+        &[],
+    ),
+    (
+        "contract.watch",
+        &[
+            ("txid", "hash"),
+            ("height", "integer"),
+            ("index", "integer"),
+            ("outcome", "string"),
+            ("payload", "bytes"),
+            ("output", "bytes"),
+        ],
+        SENDER,
+    ),
+    ("contract.list", &[("contracts", "objects")], &[]),
+    ("contract.show", MODULE, &[("name", "string"), ("deployed", "integer"), ("paused", "boolean")]),
+];

@@ -1,0 +1,177 @@
+//! Calls and queries a contract, and watches its calls.
+
+use crate::commands::ledger::tx::dry;
+use crate::context::Context;
+use crate::escape::{for_terminal, shown};
+use crate::failure::{Failure, Result};
+use crate::governance::contracts::{check_name, existing, missing};
+use crate::outcome::{Committed, Write, document, line, revision, settled, with_progress, with_sender};
+use crate::output::bytes;
+use crate::values;
+use crate::watch::{Watch, blocks};
+use clap::Args;
+use quorate_client::{ClientError, Outcome, QueryAnswer, VerifiedBlock};
+use quorate_types::contracts::{self, BUSY_OUTPUT, PAUSED_OUTPUT, RULES};
+use quorate_types::roles::NO_CALL_OUTPUT;
+use quorate_types::{FailReason, TransactionResult, text_file};
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Instant;
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Request {
+    /// Name of the contract
+    name: String,
+    /// The request: JSON for a contract that uses the SDK
+    #[arg(required_unless_present = "file", allow_hyphen_values = true)]
+    payload: Option<OsString>,
+    /// File that holds the request; - for stdin. JSON is sent as UTF-8, anything else byte for byte
+    #[arg(long, value_name = "FILE", conflicts_with = "payload")]
+    file: Option<PathBuf>,
+    /// Send the request and write the output byte for byte
+    #[arg(long)]
+    raw: bool,
+}
+
+impl Request {
+    fn payload(&self) -> Result<Vec<u8>> {
+        check_name(&self.name)?;
+        let given = values::given(self.payload.clone(), self.file.as_deref())?;
+        let is_json = |text: &String| serde_json::from_str::<IgnoredAny>(text).is_ok();
+        let saved =
+            (self.file.is_some() && !self.raw).then(|| text_file::from_bytes(given.clone()).ok()).flatten();
+        let payload = saved.filter(is_json).map_or(given, String::into_bytes);
+        if !contracts::is_payload(&payload) {
+            return Err(Failure::input(
+                "the request begins with a zero byte",
+                "such a payload could pass for operations of kv",
+            )
+            .fix("let the contract's requests begin with another byte"));
+        }
+        Ok(payload)
+    }
+
+    /// The output alone goes to stdout, so that a pipe gets the contract's JSON.
+    fn print(&self, context: &Context, document: &Value, output: &[u8]) {
+        if self.raw {
+            context.output.bytes_of(document, output)
+        } else {
+            context.output.data(document, || for_terminal(output))
+        }
+    }
+}
+
+pub(super) async fn call(context: &Context, request: Request, dry_run: bool, write: &Write) -> Result {
+    let (name, payload) = (&request.name, request.payload()?);
+    let client = context.client(Some(write.valid_for)).await?;
+    if dry_run {
+        return dry(context, &client, &client.sign_payload(name, payload)?);
+    }
+    let start = Instant::now();
+    let outcome = with_progress(context, client.contract(name).call(payload)).await?;
+    let took = start.elapsed();
+    let failed = match &outcome {
+        Outcome::Failed(done) if done.denial().is_none() => {
+            done.failure().map(|(reason, _)| (reason, done.clone()))
+        }
+        _ => None,
+    };
+    let committed = match (settled(write.receipt.as_deref(), outcome), failed) {
+        (Ok(done), _) => Committed { done, took },
+        (Err(_), Some((FailReason::Malformed, _))) => return Err(missing(name)),
+        (Err(failure), Some((reason, done))) => {
+            let place = format!("decided in block {} index {}", done.verified.height, done.verified.index);
+            return Err(explained(failure, name, (reason, done.output()), &place));
+        }
+        (Err(failure), None) => return Err(with_sender(&client, failure).await),
+    };
+    if !context.output.is_json() {
+        context.output.note(line(&committed));
+    }
+    request.print(context, &document("quorate.contract.call.v1", &committed.done), committed.done.output());
+    Ok(())
+}
+
+pub(super) async fn query(context: &Context, request: Request) -> Result {
+    let (name, payload) = (&request.name, request.payload()?);
+    let client = context.client(None).await?;
+    let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
+        match client.contract(name).query(payload).await {
+            Err(ClientError::NotFound(_)) => return Err(missing(name)),
+            Err(error @ ClientError::MayNotRead(_)) => {
+                return Err(Failure::from(error).what("only a registered key may query a contract"));
+            }
+            answer => answer?,
+        };
+    if let Some(reason) = failure {
+        return Err(explained(
+            Failure::new(reason.into()),
+            name,
+            (reason, &output),
+            &format!("according to {endpoint}"),
+        ));
+    }
+    let document = json!({ "schema": "quorate.contract.query.v1", "output": bytes(&output), "fuel": fuel, "height": height, "endpoint": endpoint });
+    request.print(context, &document, &output);
+    Ok(())
+}
+
+/// Says why a call of the contract `name` has failed. `source` says who has found that.
+fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8]), source: &str) -> Failure {
+    let (what, fix) = match (reason, output) {
+        (FailReason::LimitExceeded, BUSY_OUTPUT) => (
+            "has no fuel for a heavy call at present",
+            format!(
+                "try again with a longer --timeout; a call within {} units of fuel always runs",
+                RULES.guaranteed_fuel
+            ),
+        ),
+        (FailReason::LimitExceeded, _) => (
+            "has exceeded a limit",
+            "do less in one call; for the limits, see docs/reference/contracts.md".to_owned(),
+        ),
+        (_, PAUSED_OUTPUT) => {
+            ("takes no calls", format!("an operator can resume it: quorate contract resume {name}"))
+        }
+        (_, NO_CALL_OUTPUT) => (
+            "takes no calls from this key",
+            format!("an operator can grant the right: quorate role allow ROLE call --app {name}"),
+        ),
+        _ => (
+            "has refused the call",
+            "the call has changed nothing; the contract's source says what it accepts".to_owned(),
+        ),
+    };
+    failure.what(format!("the contract {name} {what}")).why(format!("{} ({source})", shown(output))).fix(fix)
+}
+
+pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watch: Watch) -> Result {
+    let client = context.client(None).await?;
+    existing(client.access(), name).await?;
+    let calls = |block: &VerifiedBlock| {
+        let own = (0..).zip(&block.transactions).filter(|(_, (_, signed, _))| signed.transaction.app == name);
+        Vec::from_iter(own.filter_map(|(index, (.., result))| match result {
+            TransactionResult::Committed { output } => Some((index, "committed", output.clone())),
+            TransactionResult::Failed { output, .. } if with_failed => {
+                Some((index, "failed", output.clone()))
+            }
+            _ => None,
+        }))
+    };
+    blocks(context, &client, watch, calls, |block, (index, outcome, output): (u32, _, _), names| {
+        let ((id, signed, _), height) = (&block.transactions[index as usize], block.header.height.get());
+        let (sender, payload) = (&signed.transaction.sender, &signed.transaction.payload);
+        let mut document = json!({
+            "schema": "quorate.contract.watch.v1", "txid": id.to_string(), "height": height, "index": index,
+            "outcome": outcome, "payload": bytes(payload), "output": bytes(&output),
+        });
+        names.add_sender(&mut document, sender);
+        let by = names.end_of_line(context.output, Some(sender));
+        context.output.event(&document, || {
+            format!("{}\t{outcome}\t{}\t{}{by}", revision(height, index), shown(payload), shown(&output))
+        });
+    })
+    .await
+}

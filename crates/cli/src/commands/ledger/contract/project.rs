@@ -1,0 +1,203 @@
+//! Makes the project of a contract in Rust, and builds it with the user's cargo.
+
+use crate::escape::shell_word;
+use crate::failure::{Failure, Result};
+use crate::governance::contracts::{Wasm, check_name};
+use crate::output::Output;
+use clap::ValueEnum;
+use serde_json::{Value, json};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+const TARGET: &str = "wasm32-unknown-unknown";
+/// Every call pays for the initial memory, and Rust's default stack has 1 MiB.
+const STACK_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Template {
+    /// Balances that an issuer creates and holders transfer
+    Token,
+    /// Settings that change only if several organisations approve
+    Approvals,
+}
+
+pub(super) fn create(output: Output, name: &str, template: Template) -> Result {
+    check_name(name)?;
+    let (source, give) = match template {
+        Template::Token => (include_str!("../../../../contract/token.rs"), "issuer=client"),
+        Template::Approvals => {
+            (include_str!("../../../../contract/approvals.rs"), "approver=client --give approver=operator")
+        }
+    };
+    let files = [
+        ("Cargo.toml", &*include_str!("../../../../contract/manifest.toml").replace("NAME", name)),
+        (".gitignore", "/target\n"),
+        ("src/lib.rs", source),
+        ("src/quorate.rs", include_str!("../../../../contract/quorate.rs")),
+    ];
+    let folder = Path::new(name);
+    if folder.is_file() || folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(Failure::input(format!("{name} exists already"), "a new contract needs an empty folder")
+            .fix("choose another name, or run the command in another folder"));
+    }
+    std::fs::create_dir_all(folder.join("src")).map_err(|error| Failure::io(folder, &error))?;
+    for (file, text) in files {
+        std::fs::write(folder.join(file), text).map_err(|error| Failure::io(&folder.join(file), &error))?;
+    }
+    let files = files.map(|(file, _)| format!("{name}/{file}"));
+    output.data(&json!({ "schema": "quorate.contract.new.v1", "name": name, "files": files }), || {
+        format!(
+            "wrote the contract {name}/src/lib.rs\n  to test it: quorate contract test {name}\n  to deploy it on a \
+             testnet: quorate contract deploy {name} --give {give}"
+        )
+    });
+    Ok(())
+}
+
+pub(super) fn build(output: Output, folder: &Path) -> Result {
+    let Built { wasm, file, compiler } = Project::at(output, folder)?.build()?;
+    let here = std::env::current_dir().unwrap_or_default();
+    let (file, hash, bytes) = (
+        file.strip_prefix(here).unwrap_or(&file).to_string_lossy(),
+        wasm.hash().to_string(),
+        wasm.bytes.len(),
+    );
+    let document = json!({ "schema": "quorate.contract.build.v1", "hash": hash, "bytes": bytes, "file": file, "compiler": compiler });
+    output.data(&document, || format!("{hash}  {file}\n  {bytes} bytes, built by {compiler}"));
+    Ok(())
+}
+
+pub(super) struct Built {
+    pub(super) wasm: Wasm,
+    file: PathBuf,
+    compiler: String,
+}
+
+pub(super) struct Project<'p> {
+    output: Output,
+    folder: &'p Path,
+}
+
+impl<'p> Project<'p> {
+    pub(super) fn at(output: Output, folder: &'p Path) -> Result<Self> {
+        if !folder.join("Cargo.toml").is_file() {
+            return Err(Failure::input(
+                format!("there is no contract in the folder {}", shell_word(folder.as_os_str().as_bytes())),
+                "it has no Cargo.toml",
+            )
+            .fix("name the contract's folder, or make one: quorate contract new NAME"));
+        }
+        Ok(Self { output, folder })
+    }
+
+    /// The project of the contract `name`: the folder of this name, or the current one if its package has it.
+    pub(super) fn named(output: Output, name: &'p str) -> Result<Self> {
+        let manifest = crate::text_files::read(Path::new("Cargo.toml"))
+            .ok()
+            .and_then(|text| text.parse::<toml::Table>().ok());
+        let is_here =
+            manifest.as_ref().and_then(|all| all.get("package")?.get("name")?.as_str()) == Some(name);
+        Self::at(output, Path::new(if is_here { "." } else { name })).map_err(|failure| {
+            failure
+                .only_fix("name its sources with --source FOLDER, or a finished module with --wasm FILE")
+                .fix(format!("or make a contract: quorate contract new {name}"))
+        })
+    }
+
+    pub(super) fn build(&self) -> Result<Built> {
+        let libraries = self.rustc(&["--print", "target-libdir", "--target", TARGET])?;
+        if !Path::new(&libraries).read_dir().is_ok_and(|mut files| files.next().is_some()) {
+            return Err(Failure::input(
+                "Rust cannot compile for WebAssembly yet",
+                format!("the target {TARGET} is not installed"),
+            )
+            .fix(format!("rustup target add {TARGET}")));
+        }
+        let version = self.rustc(&["--version", "--verbose"])?;
+        let mut cargo = self.cargo("build");
+        cargo.args(["--lib", "--release", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
+        let messages = run(
+            cargo.env("CARGO_ENCODED_RUSTFLAGS", self.flags(&version)?.join("\x1f")),
+            "the contract does not compile",
+        )?;
+        let file = messages.lines().rev().find_map(module_in).ok_or_else(|| {
+            Failure::input("cargo has built no module", "the package is no dynamic library")
+                .fix("add crate-type = [\"cdylib\"] under [lib] in Cargo.toml")
+        })?;
+        Ok(Built {
+            wasm: Wasm::read(&file)?,
+            file,
+            compiler: version.lines().next().unwrap_or_default().to_owned(),
+        })
+    }
+
+    /// The compiler's flags, which replace the user's. The messages of panics name source files, so each
+    /// folder gets a name that is the same on every machine.
+    fn flags(&self, version: &str) -> Result<Vec<String>> {
+        let listed = run(
+            self.cargo("metadata").args(["--format-version", "1", "--filter-platform", TARGET]),
+            "cargo cannot read the project",
+        )?;
+        let listed: Value = serde_json::from_str(&listed).unwrap_or_default();
+        let name_of = |package: &Value| {
+            let folder = Path::new(package["manifest_path"].as_str()?).parent()?;
+            Some((
+                folder.to_owned(),
+                format!("{}-{}", package["name"].as_str()?, package["version"].as_str()?),
+            ))
+        };
+        let mut names: Vec<_> =
+            listed["packages"].as_array().into_iter().flatten().filter_map(name_of).collect();
+        names.extend(listed["target_directory"].as_str().map(|folder| (folder.into(), "target".to_owned())));
+        // If the sources of the standard library are installed, the compiler names them by their local path.
+        let commit = version.lines().find_map(|line| line.strip_prefix("commit-hash: ")).unwrap_or_default();
+        names.push((
+            Path::new(&self.rustc(&["--print", "sysroot"])?).join("lib/rustlib/src/rust"),
+            format!("/rustc/{commit}"),
+        ));
+        // The last match wins, so an inner folder must follow the outer one.
+        names.sort();
+        let remaps =
+            names.iter().map(|(folder, name)| format!("--remap-path-prefix={}={name}", folder.display()));
+        Ok(remaps.chain([format!("-Clink-arg=-zstack-size={STACK_BYTES}")]).collect())
+    }
+
+    pub(super) fn cargo(&self, command: &str) -> Command {
+        let mut cargo = Command::new("cargo");
+        cargo
+            .current_dir(self.folder)
+            .arg(command)
+            .args((self.output.quiet || self.output.is_json()).then_some("--quiet"));
+        cargo
+    }
+
+    fn rustc(&self, arguments: &[&str]) -> Result<String> {
+        let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+        run(rustc.current_dir(self.folder).args(arguments), "the Rust compiler does not work")
+    }
+}
+
+/// The module that one of cargo's messages names.
+fn module_in(message: &str) -> Option<PathBuf> {
+    let message: Value = serde_json::from_str(message).ok()?;
+    message["filenames"]
+        .as_array()?
+        .iter()
+        .filter_map(Value::as_str)
+        .find(|file| file.ends_with(".wasm"))
+        .map(PathBuf::from)
+}
+
+/// Returns what `command` prints. Its errors go to the user, and `what` says what they mean.
+pub(super) fn run(command: &mut Command, what: &str) -> Result<String> {
+    let program = command.get_program().display().to_string();
+    let ended = command.stderr(Stdio::inherit()).output().map_err(|error| {
+        Failure::input(format!("{program} cannot be started"), error.to_string())
+            .fix(format!("install Rust from https://rustup.rs, and then run: rustup target add {TARGET}"))
+    })?;
+    if !ended.status.success() {
+        return Err(Failure::input(what, format!("{program} has failed")).fix("see its messages above"));
+    }
+    Ok(String::from_utf8_lossy(&ended.stdout).trim_end().to_owned())
+}

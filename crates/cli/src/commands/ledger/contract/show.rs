@@ -1,0 +1,64 @@
+//! Shows the contracts of a ledger, from proven states.
+
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::governance::contracts::{existing, refused};
+use crate::governance::recent;
+use quorate_types::contracts::ContractRecord;
+use serde_json::{Value, json};
+use std::io::Write;
+use std::path::Path;
+
+fn document(name: &str, ContractRecord { paused, deployed, module }: &ContractRecord) -> Value {
+    json!({ "name": name, "hash": module.hash.to_string(), "bytes": module.bytes, "deployed": deployed.get(), "paused": paused })
+}
+
+const fn state(record: &ContractRecord) -> &'static str {
+    if record.paused { "paused" } else { "running" }
+}
+
+pub(super) async fn list(context: &Context) -> Result {
+    let client = context.client(None).await?;
+    let contracts = recent::newest(&client).await?.contracts().await?;
+    let row = |(name, record): &(String, ContractRecord)| {
+        let ContractRecord { deployed, module, .. } = record;
+        vec![
+            name.clone(),
+            state(record).to_owned(),
+            deployed.to_string(),
+            module.bytes.to_string(),
+            module.hash.to_string(),
+        ]
+    };
+    let entries = Vec::from_iter(contracts.iter().map(|(name, record)| document(name, record)));
+    let document = json!({ "schema": "quorate.contract.list.v1", "contracts": entries });
+    context.output.table(
+        &document,
+        &["NAME", "STATE", "BLOCK", "BYTES", "SHA-256"],
+        &Vec::from_iter(contracts.iter().map(row)),
+    );
+    Ok(())
+}
+
+pub(super) async fn one(context: &Context, name: &str, save: Option<&Path>) -> Result {
+    let client = context.client(None).await?;
+    let access = recent::newest(&client).await?;
+    let record = existing(access, name).await?;
+    if let Some(path) = save {
+        let wasm = access.module(&record.module).await?.map_err(refused)?;
+        std::fs::File::create_new(path)
+            .and_then(|mut file| file.write_all(&wasm))
+            .map_err(|error| Failure::io(path, &error))?;
+    }
+    let (mut document, ContractRecord { deployed, module, .. }) = (document(name, &record), &record);
+    document["schema"] = "quorate.contract.show.v1".into();
+    context.output.data(&document, || {
+        format!(
+            "{name}  {}\n  module {}\n  {} bytes, deployed in block {deployed}",
+            state(&record),
+            module.hash,
+            module.bytes
+        )
+    });
+    Ok(())
+}

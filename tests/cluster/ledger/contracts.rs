@@ -1,0 +1,141 @@
+//! Deploys, calls and queries contracts on real replicas. Only `projects` needs Rust's WebAssembly target.
+
+mod deployments;
+mod faults;
+mod projects;
+
+use crate::ledger::http::{Answer, ask, send};
+use crate::operate::proposals::{has, json, refusal, text};
+use crate::support::harness::{Net, Place, TIME_LIMIT};
+use crate::tools::commands::check;
+use quorate_client::{Client, ClientError, Ed25519Signer, FailReason, Session};
+use serde_json::json;
+
+const ONE_MEMBER: [&str; 3] = ["-n", "1", "--allow-crash-only"];
+
+/// The simulator's contract with this `step`, and with further `fields`.
+fn counter_with(step: u32, fields: &str) -> Vec<u8> {
+    let text = include_str!("../../../crates/simulator/src/counter.wat")
+        .replace("(i64.const 1)", &format!("(i64.const {step})"));
+    wat::parse_str(text.replace("(global $step", &format!("{fields} (global $step"))).unwrap()
+}
+
+pub(crate) fn counter(step: u32) -> Vec<u8> {
+    counter_with(step, "")
+}
+
+pub(crate) fn deploy_counter(net: &Net<'_>) {
+    std::fs::write(net.dir().join("count.wasm"), counter(1)).unwrap();
+    json(net, 1, "contract deploy count --wasm count.wasm");
+}
+
+pub(crate) async fn connect(net: &Net<'_>, key: &str) -> Client {
+    let builder = Client::builder().genesis_file(net.dir().join("genesis.toml")).unwrap().timeout(TIME_LIMIT);
+    builder.key_file(net.dir().join(format!("keys/{key}.pem"))).unwrap().connect().await.unwrap()
+}
+
+#[test]
+fn the_command_line_calls_queries_watches_and_proves() {
+    let place = Place::beside_others(256);
+    let net = place.testnet(&ONE_MEMBER);
+    deploy_counter(&net);
+    has(&refusal(&net, 1, "contract call count r", 5), &["has refused the call", "no (decided in block"]);
+    assert_eq!(json(&net, 1, "contract call count a --receipt call.json")["output"], "1");
+    net.succeed(&["receipt", "verify", "call.json"]);
+    assert_eq!(
+        [json(&net, 1, "contract query count a"), json(&net, 1, "contract query count a")]
+            .map(|one| one["output"].clone()),
+        ["2", "2"]
+    );
+    assert_eq!(text(&net, 1, "contract query count o\x1b[2J"), "\"\\u001b[2J\"\n");
+    has(
+        &refusal(&net, 1, "contract query count e", 5),
+        &["has exceeded a limit", "out of fuel (according to"],
+    );
+    for line in ["call none a", "query none a", "watch none", "show none", "pause none"] {
+        has(&refusal(&net, 1, &format!("contract {line}"), 3), &["the ledger has no contract none"]);
+    }
+    let seen = json(&net, 1, "contract watch count --from 1 --once");
+    assert_eq!([&seen["payload"], &seen["output"], &seen["sender_name"]], ["a", "1", "operator"]);
+    assert_eq!(json(&net, 1, "contract watch count --from 1 --once --failed")["output"], "no");
+
+    let key = quorate_client::public_key_from_text(seen["sender"].as_str().unwrap()).unwrap();
+    assert_eq!(
+        json(&net, 1, &format!("app get --app count --hex {}", hex::encode(key.0)))["value"],
+        "\x01\0\0\0\0\0\0\0"
+    );
+    let shown = json(&net, 1, "contract show count --save saved.wasm");
+    assert_eq!(std::fs::read(net.dir().join("saved.wasm")).unwrap(), counter(1));
+    assert_eq!(json(&net, 1, "contract list")["contracts"][0]["hash"], shown["hash"]);
+
+    // Windows saves JSON as UTF-16.
+    std::fs::write(net.dir().join("request.json"), b"\xff\xfe[\0]\0").unwrap();
+    let signed = net.json(&["contract", "call", "count", "--file", "request.json", "--dry-run"]);
+    check(&place, &signed);
+    has(signed["hex"].as_str().unwrap(), &[&hex::encode(b"count\0\0\0\x02[]")]);
+}
+
+#[test]
+fn http_calls_queries_and_counts() {
+    let place = Place::beside_others(257);
+    let net = place.testnet(&ONE_MEMBER);
+    deploy_counter(&net);
+    let (address, token) = (net.api(0), text(&net, 1, "-q key token"));
+    let headers = format!("Host: {address}\r\n{}\r\n", token.trim());
+    let query = |rest: &str, body: &str| {
+        Answer::of(send(&address, &format!("POST /v1/query/{rest}"), &headers, body))
+    };
+    let expected = query("count?read=current", "a").json();
+    let signed = json(&net, 1, "contract call count a --dry-run").to_string();
+    let called = ask(&address, "POST /v1/tx?expect=committed&wait_ms=60000", &signed).json();
+    assert_eq!(
+        [&expected["ok"], &expected["output"], &called["output"]],
+        [&json!(true), &json!("1"), &json!("1")]
+    );
+    let fuel = format!("\nquorate_contract_fuel_total {}\n", expected["fuel"]);
+    has(&ask(&address, "GET /metrics", "").body, &["\nquorate_contract_calls_total 1\n", &fuel]);
+
+    let refused = query("count", "t").json();
+    assert_eq!([&refused["ok"], &refused["output"]], [&json!(false), &json!("trap: unreachable")]);
+    assert_eq!(
+        [
+            query("none", "a").status,
+            query("kv", "a").status,
+            ask(&address, "POST /v1/query/count", "a").status
+        ],
+        [404, 404, 401]
+    );
+    let listed = ask(&address, "GET /v1/contracts", "").json();
+    assert_eq!(listed["contracts"][0]["hash"], quorate_crypto::sha256(&counter(1)).to_string());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rust_client_resumes_uploads_and_signs_a_busy_call_again() {
+    let place = Place::beside_others(258);
+    let net = place.testnet(&ONE_MEMBER);
+    let (operator, client) = (connect(&net, "operator").await, connect(&net, "client").await);
+    let number = async || {
+        let done =
+            operator.contract("count").deploy(&counter(1), Vec::new()).await.unwrap().committed().unwrap();
+        done.receipt.transaction.transaction.number.get()
+    };
+    assert_eq!([number().await, number().await], [1, 2], "only the first deployment uploads");
+
+    // Calls that arrive together exhaust the client's reserve. Each then waits for its turn.
+    let count = client.contract("count");
+    let (mut rounds, busy) =
+        (0, || !ask(&net.api(0), "GET /metrics", "").body.contains("busy_calls_total 0"));
+    while !busy() {
+        for outcome in futures_util::future::join_all(["e"; 4].map(|payload| count.call(payload))).await {
+            assert_eq!(outcome.unwrap().done().unwrap().output(), b"out of fuel");
+        }
+        rounds += 1;
+        assert!(rounds < 10, "no call was busy");
+    }
+    assert_eq!(count.call("h").await.unwrap().committed().unwrap().output(), b"1");
+    assert_eq!(count.query("r").await.unwrap().failure, Some(FailReason::Application));
+    assert!(count.call([0]).await.unwrap_err().to_string().contains("zero byte"));
+
+    let stranger = client.signing_as(Ed25519Signer::generate(), Session::random());
+    assert!(matches!(stranger.contract("count").query("a").await, Err(ClientError::MayNotRead(_))));
+}

@@ -1,0 +1,142 @@
+//! Builds contracts in Rust. `.ci/contracts` provides the WebAssembly target, and runs the ignored tests.
+
+#[allow(dead_code, unreachable_pub, unused_imports, unused_macros, reason = "only the keys are tested here")]
+#[path = "../../../../crates/cli/contract/quorate.rs"]
+mod sdk;
+
+use super::ONE_MEMBER;
+use crate::operate::proposals::{has, json};
+use crate::support::console::{Console, steps};
+use crate::support::harness::{Place, copy as copy_folder, end, until};
+use crate::tools::commands::check;
+use serde_json::Value;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+fn cargo_home() -> PathBuf {
+    std::env::var_os("CARGO_HOME").map_or_else(|| std::env::home_dir().unwrap().join(".cargo"), PathBuf::from)
+}
+
+/// A place whose commands find the toolchain in `QUORATE_WASM_RUST` first, and reach cargo's registry.
+fn with_rust(number: u16) -> Place {
+    let mut place = Place::beside_others(number);
+    let path = format!("{}:{}", std::env::var("QUORATE_WASM_RUST").unwrap(), std::env::var("PATH").unwrap());
+    let is_passed = |name: &str| {
+        ["CARGO_HTTP_", "CARGO_REGISTR", "SSL_"].iter().any(|start| name.starts_with(start))
+            || name.to_lowercase().ends_with("_proxy")
+    };
+    let passed = std::env::vars()
+        .filter(|(name, _)| is_passed(name))
+        .map(|(name, value)| (&*name.leak(), value.into()));
+    place.environment = passed.chain([("PATH", path.into()), ("CARGO_HOME", cargo_home())]).collect();
+    place
+}
+
+fn document(place: &Place, line: &str) -> Value {
+    let document =
+        serde_json::from_str(&place.succeed(&Vec::from_iter(format!("-o json {line}").split(' ')))).unwrap();
+    check(place, &document);
+    document
+}
+
+#[test]
+fn the_sdk_writes_and_reads_keys_as_the_ledger_does() {
+    for seed in 0..=u8::MAX {
+        let bytes = quorate_crypto::sha256(&[seed]).0;
+        let text = quorate_crypto::public_key_to_text(&quorate_types::PublicKey(bytes));
+        assert_eq!((sdk::Key(bytes).to_string(), text.parse()), (text.clone(), Ok(sdk::Key(bytes))));
+        let mut mistyped = text.into_bytes();
+        mistyped[usize::from(seed) % 62] ^= 1 << (seed / 62);
+        assert!(String::from_utf8(mistyped).unwrap().parse::<sdk::Key>().is_err());
+    }
+}
+
+#[test]
+fn a_missing_target_names_the_command_that_adds_it() {
+    let mut place = Place::beside_others(263);
+    document(&place, "contract new tokens");
+    has(&place.fail(&["contract", "new", "tokens"], 1).to_string(), &["tokens exists already"]);
+    // Like rustc without the target, `echo` names a folder that does not exist.
+    for (compiler, why) in [("echo", "is not installed"), ("no-such-compiler", "cannot be started")] {
+        place.environment = vec![("RUSTC", compiler.into())];
+        for command in ["build", "test", "deploy"] {
+            has(
+                &place.fail(&["contract", command, "tokens"], 1).to_string(),
+                &[why, "rustup target add wasm32-unknown-unknown"],
+            );
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs Rust's WebAssembly target: run .ci/contracts"]
+fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
+    let mut place = with_rust(264);
+    let dev = place.command(&["dev", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap();
+    let dev = Stopped(Some(dev));
+    until("dev has the newest rules", || place.run(&["app", "list"]).stdout.ends_with(b"coord\tadded\n"));
+    // The page leaves out cargo's messages.
+    place.environment.push(("CARGO_TERM_QUIET", "true".into()));
+    let mut console = Console::new(&place, "127.0.0.1").installed();
+    steps(include_str!("../../../../docs/develop/contracts.md")).iter().for_each(|step| console.run(step));
+    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 9);
+    let deployed = document(&place, "contract show tokens");
+    drop(dev);
+
+    let (copy, home) = (place.path("some/where else"), place.path("other-cargo"));
+    copy_folder(&place.path("tokens/src"), &copy.join("src"));
+    for file in ["Cargo.toml", "Cargo.lock"] {
+        std::fs::copy(place.path("tokens").join(file), copy.join(file)).unwrap();
+    }
+    // The other home shares the downloads, but unpacks the sources for itself.
+    std::fs::create_dir_all(home.join("registry")).unwrap();
+    for shared in ["config.toml", "config", "registry/index", "registry/cache"] {
+        symlink(cargo_home().join(shared), home.join(shared)).unwrap();
+    }
+    place.environment.push(("CARGO_HOME", home.clone()));
+    let built = place.succeed(&["contract", "build", "some/where else"]);
+    assert!(
+        built.starts_with(deployed["hash"].as_str().unwrap()) && home.join("registry/src").exists(),
+        "{built}"
+    );
+}
+
+#[test]
+#[ignore = "needs Rust's WebAssembly target: run .ci/contracts"]
+fn two_organisations_approve_a_change() {
+    let place = with_rust(265);
+    let net = place.testnet(&ONE_MEMBER);
+    document(&place, "contract new fees --template approvals");
+    let tested = document(&place, "contract test fees");
+    assert!(
+        tested["calls"].as_array().unwrap().iter().all(|call| call["fuel"].as_u64() < Some(500_000)),
+        "{tested}"
+    );
+    let file = document(&place, "contract build fees")["file"].as_str().unwrap().to_owned();
+    json(
+        &net,
+        1,
+        &format!("contract deploy fees --wasm ../{file} --give approver=client --give approver=operator"),
+    );
+    let fee = || json(&net, 1, r#"contract query fees {"get":{"setting":"fee"}}"#)["output"].clone();
+    net.json(&["contract", "call", "fees", r#"{"propose":{"setting":"fee","value":2.5}}"#]);
+    assert_eq!(fee(), "null");
+    json(&net, 1, r#"contract call fees {"approve":{"id":1,"setting":"fee","value":2.5}}"#);
+    assert_eq!(fee(), "2.5");
+
+    // The workspace's lints see only the SDK's native half.
+    let mut clippy = Command::new("cargo");
+    clippy.args(["clippy", "--quiet", "--target", "wasm32-unknown-unknown", "--", "-D", "warnings"]);
+    clippy.env_clear().envs(place.environment.clone()).current_dir(place.path("fees"));
+    assert!(clippy.status().unwrap().success());
+}
+
+/// Lets `dev` stop its replicas, even if the test fails.
+struct Stopped(Option<Child>);
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(end);
+    }
+}
