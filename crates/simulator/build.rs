@@ -6,12 +6,13 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 11] = [
+const CRATES: [&str; 12] = [
     "crates/types",
     "crates/crypto",
     "crates/codec",
     "crates/pbft",
     "crates/state",
+    "crates/sandbox",
     "crates/ledger",
     "crates/storage",
     "crates/engine",

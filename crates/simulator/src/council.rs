@@ -2,6 +2,7 @@
 //! docs/internals/protocol.md). Operators add, freeze and remove clients and other operators. Thieves steal a
 //! client's key and replace it with a new key. Holders of removed keys keep sending transactions.
 
+mod contracts;
 mod roles;
 
 use crate::clients::Clients;
@@ -18,6 +19,8 @@ use quorate_types::{
 const RULES: u32 = 3;
 /// The first rules version with roles and budgets.
 pub(crate) const ROLES_RULES: u32 = 4;
+/// The first rules version with contracts.
+pub(crate) const CONTRACT_RULES: u32 = 6;
 /// The session in which every `Person` sends transactions. Other parts of the simulator sign with
 /// the same keys, but in other sessions, so the transaction numbers do not collide.
 const SESSION: u64 = 1 << 40;
@@ -61,8 +64,9 @@ impl Council {
     }
 
     /// Makes operators change roles and budgets too, and makes clients work on the keys of the grants.
-    pub(crate) fn change_roles(&mut self, clients: &mut Clients) {
-        (self.rules, clients.draw_operations) = (ROLES_RULES, roles::operations);
+    /// If the version `rules` has contracts, they deploy and call those as well.
+    pub(crate) fn change_roles(&mut self, rules: u32, clients: &mut Clients) {
+        (self.rules, clients.draw_operations) = (rules, roles::operations);
     }
 
     fn join(&mut self, clients: &mut Clients, key: TestSigner, operates: bool) {
@@ -84,7 +88,7 @@ impl Council {
             }
             return;
         }
-        if self.rules == ROLES_RULES {
+        if self.rules >= ROLES_RULES {
             // These runs are short, so the first operator gets a turn in every step.
             self.act_as(self.people[0].clone(), cluster, clients);
         }
@@ -98,9 +102,11 @@ impl Council {
         }
         let payload = if person.operates {
             (governance::APP, self.request(cluster, clients))
+        } else if self.rules >= CONTRACT_RULES && cluster.random.permille(800) {
+            contracts::call(&mut cluster.random)
         } else if cluster.random.permille(150) {
             (governance::APP, self.replace_key(cluster, clients, &person))
-        } else if self.rules == ROLES_RULES && cluster.random.permille(80) {
+        } else if self.rules >= ROLES_RULES && cluster.random.permille(80) {
             // Junk fails, and is charged like anything else.
             (cluster.random.pick(&[governance::APP, operation::APP, "tokens"]), vec![0xFF; 40])
         } else {
@@ -145,7 +151,10 @@ impl Council {
             };
             return asked.to_payload();
         }
-        if self.rules == ROLES_RULES {
+        if self.rules >= CONTRACT_RULES && cluster.random.permille(920) {
+            return self.contract_request(cluster, clients);
+        }
+        if self.rules >= ROLES_RULES {
             return LedgerChange::to_payload(&self.role_changes(cluster, clients));
         }
         let count = cluster.random.between(1, 2);

@@ -8,6 +8,7 @@
 //! - [`seed::pairs`] does the same for pairs and for clusters of one to three members.
 //! - [`seed::reopening`] cuts all power, and opens a new ledger from the disks that survive.
 //! - [`seed::roles`] changes roles and budgets under faults.
+//! - [`seed::contracts`] deploys, upgrades, pauses and calls contracts under faults.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
@@ -23,6 +24,7 @@ mod clients;
 pub mod cluster;
 mod costs;
 mod council;
+mod counter;
 pub mod draw;
 mod expected_log;
 mod imitations;
@@ -46,9 +48,10 @@ pub use partitions::Partition;
 /// The answer of a replica to a client; see [`Cluster::answers`].
 pub use quorate_engine::Answer;
 pub use random::Random;
+pub use seed::contracts::run_contracts_seed;
 pub use seed::pairs::run_pair_seed;
 pub use seed::reopening::run_reopening_seed;
 pub use seed::roles::run_roles_seed;
 pub use seed::{Failure, Report, run_draw, run_seed};
 pub use shrink::shrink;
-pub use story::{pair_story, roles_story, story};
+pub use story::{contracts_story, pair_story, roles_story, story};

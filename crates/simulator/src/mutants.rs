@@ -2,7 +2,7 @@
 //! it takes to detect each.
 
 use crate::seed::{Failure, Report};
-use crate::{run_pair_seed, run_reopening_seed, run_roles_seed, run_seed};
+use crate::{run_contracts_seed, run_pair_seed, run_reopening_seed, run_roles_seed, run_seed};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +58,10 @@ pub const OF_ROLES: [Mutant; 6] = [
     Mutant::ChargeVoid,
 ];
 
+/// The mutants that change only contracts.
+pub const OF_CONTRACTS: [Mutant; 3] =
+    [Mutant::IgnoreFuelDebt, Mutant::RunPausedContract, Mutant::ReplaceAnyModule];
+
 /// Runs `seed` as the kind of run that can detect `mutant`.
 ///
 /// # Errors
@@ -69,6 +73,8 @@ pub fn run_against(mutant: Mutant, seed: u64) -> Result<Report, Box<Failure>> {
         run_reopening_seed(seed)
     } else if OF_ROLES.contains(&mutant) {
         run_roles_seed(seed)
+    } else if OF_CONTRACTS.contains(&mutant) {
+        run_contracts_seed(seed)
     } else {
         run_seed(seed)
     }

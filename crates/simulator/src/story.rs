@@ -2,7 +2,9 @@
 //! blocks that they executed, and their crashes.
 
 use crate::cluster::{Cluster, StoryEvent};
+use crate::council::{CONTRACT_RULES, ROLES_RULES};
 use crate::draw::Draw;
+use crate::seed::contracts::contracts_draw;
 use crate::seed::pairs::{PairDraw, PairRun};
 use crate::seed::roles::roles_draw;
 use crate::seed::{Failure, Report, Run};
@@ -30,11 +32,19 @@ pub fn pair_story(seed: u64, print: &mut dyn FnMut(&str)) {
 
 /// Like [`story`], for a seed of `--roles`.
 pub fn roles_story(seed: u64, print: &mut dyn FnMut(&str)) {
-    let draw = roles_draw(seed);
+    story_with_rules(seed, &roles_draw(seed), ROLES_RULES, print);
+}
+
+/// Like [`story`], for a seed of `--contracts`.
+pub fn contracts_story(seed: u64, print: &mut dyn FnMut(&str)) {
+    story_with_rules(seed, &contracts_draw(seed), CONTRACT_RULES, print);
+}
+
+fn story_with_rules(seed: u64, draw: &Draw, rules: u32, print: &mut dyn FnMut(&str)) {
     print(&format!("seed {seed}: {draw:#?}"));
-    let mut run = Run::new(seed, &draw);
+    let mut run = Run::new(seed, draw);
     run.cluster.story = Some(Vec::new());
-    let result = run.all_with_roles(&mut |cluster| print_new_events(cluster, print));
+    let result = run.all_with_rules(rules, &mut |cluster| print_new_events(cluster, print));
     print_end(&run.cluster, result, print);
 }
 

@@ -31,8 +31,8 @@ use quorate_crypto::{HashedBatch, null_batch_digest};
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_simulator::draw::Draw;
-use quorate_simulator::mutants::{OF_PAIRS, OF_ROLES};
-use quorate_simulator::{run_pair_seed, run_roles_seed, run_seed, scenario};
+use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, run_against};
+use quorate_simulator::{run_pair_seed, run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
 use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq};
@@ -425,17 +425,17 @@ fn seeds_detect_the_mistakes_of_a_pair() {
     }
 }
 
-/// A11 to A15: the reference ledger notices each mistake in roles and budgets.
+/// A11 to A15, W2 to W5: the reference ledger notices each mistake in roles, budgets and contracts.
 #[test]
-fn seeds_detect_the_mistakes_of_roles_and_budgets() {
-    for mutant in OF_ROLES {
+fn seeds_detect_the_mistakes_of_roles_budgets_and_contracts() {
+    for mutant in OF_ROLES.into_iter().chain(OF_CONTRACTS) {
         let notices = |seed: &u64| {
             activate(Some(mutant));
-            let failure = run_roles_seed(*seed).err();
+            let failure = run_against(mutant, *seed).err();
             activate(None);
             failure.is_some_and(|failure| failure.violation.property == "S11 reference ledger")
         };
         let seed = (0..200).find(notices).unwrap_or_else(|| panic!("{mutant:?} goes unnoticed"));
-        assert!(run_roles_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
+        assert!(run_against(mutant, seed).is_ok(), "the unmodified code passes seed {seed}");
     }
 }

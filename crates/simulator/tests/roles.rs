@@ -1,24 +1,32 @@
-//! Runs a sample of the seeds that change roles and budgets. To run more:
-//! `cargo run --release --bin quorate-sim -- --roles --count 10000`.
+//! Runs samples of the seeds that change roles and budgets, and contracts. To run more:
+//! `cargo run --release --bin quorate-sim -- --roles --count 10000`, or the same with `--contracts`.
 
 mod allocator;
 mod parallel;
 
-use quorate_simulator::seed::roles::REACHED;
-use quorate_simulator::{Report, run_roles_seed};
+use quorate_simulator::seed::{contracts, roles};
+use quorate_simulator::{Failure, Report, run_contracts_seed, run_roles_seed};
 
-fn must_pass(seed: u64) -> Report {
-    run_roles_seed(seed).unwrap_or_else(|failure| {
-        panic!("--roles --seed {seed}: {}: {}", failure.violation.property, failure.violation.what)
-    })
+fn pass_and_reach(run: fn(u64) -> Result<Report, Box<Failure>>, seeds: &[u64], reached: &[(&str, u64)]) {
+    let must_pass = |seed: &u64| {
+        run(*seed).unwrap_or_else(|failure| {
+            panic!("--seed {seed}: {}: {}", failure.violation.property, failure.violation.what)
+        })
+    };
+    let reports = parallel::map(seeds, must_pass);
+    for (what, _) in reached {
+        assert!(reports.iter().any(|report| report.probes.contains_key(what)), "no seed ran {what}");
+    }
+    assert_eq!(must_pass(&seeds[0]), reports[0], "a seed must run the same way twice");
 }
 
 #[test]
 fn some_seeds_pass_and_reach_every_kind_of_event() {
     // Few seeds hide the holder of a lease. The last one here does.
-    let reports = parallel::map(&Vec::from_iter((0..40).chain([103])), |seed| must_pass(*seed));
-    for (what, _) in REACHED {
-        assert!(reports.iter().any(|report| report.probes.contains_key(what)), "no seed ran {what}");
-    }
-    assert_eq!(must_pass(0), reports[0], "a seed must run the same way twice");
+    pass_and_reach(run_roles_seed, &Vec::from_iter((0..40).chain([103])), &roles::REACHED);
+}
+
+#[test]
+fn some_seeds_with_contracts_pass_and_reach_every_kind_of_event() {
+    pass_and_reach(run_contracts_seed, &Vec::from_iter(0..30), &contracts::REACHED);
 }

@@ -4,6 +4,7 @@
 mod attack;
 mod clients;
 mod contents;
+mod contracts;
 mod elect;
 mod failover;
 mod functions;
@@ -136,6 +137,9 @@ enum Command {
     /// Reopen ledgers with few and with many keys. Fail if the time grows over a fifth faster than the
     /// number of keys, if the command takes over 256 MiB above the cache, or if it shows no progress
     Reopen(reopen::Plan),
+    /// Compare transfers of a token with puts. Then let one client flood an endless contract, and fail if a
+    /// view changes, an honest call fails, or the p99 of honest calls reaches 2 s
+    Contracts(contracts::Plan),
     /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
     /// view change occurs
     Soak(soak::Plan),
@@ -239,6 +243,11 @@ fn measure(options: &Options) -> Result<(), String> {
             let text;
             (text, broken) = reopen::run(&program(options)?, plan)?;
             ("reopen", text)
+        }
+        Command::Contracts(plan) => {
+            let text;
+            (text, broken) = contracts::run(&program(options)?, plan)?;
+            ("contracts", text)
         }
         Command::Worst(plan) => {
             let report = worst::run(plan)?;

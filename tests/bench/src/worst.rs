@@ -6,8 +6,10 @@
 //! from the stored state with an empty cache, and commits nothing.
 
 mod cases;
+mod contracts;
 mod coord;
 mod ledger;
+pub(crate) mod modules;
 mod roles;
 
 use crate::processes::peak_mib;
@@ -24,6 +26,12 @@ use std::process::{Command, Stdio};
 const MOST_TIMES: f64 = 4.0;
 /// The same for a block of `coord`.
 const MOST_TIMES_IN_COORD: f64 = 2.0;
+/// The same for a block of contracts, whose code operators must have approved.
+const MOST_TIMES_IN_CONTRACTS: f64 = 6.0;
+/// A unit of fuel may take this many times as long as in a transfer of the token.
+const MOST_TIMES_PER_UNIT: f64 = 15.0;
+/// With less fuel, a block spends its time on other things.
+const LEAST_FUEL: f64 = 50e6;
 /// A block may need this much memory above the cache.
 const MOST_MIB: f64 = 256.0;
 const MIB: f64 = (1 << 20) as f64;
@@ -46,6 +54,10 @@ pub(crate) struct Plan {
     /// then not held to their bound
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100))]
     shrink: u32,
+    /// The module of the template `token`. With it, fail if a unit of fuel takes 15 times as long in any
+    /// contract as in its transfers
+    #[arg(long, value_name = "FILE")]
+    token: Option<PathBuf>,
     /// Execute one block on the state in this folder, and print its cost
     #[arg(long, hide = true, requires = "only")]
     on: Option<PathBuf>,
@@ -58,6 +70,7 @@ struct Cost {
     peak_mib: f64,
     /// The block with its outputs, and the pages that it added to the state.
     disk_mib: f64,
+    fuel: f64,
 }
 
 /// The table, and a description of each broken bound.
@@ -71,11 +84,16 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
     let sizes = Sizes::new(plan.scale, plan.shrink);
     if let Some(folder) = &plan.on {
         let case = all_cases().find(|case| Some(case.name) == plan.only.as_deref());
-        let Cost { cpu_ms, peak_mib, disk_mib } =
+        let Cost { cpu_ms, peak_mib, disk_mib, fuel } =
             execute(case.ok_or("no such block")?, &sizes, plan, folder)?;
-        return Ok(Report { text: format!("{cpu_ms} {peak_mib} {disk_mib}"), ..Report::default() });
+        return Ok(Report { text: format!("{cpu_ms} {peak_mib} {disk_mib} {fuel}"), ..Report::default() });
     }
-    let is_wanted = |case: &&Case| plan.only.as_ref().is_none_or(|part| case.name.contains(part));
+    let token =
+        plan.token.as_ref().map(std::fs::read).transpose().map_err(|why| format!("--token: {why}"))?;
+    let is_wanted = |case: &&Case| match case.name {
+        contracts::TOKEN => token.is_some(),
+        name => plan.only.as_ref().is_none_or(|part| name.contains(part)),
+    };
     let others: Vec<_> = all_cases().skip(1).filter(is_wanted).collect();
     if others.is_empty() {
         return Err("no block's name contains that text".to_owned());
@@ -90,7 +108,7 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
         let mut state_mib = 0.0;
         for stage in &line[..=last] {
             let mut ledger = Ledger::open(folder.path(), plan.cache_mib, &sizes)?;
-            stage.build(&mut ledger, &sizes)?;
+            stage.build(&mut ledger, &sizes, token.as_deref())?;
             state_mib = ledger.commit()? as f64 / MIB;
             for case in left.extract_if(.., |case| case.stage == *stage) {
                 let cost = measure(case, plan, folder.path())?;
@@ -98,8 +116,12 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
                 costs.push((case, cost));
             }
         }
-        let app = if line[last] >= Stage::Coord { "coord" } else { "kv" };
-        states.push(format!("{state_mib:.0} MiB for `{app}`"));
+        let app = match line[last] {
+            Stage::Contracts => "contracts",
+            Stage::Coord | Stage::CoordRoles => "`coord`",
+            _ => "`kv`",
+        };
+        states.push(format!("{state_mib:.0} MiB for {app}"));
     }
     let (mut report, states) = (compare(&costs, plan), states.join(", and to "));
     let _ = writeln!(report.text, "\nThe state grew to {states}. The cache had {} MiB.", plan.cache_mib);
@@ -108,7 +130,7 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
 
 /// The plain block comes first.
 fn all_cases() -> impl Iterator<Item = &'static Case> {
-    CASES.iter().chain(roles::CASES).chain(coord::CASES)
+    CASES.iter().chain(roles::CASES).chain(coord::CASES).chain(contracts::CASES)
 }
 
 /// Compares all `costs` with the first.
@@ -117,7 +139,7 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
         "| block | CPU, ms | ratio | peak memory, MiB | ratio | disk, MiB | ratio |\n|---|---|---|---|---|---|---|\n",
     );
     let (plain, mut broken) = (costs[0].1, Vec::new());
-    for (Case { name, stage, .. }, Cost { cpu_ms, peak_mib, disk_mib }) in costs {
+    for (Case { name, stage, .. }, Cost { cpu_ms, peak_mib, disk_mib, .. }) in costs {
         let (times, above) = (cpu_ms / plain.cpu_ms, peak_mib - f64::from(plan.cache_mib));
         let _ = writeln!(
             text,
@@ -125,7 +147,11 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
             peak_mib / plain.peak_mib,
             disk_mib / plain.disk_mib,
         );
-        let most = if *stage >= Stage::Coord { MOST_TIMES_IN_COORD } else { MOST_TIMES };
+        let most = match *stage {
+            Stage::Contracts => MOST_TIMES_IN_CONTRACTS,
+            stage if stage >= Stage::Coord => MOST_TIMES_IN_COORD,
+            _ => MOST_TIMES,
+        };
         if times > most && plan.shrink == 1 {
             broken.push(format!("\"{name}\" took {times:.1} times as long as the plain block, over {most}"));
         }
@@ -133,7 +159,28 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
             broken.push(format!("\"{name}\" needed {above:.0} MiB above the cache, over {MOST_MIB}"));
         }
     }
-    Report { text, broken }
+    let mut report = Report { text, broken };
+    compare_fuel(costs, &mut report);
+    report
+}
+
+/// Compares the slowest unit of fuel with the token's, if `costs` has the token.
+fn compare_fuel(costs: &[(&Case, Cost)], report: &mut Report) {
+    let units = costs.iter().filter(|(_, cost)| cost.fuel >= LEAST_FUEL);
+    let mut units = units.map(|(case, cost)| (case.name, 1e6 * cost.cpu_ms / cost.fuel));
+    let slowest = units.clone().max_by(|one, other| one.1.total_cmp(&other.1));
+    let Some(((_, usual), (name, most))) = units.find(|(name, _)| *name == contracts::TOKEN).zip(slowest)
+    else {
+        return;
+    };
+    let times = most / usual;
+    let _ = writeln!(
+        report.text,
+        "\nA unit of fuel took {usual:.2} ns in the token, and at most {times:.1} times as long (\"{name}\")."
+    );
+    if times >= MOST_TIMES_PER_UNIT {
+        report.broken.push(format!("\"{name}\" took {times:.1} times as long per unit of fuel as the token"));
+    }
 }
 
 /// Executes the block of `case` in new processes. Returns the least time and the most memory.
@@ -149,7 +196,7 @@ fn measure(case: &Case, plan: &Plan, folder: &Path) -> Result<Cost, String> {
         let output = command.output().map_err(|why| format!("cannot start this program again: {why}"))?;
         let said = String::from_utf8_lossy(&output.stdout);
         match said.split(' ').map(str::parse).collect::<Result<Vec<f64>, _>>().as_deref() {
-            Ok(&[cpu_ms, peak_mib, disk_mib]) => Ok(Cost { cpu_ms, peak_mib, disk_mib }),
+            Ok(&[cpu_ms, peak_mib, disk_mib, fuel]) => Ok(Cost { cpu_ms, peak_mib, disk_mib, fuel }),
             _ => Err(format!("\"{}\" could not be executed ({})", case.name, output.status)),
         }
     };
@@ -171,7 +218,8 @@ fn execute(case: &Case, sizes: &Sizes, plan: &Plan, folder: &Path) -> Result<Cos
     let outputs: usize = block.result_leaves().iter().map(Vec::len).sum();
     let input = block.batch.as_ref().map_or(0, |batch| batch.batch().size());
     let disk_mib = (pages as f64 + (input + outputs) as f64) / MIB;
-    Ok(Cost { cpu_ms, peak_mib: peak_mib(std::process::id())?, disk_mib })
+    let fuel = block.contract_calls.iter().map(|call| call.fuel as f64).sum();
+    Ok(Cost { cpu_ms, peak_mib: peak_mib(std::process::id())?, disk_mib, fuel })
 }
 
 /// The CPU time of this process so far, with its time in the kernel.

@@ -9,12 +9,13 @@ mod mutants;
 
 use quorate_simulator::campaign::{Campaign, Total, publish};
 use quorate_simulator::draw::Draw;
+use quorate_simulator::seed::contracts::{contracts_draw, run_contracts_draw};
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
 use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
-use quorate_simulator::seed::{reopening, roles};
+use quorate_simulator::seed::{contracts, reopening, roles};
 use quorate_simulator::{
-    Failure, Report, pair_story, roles_story, run_draw, run_pair_seed, run_reopening_seed, run_roles_seed,
-    run_seed, shrink, story,
+    Failure, Report, contracts_story, pair_story, roles_story, run_contracts_seed, run_draw, run_pair_seed,
+    run_reopening_seed, run_roles_seed, run_seed, shrink, story,
 };
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,9 @@ with --count, --seed and --mutants. The markers for --into then say `reopen`.
 
 With --roles, operators change roles and budgets while the faults last. It goes with the same
 options as --pairs. The markers for --into then say `roles`.
+
+With --contracts, operators also deploy, upgrade and pause contracts, and clients call them. The
+markers for --into then say `contracts`.
 
 With --count:
   --traces FILE    write each seed's trace (a hash of its messages) to FILE. A refactoring must
@@ -79,11 +83,16 @@ enum Kind {
     Pairs,
     Reopen,
     Roles,
+    Contracts,
 }
 
 /// The options that choose a kind of seed. They take no value.
-const KINDS: [(&str, Kind); 3] =
-    [("--pairs", Kind::Pairs), ("--reopen", Kind::Reopen), ("--roles", Kind::Roles)];
+const KINDS: [(&str, Kind); 4] = [
+    ("--pairs", Kind::Pairs),
+    ("--reopen", Kind::Reopen),
+    ("--roles", Kind::Roles),
+    ("--contracts", Kind::Contracts),
+];
 
 struct Options {
     from: u64,
@@ -168,7 +177,7 @@ fn options() -> Result<Options, String> {
     }
     for (flag, kind) in KINDS.into_iter().filter(|(flag, _)| std::env::args().any(|name| name == *flag)) {
         if options.kind != Kind::Ordinary {
-            return Err("choose only one of --pairs, --reopen and --roles".to_owned());
+            return Err("choose only one of --pairs, --reopen, --roles and --contracts".to_owned());
         }
         if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace) {
             return Err(format!("{flag} goes with neither --campaign nor Twins"));
@@ -202,6 +211,7 @@ fn run(seed: u64, options: &Options) -> Ended {
         Kind::Pairs => run_pair_seed,
         Kind::Reopen => run_reopening_seed,
         Kind::Roles => run_roles_seed,
+        Kind::Contracts => run_contracts_seed,
     };
     match catch_unwind(|| run(seed)) {
         Ok(Ok(report)) => Ended::Passed(Box::new(report)),
@@ -279,6 +289,7 @@ fn run_all(options: &Options) -> ExitCode {
         Kind::Pairs => (total.text_of_pairs(), total.table_of_pairs()),
         Kind::Reopen => (total.text_of(&reopening::REACHED), total.table_of(&reopening::REACHED)),
         Kind::Roles => (total.text_of(&roles::REACHED), total.table_of(&roles::REACHED)),
+        Kind::Contracts => (total.text_of(&contracts::REACHED), total.table_of(&contracts::REACHED)),
     };
     finish(options, &total, &text, &table)
 }
@@ -308,6 +319,7 @@ fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode
         Kind::Pairs => (total.shortfalls_of_pairs(), "pairs"),
         Kind::Reopen => (total.shortfalls_of(&reopening::REACHED), "reopen"),
         Kind::Roles => (total.shortfalls_of(&roles::REACHED), "roles"),
+        Kind::Contracts => (total.shortfalls_of(&contracts::REACHED), "contracts"),
     };
     for what in &missing {
         eprintln!("{what}");
@@ -347,6 +359,7 @@ fn failing(options: &Options, draw: &Draw) -> Option<String> {
             run_pair_draw(seed, &drawn)
         }
         Kind::Roles => run_roles_draw(seed, draw),
+        Kind::Contracts => run_contracts_draw(seed, draw),
         Kind::Ordinary | Kind::Reopen => run_draw(seed, draw),
     };
     match catch_unwind(AssertUnwindSafe(run)) {
@@ -377,6 +390,7 @@ fn main() -> ExitCode {
             let story = match options.kind {
                 Kind::Pairs => pair_story,
                 Kind::Roles => roles_story,
+                Kind::Contracts => contracts_story,
                 Kind::Ordinary | Kind::Reopen => story,
             };
             story(options.from, &mut |line| print_text(&format!("{line}\n")));
@@ -399,6 +413,7 @@ fn main() -> ExitCode {
             let draw = match options.kind {
                 Kind::Pairs => PairDraw::of(options.from).draw,
                 Kind::Roles => roles_draw(options.from),
+                Kind::Contracts => contracts_draw(options.from),
                 Kind::Ordinary | Kind::Reopen => Draw::of(options.from),
             };
             let Some(property) = failing(&options, &draw) else {

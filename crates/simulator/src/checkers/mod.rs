@@ -40,7 +40,7 @@ use quorate_types::{
 };
 use read_index::ReadIndex;
 use reference::Reference;
-pub(crate) use reference::Roles;
+pub(crate) use reference::{Contracts, Roles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -173,6 +173,11 @@ impl Checkers {
     /// block.
     pub(crate) fn may_send(&self, key: &PublicKey, time: LedgerTime) -> bool {
         self.reference.may_send(key, time)
+    }
+
+    /// The contracts after the last agreed block.
+    pub(crate) fn contracts(&self) -> &Contracts {
+        &self.reference.access.contracts
     }
 
     /// The roles after the last agreed block.

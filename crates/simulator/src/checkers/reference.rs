@@ -3,13 +3,18 @@
 
 mod access;
 mod budgets;
+mod calls;
+mod contracts;
 mod limits;
 mod roles;
 
 use super::Violation;
 use access::{Access, Call, ROLES_VERSION, Step};
 use budgets::{Usages, stored_bytes};
+use contracts::CONTRACTS_VERSION;
+pub(crate) use contracts::Contracts;
 use quorate_ledger::{ExecutedBlock, State};
+use quorate_types::contracts::{ContractRefusal, part_in};
 use quorate_types::operation::StoredValue;
 use quorate_types::probes::hit;
 use quorate_types::roles::{LedgerChange, Rights};
@@ -49,6 +54,7 @@ pub(crate) struct Reference {
     change: Option<Change>,
     usages: Usages,
     members_usages: Usages,
+    calls: calls::Calls,
     /// The bytes of values that the block being checked has rewritten so far.
     rewritten: usize,
     /// The entries of [`crate::seed::roles::REACHED`] that transactions have reached.
@@ -91,6 +97,7 @@ impl Reference {
             change: None,
             usages: Usages::default(),
             members_usages: Usages::default(),
+            calls: calls::Calls::default(),
             rewritten: 0,
             reached: BTreeSet::new(),
         }
@@ -127,17 +134,17 @@ impl Reference {
                         governance::APP => {
                             let (sender, time) = (signed.transaction.sender, block.header.time);
                             let call = Call { id, sender, height: block.header.height, time };
-                            (model.govern(&before, call, &signed.transaction.payload, result, parameters), 0)
+                            let payload = &signed.transaction.payload;
+                            match part_in(payload).filter(|_| before.version >= CONTRACTS_VERSION) {
+                                Some(part) => model.upload(sender, part),
+                                None => (model.govern(&before, call, payload, result, parameters), 0),
+                            }
                         }
                         "kv" => model.run(&before, signed, (height, index, block.header.time)),
-                        _ => (
-                            TransactionResult::Failed {
-                                reason: FailReason::Malformed,
-                                operation: 0,
-                                output: Vec::new(),
-                            },
-                            0,
-                        ),
+                        _ => {
+                            let call = block.contract_calls.iter().find(|call| call.index == index);
+                            model.call(&before, &signed.transaction, call.map_or(0, |call| call.fuel))
+                        }
                     })
                 }
             };
@@ -165,6 +172,7 @@ impl Reference {
             ));
         }
         let difference = self.access.difference(state).or_else(|| self.different_leaf(state));
+        let difference = difference.or_else(|| self.calls.difference(state));
         if let Some(difference) = difference.or_else(|| self.different_reader(state)) {
             return violation(format!("after block {height} the state differs from the model: {difference}"));
         }
@@ -260,6 +268,11 @@ impl Reference {
                 self.reach("with an impossible change of roles", true);
                 return failed(FailReason::Application, vec![refusal.code()]);
             }
+            Step::RefusedContract(refusal) => {
+                self.reach("with a stale change of a contract", refusal == ContractRefusal::OtherModule);
+                return failed(FailReason::Application, vec![refusal.code()]);
+            }
+            Step::Ended(refusal) => return TransactionResult::Committed { output: vec![refusal.code()] },
             Step::Members(_) | Step::Refused => {}
         }
         match result {

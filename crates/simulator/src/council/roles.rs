@@ -65,7 +65,7 @@ impl Council {
         }
     }
 
-    fn anyone(&self, random: &mut Random) -> PublicKey {
+    pub(super) fn anyone(&self, random: &mut Random) -> PublicKey {
         self.people[random.index(self.people.len())].key.public_key()
     }
 

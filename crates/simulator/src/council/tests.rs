@@ -69,12 +69,12 @@ impl Ledgers {
 }
 
 /// Executes random requests on both ledgers, and returns their results.
-fn random_results(seed: u64, changes_roles: bool) -> Vec<TransactionResult> {
+fn random_results(seed: u64, rules: u32) -> Vec<TransactionResult> {
     let mut ledgers = Ledgers::new(seed);
     let mut clients = Clients::new(Workload { leases: 300, ..Draw::of(1).workload });
     let mut council = Council::new(&ledgers.cluster, &mut clients, 1_000, 8_000);
-    if changes_roles {
-        council.change_roles(&mut clients);
+    if rules >= ROLES_RULES {
+        council.change_roles(rules, &mut clients);
     }
     let mut results = Vec::new();
     for _ in 0..120 {
@@ -103,7 +103,7 @@ fn failure(result: &TransactionResult) -> Option<(FailReason, u32, &[u8])> {
 
 #[test]
 fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
-    let results: Vec<_> = (0..60).flat_map(|seed| random_results(seed, false)).collect();
+    let results: Vec<_> = (0..60).flat_map(|seed| random_results(seed, RULES)).collect();
     let refused = results.iter().filter_map(failure).count();
     let void = results.iter().filter(|result| !result.is_outcome()).count();
     let counts = [results.len() - refused - void, refused, void];
@@ -113,7 +113,7 @@ fn s11_the_ledger_and_its_model_agree_on_who_may_do_what() {
 /// Hours pass here, so budgets drain and replaced keys end, which seeds are too short for.
 #[test]
 fn s11_the_ledger_and_its_model_agree_on_roles_and_budgets() {
-    let results: Vec<_> = (0..40).flat_map(|seed| random_results(seed, true)).collect();
+    let results: Vec<_> = (0..40).flat_map(|seed| random_results(seed, ROLES_RULES)).collect();
     let failures = || results.iter().filter_map(failure);
     let codes: BTreeSet<&[u8]> = failures().map(|(.., output)| output).collect();
     for refusal in (0..=u8::MAX).filter_map(RoleRefusal::from_code) {
@@ -122,6 +122,17 @@ fn s11_the_ledger_and_its_model_agree_on_roles_and_budgets() {
     for reason in [FailReason::Application, FailReason::LimitExceeded] {
         let count = failures().filter(|(found, _, output)| *found == reason && *output == [0; 4]).count();
         assert!(count > 50, "{count} transactions for kv failed with {reason:?}");
+    }
+}
+
+#[test]
+fn s11_the_ledger_and_its_model_agree_on_contracts() {
+    use quorate_types::contracts::ContractRefusal::{self, TooManyChecks, TooManyContracts};
+    let results: Vec<_> = (0..30).flat_map(|seed| random_results(seed, CONTRACT_RULES)).collect();
+    let codes: BTreeSet<&[u8]> = results.iter().filter_map(failure).map(|(.., output)| output).collect();
+    let refusals = (0..=u8::MAX).filter_map(ContractRefusal::from_code);
+    for refusal in refusals.filter(|refusal| ![TooManyChecks, TooManyContracts].contains(refusal)) {
+        assert!(codes.contains(&[refusal.code()][..]), "no change was refused with {refusal:?}");
     }
 }
 

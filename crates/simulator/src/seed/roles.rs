@@ -70,19 +70,19 @@ pub fn run_roles_seed(seed: u64) -> Result<Report, Box<Failure>> {
 /// # Errors
 /// Returns the first property that the run violated.
 pub fn run_roles_draw(seed: u64, draw: &Draw) -> Result<Report, Box<Failure>> {
-    Run::new(seed, draw).all_with_roles(&mut |_| {})
+    Run::new(seed, draw).all_with_rules(ROLES_RULES, &mut |_| {})
 }
 
 impl Run<'_> {
-    /// Like [`Run::all`], with roles and budgets.
-    pub(crate) fn all_with_roles(&mut self, watch: Watcher<'_>) -> Result<Report, Box<Failure>> {
-        self.council.change_roles(&mut self.clients);
+    /// Like [`Run::all`], with the changes that the version `rules` allows.
+    pub(crate) fn all_with_rules(&mut self, rules: u32, watch: Watcher<'_>) -> Result<Report, Box<Failure>> {
+        self.council.change_roles(rules, &mut self.clients);
         self.prepare();
         // A run is short, so the raises get a head start. If the network or a liar holds them up,
         // they go on among the other faults.
         self.clients.stopped = true;
         for _ in 0..RAISE_STEPS {
-            if self.cluster.rules_version() < ROLES_RULES {
+            if self.cluster.rules_version() < rules {
                 self.council.act(&mut self.cluster, &mut self.clients);
                 self.step(watch)?;
             }
@@ -106,7 +106,10 @@ impl Run<'_> {
         ];
         let others = others.into_iter().filter_map(|(what, applies)| applies.then_some(what));
         for what in others.chain(self.cluster.checkers.reached()) {
-            debug_assert!(REACHED.iter().any(|(name, _)| *name == what), "{what:?} is not listed");
+            debug_assert!(
+                REACHED.iter().chain(&super::contracts::REACHED).any(|(name, _)| *name == what),
+                "{what:?} is not listed"
+            );
             report.probes.insert(what, 1);
         }
         Ok(report)

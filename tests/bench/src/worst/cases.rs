@@ -13,7 +13,7 @@ use quorate_types::{
 };
 use std::iter::{once, repeat};
 
-const HOUR: u64 = 3_600_000;
+pub(super) const HOUR: u64 = 3_600_000;
 const LARGE_BYTES: usize = 250_000;
 /// The largest values that still share the treatment of small ones: a lookup reads them whole.
 const MEDIUM_BYTES: usize = 2_000;
@@ -160,6 +160,8 @@ pub(super) enum Stage {
     LongKeys,
     /// Clients with the most roles and grants, and with budgets.
     Roles,
+    /// Hostile contracts, one of them with keys and values of several sizes.
+    Contracts,
     /// Keys and leases of `coord`, in all shapes.
     Coord,
     /// Like `Roles`, with grants in `coord`.
@@ -167,13 +169,14 @@ pub(super) enum Stage {
 }
 
 impl Stage {
-    /// The stages that build on each other: those of `kv`, and those of `coord`.
-    pub(super) const LINES: [&[Self]; 2] = [
+    /// The stages that build on each other: those of `kv`, of `coord`, and of contracts.
+    pub(super) const LINES: [&[Self]; 3] = [
         &[Self::Values, Self::Leases, Self::Lifetimes, Self::LongKeys, Self::Roles],
         &[Self::Values, Self::Coord, Self::CoordRoles],
+        &[Self::Values, Self::Contracts],
     ];
 
-    pub(super) fn build(self, ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
+    pub(super) fn build(self, ledger: &mut Ledger, s: &Sizes, token: Option<&[u8]>) -> Result<(), String> {
         match self {
             Self::Values => {
                 for version in rules::FIRST + 1..=rules::NEWEST {
@@ -207,6 +210,7 @@ impl Stage {
                 ledger.fill(by(s.operations / 2, names.map(acquire)))?;
             }
             Self::Roles => return super::roles::build(ledger, s, operation::APP, KV_ENTRY),
+            Self::Contracts => return super::contracts::build(ledger, s, token),
             Self::Coord => return super::coord::build(ledger, s),
             Self::CoordRoles => return super::coord::build_roles(ledger, s),
         }
@@ -225,6 +229,8 @@ impl Stage {
 pub(super) enum Ending {
     AllCommit,
     AllFail,
+    /// All fail with one of these outputs.
+    AllFailWith(&'static [&'static str]),
     /// The first commits. Later ones may fail.
     FirstCommits,
     /// All are bundles of `coord` whose requests all take effect.
@@ -236,10 +242,11 @@ impl Ending {
         let fits = |at: usize, result: &TransactionResult| match result {
             TransactionResult::Committed { output } if self == Self::AllDone => Output::from_bytes(output)
                 .is_ok_and(|output| output.outcomes.iter().all(|outcome| outcome.code == Code::Done)),
-            TransactionResult::Committed { .. } => self != Self::AllFail,
-            TransactionResult::Failed { .. } => {
-                self == Self::AllFail || (self == Self::FirstCommits && at > 0)
-            }
+            TransactionResult::Committed { .. } => !matches!(self, Self::AllFail | Self::AllFailWith(_)),
+            TransactionResult::Failed { output, .. } => match self {
+                Self::AllFailWith(texts) => texts.iter().any(|text| text.as_bytes() == output),
+                _ => self == Self::AllFail || (self == Self::FirstCommits && at > 0),
+            },
             TransactionResult::Void { .. } => false,
         };
         match results.iter().enumerate().find(|(at, result)| !fits(*at, result)) {

@@ -4,7 +4,7 @@
 
 use crate::{Kind, Options, publish_result};
 use quorate_simulator::mutants::{
-    Detection, OF_PAIRS, OF_REOPENING, OF_ROLES, noticed_by_seeds, run_against, table,
+    Detection, OF_CONTRACTS, OF_PAIRS, OF_REOPENING, OF_ROLES, noticed_by_seeds, run_against, table,
 };
 use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,7 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
                 Kind::Pairs => OF_PAIRS.contains(mutant),
                 Kind::Reopen => OF_REOPENING.contains(mutant),
                 Kind::Roles => OF_ROLES.contains(mutant),
+                Kind::Contracts => OF_CONTRACTS.contains(mutant),
             }
     };
     let wanted: Vec<Mutant> = noticed_by_seeds().filter(is_wanted).collect();

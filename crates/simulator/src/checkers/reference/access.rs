@@ -2,10 +2,12 @@
 //! A of docs/internals/protocol.md). The model stores this data differently from the real ledger: it keeps
 //! one entry per client, with all the client's keys, whereas the ledger keeps one record per key.
 
+use super::contracts::{CONTRACTS_VERSION, Contracts};
 use super::roles::Roles;
 use quorate_crypto::{Claim, Rule, Verifier};
 use quorate_ledger::State;
 use quorate_test_signer::TestVerifier;
+use quorate_types::contracts::ContractRefusal;
 use quorate_types::probes::hit;
 use quorate_types::roles::{LedgerChange, RoleRefusal};
 use quorate_types::{
@@ -93,6 +95,9 @@ pub(super) enum Step {
     /// The model does not tell which [`quorate_types::Refusal`] applies.
     Refused,
     RefusedFor(RoleRefusal),
+    RefusedContract(ContractRefusal),
+    /// The last approval has found a bad module, and ended the proposal.
+    Ended(ContractRefusal),
     Done,
     /// The call changes the membership. The value is `None` if the only change is that a member
     /// switches to a new data directory.
@@ -108,7 +113,7 @@ pub(crate) struct Access {
     registry: RegistryMode,
     approvals: u16,
     clients: Vec<Client>,
-    operators: BTreeSet<PublicKey>,
+    pub(super) operators: BTreeSet<PublicKey>,
     /// Maps every key that an operator has ever had to that operator's first key. The first key
     /// thus identifies the operator, even after a change of keys.
     persons: BTreeMap<PublicKey, PublicKey>,
@@ -119,6 +124,7 @@ pub(crate) struct Access {
     /// The names of all leases that clients hold. Operators can revoke these leases.
     pub(super) leases: BTreeSet<Vec<u8>>,
     pub(crate) roles: Roles,
+    pub(crate) contracts: Contracts,
     /// The entries of [`crate::seed::roles::REACHED`] for the changes that have taken effect.
     pub(crate) reached: BTreeSet<&'static str>,
 }
@@ -139,6 +145,7 @@ impl Access {
             member_keys: genesis.members.iter().flat_map(|member| [member.vote, member.transport]).collect(),
             leases: BTreeSet::new(),
             roles: Roles::of(&genesis.app),
+            contracts: Contracts::default(),
             reached: BTreeSet::new(),
         }
     }
@@ -152,7 +159,12 @@ impl Access {
 
     /// Whether the ledger's rules know `change` (A12).
     pub(super) fn knows(&self, change: &LedgerChange) -> bool {
-        self.version >= if matches!(change, LedgerChange::Access(_)) { FIRST_VERSION } else { ROLES_VERSION }
+        let first = match change {
+            LedgerChange::Access(_) => FIRST_VERSION,
+            LedgerChange::Contract(_) => CONTRACTS_VERSION,
+            _ => ROLES_VERSION,
+        };
+        self.version >= first
     }
 
     /// Whether the ledger's rules allow changes to clients and operators.
@@ -251,6 +263,10 @@ impl Access {
             return refused;
         }
         if self.suffice(&[call.sender]) {
+            if let Err(refusal) = self.contracts.check(&mut after.contracts, call.height) {
+                self.reached.insert("with a refused module");
+                return Step::RefusedContract(refusal);
+            }
             *self = after;
         } else {
             self.keep(call, Asked::Access(changes));
@@ -309,7 +325,15 @@ impl Access {
                 Err(refused) => return refused,
             },
         };
-        *self = after;
+        match self.contracts.check(&mut after.contracts, call.height) {
+            Ok(()) => *self = after,
+            Err(refusal @ ContractRefusal::TooManyChecks) => return Step::RefusedContract(refusal),
+            Err(refusal) => {
+                self.proposals.remove(id);
+                self.reached.insert("with an approval that ends a bad proposal");
+                return Step::Ended(refusal);
+            }
+        }
         step
     }
 
@@ -359,6 +383,11 @@ impl Access {
             }
             LedgerChange::SetBudget { role, budget } => {
                 (self.roles.set_budget(role, *budget), "with a budget set")
+            }
+            LedgerChange::Contract(change) => {
+                let is_new = !self.contracts.records.contains_key(change.name());
+                self.roles.applications.extend(is_new.then(|| change.name().to_owned()));
+                (Ok(()), self.contracts.change(change, call.height).map_err(Step::RefusedContract)?)
             }
             _ => unreachable!("the model lacks the change {change:?}"),
         };

@@ -101,6 +101,7 @@ impl Reference {
             stored.extend(state.of_kind(kind, &[]).map(|(key, leaf)| ([kind, key].concat(), leaf.to_vec())));
         }
         let mut model = self.access.roles.leaves();
+        model.extend(self.access.contracts.leaves());
         model.extend(self.usages.leaves(Key::Usage));
         model.extend(self.members_usages.leaves(Key::MembersUsage));
         let key = stored.keys().chain(model.keys()).find(|key| stored.get(*key) != model.get(*key))?;

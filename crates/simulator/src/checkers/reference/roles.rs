@@ -27,7 +27,7 @@ struct Role {
 #[derive(Clone, Debug)]
 pub(crate) struct Roles {
     /// The application of the genesis comes first.
-    applications: Vec<String>,
+    pub(super) applications: Vec<String>,
     /// `default` comes first.
     roles: Vec<Role>,
     given: Vec<(PublicKey, String)>,
@@ -74,7 +74,7 @@ impl Roles {
         self.roles[0].grants.is_empty()
     }
 
-    fn has(&self, client: PublicKey, role: &str) -> bool {
+    pub(super) fn has(&self, client: PublicKey, role: &str) -> bool {
         self.given.iter().any(|(holder, name)| *holder == client && name == role)
     }
 
