@@ -317,6 +317,7 @@ mod native {
         handle: Handle<R, O>,
         keys: BTreeMap<Vec<u8>, Vec<u8>>,
         roles: BTreeMap<Key, Vec<String>>,
+        senders: BTreeMap<Key, Key>,
         recording: Option<File>,
     }
 
@@ -328,12 +329,18 @@ mod native {
                 let name = format!("{}-{}", std::process::id(), LEDGERS.fetch_add(1, Ordering::Relaxed));
                 File::create(std::path::Path::new(&dir).join(name)).expect("a file for the recording")
             });
-            Self { time_ms: 0, height: 0, handle, keys: BTreeMap::new(), roles: BTreeMap::new(), recording }
+            let (keys, roles, senders) = Default::default();
+            Self { time_ms: 0, height: 0, handle, keys, roles, senders, recording }
         }
 
         /// Gives `client` a role of this contract, like `deploy --give`.
         pub fn give(&mut self, role: &str, client: Key) {
             self.roles.entry(client).or_default().push(format!("{NAME}.{role}"));
+        }
+
+        /// Lets `client` sign its further calls with the key `new`.
+        pub fn rotate(&mut self, client: Key, new: Key) {
+            self.senders.insert(client, new);
         }
 
         /// Sets a key without a call, for example to test the data of an older version.
@@ -352,8 +359,9 @@ mod native {
             self.height += 1;
             let (mut input, height) = (Vec::from(NAME), self.height.to_be_bytes());
             input.resize(32, 0);
+            let sender = self.senders.get(&client).unwrap_or(&client);
             let context =
-                [&client.0[..], &client.0, &height, &[0; 4], &self.time_ms.to_be_bytes(), &height.repeat(4)];
+                [&client.0[..], &sender.0, &height, &[0; 4], &self.time_ms.to_be_bytes(), &height.repeat(4)];
             input.extend(context.concat().into_iter().chain(request.to_string().into_bytes()));
             let roles = self.roles.get(&client).cloned().unwrap_or_default();
             let mut ledger = Ledger { input, host: Host { keys: self.keys.clone(), roles } };

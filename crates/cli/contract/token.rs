@@ -13,9 +13,9 @@ quorate::contract!(handle);
 enum Request {
     /// Adds new units to the caller's balance, and returns that balance.
     Issue { amount: u64 },
-    /// Moves units to the client whose first key is `to`, and returns the caller's balance.
+    /// Moves units to the client whose key is `to`, and returns the caller's balance.
     Transfer { to: Key, amount: u64 },
-    /// The balance of a client, by default the caller's.
+    /// The caller's balance. An issuer may ask for another's, by its first key.
     Balance { of: Option<Key> },
     /// The sum of all balances.
     Supply {},
@@ -23,6 +23,13 @@ enum Request {
 
 fn handle(ledger: &mut Ledger, request: Request) -> Result<u64> {
     let caller = ledger.client();
+    // A client that has replaced its key collects what was paid to the new one.
+    if ledger.sender() != caller
+        && let Some(paid) = ledger.get(&account(ledger.sender()))?
+    {
+        ledger.delete(&account(ledger.sender()));
+        add(ledger, &account(caller), paid)?;
+    }
     match request {
         Request::Issue { amount } => {
             ledger.need_role("issuer")?;
@@ -40,7 +47,11 @@ fn handle(ledger: &mut Ledger, request: Request) -> Result<u64> {
             add(ledger, &account(to), amount)?;
             Ok(rest)
         }
-        Request::Balance { of } => number(ledger, &account(of.unwrap_or(caller))),
+        Request::Balance { of: Some(other) } if other != caller => {
+            ledger.need_role("issuer")?;
+            number(ledger, &account(other))
+        }
+        Request::Balance { .. } => number(ledger, &account(caller)),
         Request::Supply {} => number(ledger, "supply"),
     }
 }
@@ -54,7 +65,7 @@ fn number(ledger: &Ledger, key: &str) -> Result<u64> {
 }
 
 fn add(ledger: &mut Ledger, key: &str, amount: u64) -> Result<u64> {
-    let sum = number(ledger, key)? + amount;
+    let sum = number(ledger, key)?.checked_add(amount).expect("the sum is too large");
     ledger.put(key, &sum)?;
     Ok(sum)
 }
@@ -75,9 +86,21 @@ mod tests {
     }
 
     #[test]
-    fn only_an_issuer_issues() {
-        let refusal = issued(100).call(SHOP, json!({ "issue": { "amount": 1 } }));
-        assert!(refusal.unwrap_err().starts_with("this needs the role"));
+    fn only_an_issuer_issues_and_looks() {
+        let mut ledger = issued(100);
+        for request in [json!({ "issue": { "amount": 1 } }), json!({ "balance": { "of": BANK } })] {
+            assert!(ledger.call(SHOP, request).unwrap_err().starts_with("this needs the role"));
+        }
+    }
+
+    #[test]
+    fn a_new_key_is_paid_once() {
+        let (mut ledger, new) = (issued(100), Key([3; 32]));
+        ledger.rotate(SHOP, new);
+        assert_eq!(ledger.call(BANK, json!({ "transfer": { "to": new, "amount": 60 } })), Ok(json!(40)));
+        for _ in 0..2 {
+            assert_eq!(ledger.call(SHOP, json!({ "balance": {} })), Ok(json!(60)));
+        }
     }
 
     #[test]
@@ -92,7 +115,7 @@ mod tests {
     fn an_overflow_changes_nothing() {
         let mut ledger = issued(u64::MAX);
         let refusal = ledger.call(BANK, json!({ "issue": { "amount": 1 } }));
-        assert_eq!(refusal, Err("panic: attempt to add with overflow".to_owned()));
+        assert_eq!(refusal, Err("panic: the sum is too large".to_owned()));
         assert_eq!(ledger.call(SHOP, json!({ "supply": {} })), Ok(json!(u64::MAX)));
     }
 }
