@@ -124,7 +124,7 @@ pub(super) fn words(change: &ContractChange) -> String {
                 module.hash, module.bytes
             )
         }
-        Pause { .. } => format!("contract {name} is paused"),
+        Pause { .. } => format!("contract {name} pauses"),
         Resume { hash, .. } => format!("contract {name} resumes with the module {hash}"),
         _ => unreachable!("every kind of change that this program decodes is described here"),
     }

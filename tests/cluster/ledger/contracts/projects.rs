@@ -70,6 +70,18 @@ fn a_missing_target_names_the_command_that_adds_it() {
 }
 
 #[test]
+fn a_build_points_out_a_changed_sdk_and_hidden_settings() {
+    let mut place = Place::beside_others(268);
+    place.environment = vec![("RUSTC", "echo".into())];
+    place.succeed(&["contract", "new", "tokens"]);
+    let said = || String::from_utf8(place.run(&["contract", "build", "tokens"]).stderr).unwrap();
+    assert!(!said().contains("warning"));
+    std::fs::write(place.path("tokens/src/quorate.rs"), "// other").unwrap();
+    std::fs::create_dir(place.path("tokens/.cargo")).unwrap();
+    has(&said(), &["is not this program's SDK", "the folder .cargo"]);
+}
+
+#[test]
 #[ignore = "needs Rust's WebAssembly target: run .ci/contracts"]
 fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     let mut place = with_rust(264);
@@ -80,7 +92,8 @@ fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     place.environment.push(("CARGO_TERM_QUIET", "true".into()));
     let mut console = Console::new(&place, "127.0.0.1").installed();
     steps(include_str!("../../../../docs/develop/contracts.md")).iter().for_each(|step| console.run(step));
-    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 9);
+    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 14);
+    has(&place.fail(&["contract", "query", "tokens", "request.json"], 5).to_string(), &["--file FILE"]);
     let deployed = document(&place, "contract show tokens");
     drop(dev);
 

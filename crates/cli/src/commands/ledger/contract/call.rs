@@ -101,7 +101,9 @@ pub(super) async fn query(context: &Context, request: Request) -> Result {
         match client.contract(name).query(payload).await {
             Err(ClientError::NotFound(_)) => return Err(missing(name)),
             Err(error @ ClientError::MayNotRead(_)) => {
-                return Err(Failure::from(error).what("only a registered key may query a contract"));
+                return Err(Failure::from(error).what("only a registered key may query a contract")
+.why("a query runs as a call from your key, which is unknown, frozen or replaced")
+.only_fix("pass another key with --key FILE, or let an operator run: quorate client add NAME KEY"));
             }
             answer => answer?,
         };
@@ -138,6 +140,15 @@ fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8])
         (_, NO_CALL_OUTPUT) => (
             "takes no calls from this key",
             format!("an operator can grant the right: quorate role allow ROLE call --app {name}"),
+        ),
+        // These two texts are the SDK's.
+        _ if output.starts_with(b"bad request: ") => (
+            "cannot read the request",
+            r#"write one request in JSON, such as '{"NAME":{}}', or read it with --file FILE"#.to_owned(),
+        ),
+        _ if output.starts_with(b"this needs the role ") => (
+            "has refused the call",
+            "an operator can give the role: quorate role give ROLE CLIENT".to_owned(),
         ),
         _ => (
             "has refused the call",

@@ -43,7 +43,13 @@ impl Deploy {
     /// Checks all that it can before the upload, because the ledger keeps parts for ever.
     pub(super) async fn run(&self, context: &Context) -> Result {
         let (context, name) = (&self.wait.onto(context), &self.name);
-        check_name(name)?;
+        check_name(name).map_err(|failure| {
+            if name.contains(['/', '.']) {
+                failure.fix("name a folder with --source, or a module with --wasm")
+            } else {
+                failure
+            }
+        })?;
         let wasm = match (&self.wasm, &self.source) {
             (Some(file), _) => Wasm::read(file)?,
             (_, Some(folder)) => Project::at(context.output, folder)?.build()?.wasm,

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 const TARGET: &str = "wasm32-unknown-unknown";
+const SDK: &str = include_str!("../../../../contract/quorate.rs");
 /// Every call pays for the initial memory, and Rust's default stack has 1 MiB.
 const STACK_BYTES: usize = 64 << 10;
 
@@ -34,7 +35,7 @@ pub(super) fn create(output: Output, name: &str, template: Template) -> Result {
         ("Cargo.toml", &*include_str!("../../../../contract/manifest.toml").replace("NAME", name)),
         (".gitignore", "/target\n"),
         ("src/lib.rs", source),
-        ("src/quorate.rs", include_str!("../../../../contract/quorate.rs")),
+        ("src/quorate.rs", SDK),
     ];
     let folder = Path::new(name);
     if folder.is_file() || folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
@@ -105,7 +106,19 @@ impl<'p> Project<'p> {
         })
     }
 
+    /// Names what shapes the module, but is easy to overlook in a review.
+    fn warn(&self) {
+        let sdk = crate::text_files::read(&self.folder.join("src/quorate.rs"));
+        if sdk.is_ok_and(|text| text.lines().ne(SDK.lines())) {
+            self.output.note("warning: src/quorate.rs is not this program's SDK, so review it too");
+        }
+        if self.folder.join(".cargo").exists() {
+            self.output.note("warning: the folder .cargo can change the build, so review it too");
+        }
+    }
+
     pub(super) fn build(&self) -> Result<Built> {
+        self.warn();
         let libraries = self.rustc(&["--print", "target-libdir", "--target", TARGET])?;
         if !Path::new(&libraries).read_dir().is_ok_and(|mut files| files.next().is_some()) {
             return Err(Failure::input(
