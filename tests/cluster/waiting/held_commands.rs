@@ -143,7 +143,8 @@ fn a_waiting_client_that_is_stopped_starts_no_command() {
     let net = place.testnet(&[]);
     let count = "echo $$ >> new; cp new first.new; mv first.new first; while :; do sleep 0.1; done";
     let elect = [&["elect", "job", "--restart"], &TTL[..]].concat();
-    let mut first = hold(&net, &elect, count).spawn().unwrap();
+    let said = net.dir().join("said");
+    let mut first = hold(&net, &elect, count).stderr(std::fs::File::create(&said).unwrap()).spawn().unwrap();
     let pid = written_numbers(&net.dir().join("first"), &mut first)[0];
     signal(&first, "-STOP");
     let script = "echo $$ > second; sleep 1000";
@@ -151,6 +152,8 @@ fn a_waiting_client_that_is_stopped_starts_no_command() {
     appears(&net.dir().join("second"), &mut second);
     signal(&first, "-CONT");
     until("the first client ends its command after it lost the lock", || !is_alive(pid));
+    // Until the client has seen its command end, a signal makes it report the lost lock instead.
+    until("the first client waits", || std::fs::read_to_string(&said).unwrap().contains("job is held by"));
     let stderr = net.dir().join("stderr");
     let third = hold(&net, &["lock", "job"], "echo $$ > third")
         .stderr(std::fs::File::create(&stderr).unwrap())
