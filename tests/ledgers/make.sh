@@ -24,6 +24,9 @@
 # The archive in rules-5 does the same for version 5. It is from the commit "Store the sample
 # of version 5 with its final prices".
 #
+# The archive in rules-6 does the same for version 6. It is from the commit "Store a sample of version 6
+# of the rules", and needs Rust's target for WebAssembly and Python's package wasmtime.
+#
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.
 #
@@ -35,8 +38,8 @@ careless=$(realpath "${CARELESS:-$QUORATE}")
 export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
-export HOME=$work
-trap 'cd /; for net in whole pruned panicked paged roles coord; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+export CARGO_HOME=${CARGO_HOME:-$HOME/.cargo} RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup} HOME=$work
+trap 'cd /; for net in whole pruned panicked paged roles coord contracts; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -125,6 +128,32 @@ if [ "$1" = rules-5 ]; then
   operator role budget default 1KiB
   python3 -B "$here/bundles.py" "$quorate"
   pack coord
+  exit
+fi
+
+# A ledger with two contracts, an upgrade, a pause, and each way in which a call ends. The reserves record
+# the exact fuel of the heavy calls.
+if [ "$1" = rules-6 ]; then
+  cd "$work"
+  q contract new tokens
+  python3 -c 'import sys, wasmtime; sys.stdout.buffer.write(wasmtime.wat2wasm(sys.stdin.read()))' \
+    < "$here/../../crates/simulator/src/counter.wat" > counter.wasm
+  q testnet new contracts -n 1 --allow-crash-only --address 127.77.255.2 --base-port 18550 --checkpoint-every 8
+  q testnet up contracts --detach
+  cd contracts
+  operator() { q --key keys/operator.pem "$@"; }
+  operator role budget default 4MiB
+  operator contract deploy count --wasm ../counter.wasm
+  operator contract deploy tokens --wasm ../counter.wasm
+  for payload in a d i p r t h e e e e e h; do try contract call count "$payload"; done
+  operator contract pause count
+  try contract call count a
+  operator contract resume count
+  operator contract deploy tokens --source ../tokens --give issuer=client
+  q contract call tokens '{"issue":{"amount":100}}'
+  q contract call tokens "$(printf '{"issue":{"amount":5}%20000s}' '')"
+  try contract call tokens '{"steal":{}}'
+  pack contracts
   exit
 fi
 

@@ -144,3 +144,13 @@ fn a_ledger_with_bundles_replays_to_the_same_headers() {
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &38.into()));
     assert_eq!(verified["head"], "919d90587775ae5b29b01db1be03a447923b815ec8160362b6a42a4d21802814");
 }
+
+/// The ledger has deployments, an upgrade, a pause, and calls that end in each way. Its reserves hold the fuel
+/// of heavy calls. So this test fails if version 6 of the rules computes anything else, such as another price.
+#[test]
+fn a_ledger_with_contracts_replays_to_the_same_headers() {
+    let place = Place::beside_others(267);
+    let verified = unpacked(&place, "rules-6", "contracts").json(&["verify", "node0", "--replay"]);
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &46.into()));
+    assert_eq!(verified["head"], "50c4e075eb8e12cd9199557dbf28739cce5fd2c4a9e8caeb27a998cf26aeba5a");
+}
