@@ -28,5 +28,5 @@ fn some_seeds_pass_and_reach_every_kind_of_event() {
 
 #[test]
 fn some_seeds_with_contracts_pass_and_reach_every_kind_of_event() {
-    pass_and_reach(run_contracts_seed, &Vec::from_iter(0..30), &contracts::REACHED);
+    pass_and_reach(run_contracts_seed, &Vec::from_iter(0..41), &contracts::REACHED);
 }

@@ -44,6 +44,7 @@ fn t1_a_replica_recovers_though_its_peers_have_pruned_the_blocks() {
     net.json(&["topic", "append", "log", "early"]);
     until("all replicas have the same blocks", || all_equal(&net));
     net.succeed(&["testnet", "kill", "3"]);
+    crate::ledger::contracts::deploy_counter(&net);
     let pruned = || (0..3).all(|node| *first_file(&net, node) > *"0000000000000002.blk");
     until("the other replicas have removed their old blocks", || {
         net.json(&["tx", "bench", "-c", "64", "-d", "2s", "--warmup", "100ms"]);
@@ -55,6 +56,7 @@ fn t1_a_replica_recovers_though_its_peers_have_pruned_the_blocks() {
     assert!(log.contains("state_installed"), "{log}");
     // Check that node3 votes again. With node1 down, nothing commits without node3.
     net.succeed(&["testnet", "kill", "1"]);
+    assert_eq!(net.json(&["contract", "call", "count", "a"])["output"], "1");
     net.json(&["kv", "put", "late", "2"]);
     let read = net.json(&["kv", "get", "early"]);
     assert_eq!(read["value"], "1");

@@ -171,7 +171,9 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
             let answer = ask(address, &request, r#"{"hex":"00"}"#);
             let described = &operation["responses"][answer.status.to_string()];
             assert!(described.is_object(), "{request}: status {} is not described", answer.status);
-            let expected = if method == "get" && query.is_empty() { 200 } else { 400 };
+            // A query needs an access token, which names its caller.
+            let refused = if path.starts_with("/v1/query/") { 401 } else { 400 };
+            let expected = if method == "get" && query.is_empty() { 200 } else { refused };
             assert_eq!(answer.status, expected, "{request}: {}", answer.body);
             let contents = described["content"].as_object().unwrap();
             let is_sent = |kind: &str| answer.head.contains(&format!("content-type: {kind}"));

@@ -18,7 +18,8 @@ use tokio::runtime::Runtime;
 /// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
 /// `dev` and `testnet` sign, but only through the nodes that they have started. tests/compat/faults
 /// lies to `proxy`.
-const OTHERS: &str = "app get, app list, backup, block, client list, client show, completions, console, debug, \
+const OTHERS: &str = "app get, app list, backup, block, client list, client show, completions, console, \
+    contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
     node check, node downgrade, node init, node run, node set-aside, node status, proxy, receipt, \
     reopen, role list, role show, rules show, schema, status, testnet, tls, topic history, topic list, topic read, \
@@ -217,6 +218,7 @@ fn every_command_that_signs_does_right_beside_a_liar() {
     writes(&net);
     clients(&net);
     roles(&net);
+    contracts(&net);
     operators(&net);
     settings(&net);
     proposals(&net);
@@ -351,6 +353,20 @@ fn roles(net: &Net) {
     let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
     assert!(refused.contains("already has the application kv"), "{refused}");
     net.tested.borrow_mut().push(line);
+}
+
+fn contracts(net: &Net) {
+    let wasm = wat::parse_str(include_str!("../../../simulator/src/counter.wat")).unwrap();
+    std::fs::write(net.path("count.wasm"), &wasm).unwrap();
+    let hash = quorate_crypto::sha256(&wasm).to_string();
+    assert!(net.agree("contract deploy count --wasm count.wasm").contains(&hash));
+    for group in ["contract", "app"] {
+        assert_eq!(net.agree(&format!("{group} pause count")), "contract count pauses");
+        assert!(net.agree(&format!("{group} resume count")).ends_with(&hash));
+    }
+    assert_eq!(net.json(&format!("contract call count a {CLIENT}"))["output"], "1");
+    assert_eq!(net.json("contract show count")["hash"], hash);
+    assert_eq!(net.json("contract list")["contracts"][0]["hash"], hash);
 }
 
 fn operators(net: &Net) {

@@ -1,6 +1,5 @@
 //! Counts the calls of contracts and their fuel, and remembers the last calls of each contract.
 
-use crate::pipeline::channel::lock;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use quorate_api::v1;
@@ -9,7 +8,7 @@ use quorate_types::FailReason::LimitExceeded;
 use quorate_types::TransactionResult;
 use quorate_types::contracts::BUSY_OUTPUT;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 
 const RECENT_CALLS: usize = 100;
 
@@ -54,7 +53,7 @@ impl Contracts {
             self.busy.inc_by(is_busy.into());
             self.fuel.inc_by(call.fuel);
 
-            let mut by_name = lock(&self.by_name);
+            let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
             let (sums, recent) = by_name.entry(signed.transaction.app.clone()).or_default();
             sums.committed += u64::from(committed);
             sums.failed += u64::from(!committed);
@@ -72,7 +71,13 @@ impl Contracts {
     }
 
     pub(crate) fn calls_of(&self, name: &str) -> v1::ContractCalls {
-        let (sums, recent) = lock(&self.by_name).get(name).cloned().unwrap_or_default();
+        let (sums, recent) = self
+            .by_name
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .cloned()
+            .unwrap_or_default();
         v1::ContractCalls { recent: recent.into(), ..sums }
     }
 }

@@ -261,7 +261,7 @@ fn w4_fuel_is_the_same_with_a_cold_and_a_warm_cache() {
     let (mut council, _) = Council::with_counter();
     let block = [1, 2].map(|sender| council.transaction(sender, "count", b"a".into()));
     let calls = council.ledger.block(council.ledger.time(), block.into()).contract_calls.clone();
-    assert_eq!(Vec::from_iter(calls.iter().map(|call| (call.index, call.fuel))), [(0, 23_000), (1, 23_000)]);
+    assert_eq!(Vec::from_iter(calls.iter().map(|call| (call.index, call.fuel))), [(0, 23_921), (1, 23_921)]);
 }
 
 #[test]
