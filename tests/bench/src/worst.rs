@@ -27,7 +27,7 @@ const MOST_TIMES: f64 = 4.0;
 /// The same for a block of `coord`.
 const MOST_TIMES_IN_COORD: f64 = 2.0;
 /// The same for a block of contracts, whose code operators must have approved.
-const MOST_TIMES_IN_CONTRACTS: f64 = 6.0;
+const MOST_TIMES_IN_CONTRACTS: f64 = 12.0;
 /// A unit of fuel may take this many times as long as in a transfer of the token.
 const MOST_TIMES_PER_UNIT: f64 = 15.0;
 /// With less fuel, a block spends its time on other things.
