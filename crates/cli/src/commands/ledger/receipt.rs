@@ -324,9 +324,17 @@ fn subject(proof: &StateProof) -> Subject {
 /// is `a = 1` would look like the key `a` with the value `1`.
 fn state_text(proof: &StateProof) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
+    // Outside `kv`, a key begins with the name of its application. The ledger's own keys have none.
+    let named =
+        |key: &[u8]| match key.split_first().and_then(|(len, rest)| rest.split_at_checked((*len).into())) {
+            Some((app, rest)) if key == proof.key && !app.is_empty() => {
+                format!("{} of {}", quoted(rest), quoted(app))
+            }
+            _ => quoted(key),
+        };
     let held = match subject(proof) {
-        Subject::Value(key, None) => format!("key {} absent", quoted(&key)),
-        Subject::Value(key, Some(value)) => format!("key {} = {}", quoted(&key), quoted(&value)),
+        Subject::Value(key, None) => format!("key {} absent", named(&key)),
+        Subject::Value(key, Some(value)) => format!("key {} = {}", named(&key), quoted(&value)),
         Subject::Lease(name, None) => format!("lease {} not held", quoted(&name)),
         Subject::Lease(name, Some(lease)) => {
             format!("lease {} fence {} held by {}", quoted(&name), lease.fence, quoted(&lease.about))
