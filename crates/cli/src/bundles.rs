@@ -31,7 +31,7 @@ pub(crate) fn requests(transaction: &Transaction, result: &TransactionResult) ->
     }
 }
 
-fn describe(payload: &[u8], output: &[u8]) -> Option<Vec<Described>> {
+pub(crate) fn describe(payload: &[u8], output: &[u8]) -> Option<Vec<Described>> {
     let (requests, outcomes) = (decode_bundle(payload).ok()?, Output::from_bytes(output).ok()?.outcomes);
     let (mut described, mut before) = (Vec::new(), None);
     for (request, outcome) in requests.into_iter().zip(outcomes) {

@@ -45,6 +45,8 @@ mod dev_ledger;
 mod diagnosis;
 mod escape;
 mod failure;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod governance;
 mod guarded;
 mod key_files;

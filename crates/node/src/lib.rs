@@ -48,3 +48,12 @@ pub use startup::epochs::gateways;
 pub use startup::identity::{Keys, LocalMember, MEMBER_FILES, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
 pub use startup::migration::{Downgrade, downgrade, downgrade_log};
+
+/// Gives `bytes` to the private parsers of this crate, and panics if one misbehaves.
+#[cfg(feature = "fuzzing")]
+pub fn fuzz(bytes: &[u8]) {
+    pipeline::history::wire::fuzz(bytes);
+    pipeline::marks::wire::fuzz(bytes);
+    api::auth::need::fuzz(bytes);
+    let _ = api::chain::Chain::of(&[bytes.into()]).map(|chain| chain.refusal(Some("localhost"), 0));
+}

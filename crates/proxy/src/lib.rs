@@ -12,12 +12,19 @@ pub mod kubernetes;
 mod mirror;
 mod serve;
 mod store;
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzzing"))]
+#[cfg_attr(not(test), expect(dead_code, reason = "only tests inject faults"))]
 mod testing;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
 pub use serve::{Address, Listener};
 pub use store::{Error, Options, StartError, Store, receipts};
+
+/// A store on an empty ledger in memory.
+#[cfg(feature = "fuzzing")]
+pub async fn store_in_memory() -> Store {
+    testing::store().await
+}
 
 /// Ignores poisoning: a panic in one of the store's tasks stops the store anyway.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -18,6 +18,8 @@ use std::path::{Path, PathBuf};
 
 pub use marks::{RulesMark, newest_known};
 pub use replacing::{check_vacant, folders_set_aside, has_unfinished_restore, set_aside};
+#[cfg(feature = "fuzzing")]
+pub use seal::fuzz_seal;
 pub(crate) use seal::owner_of;
 pub use seal::{Seal, check_sealable, is_sealed, name_successor, seal, seal_of};
 pub use unfinished::has_unfinished_opening;

@@ -325,3 +325,10 @@ impl Draft {
         publish(&self.path).map(|()| checked)
     }
 }
+
+/// Reads any bytes as a row, and as the content of one.
+#[cfg(feature = "fuzzing")]
+pub fn fuzz_row(bytes: &[u8]) {
+    assert_eq!(content(LedgerId([0; 32]), (b"topic", 0), bytes), None, "nobody guesses a checksum");
+    assert!(OldEntry::from_bytes(bytes).is_none_or(|entry| entry.to_bytes() == bytes));
+}

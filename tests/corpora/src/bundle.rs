@@ -58,6 +58,8 @@ impl Pair {
         let Execution::Committed { output } = self.ledger.execute(&payload) else {
             panic!("a bundle failed")
         };
+        #[cfg(feature = "transport")]
+        quorate::fuzzing::describe_bundle(&payload, &output);
         let output = Output::from_bytes(&output).expect("an output must decode");
         assert_eq!(output.outcomes.len(), requests.len());
         let (mut limits, mut changed) = (Limits::none(), Vec::new());

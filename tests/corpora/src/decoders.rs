@@ -7,8 +7,10 @@ use crate::memory::bounded;
 use quorate_codec::{decode, decode_message, decode_record, encode, encode_message, encode_record};
 use quorate_crypto::{Cache, verify_one};
 use quorate_storage::StoredBlock;
+use quorate_storage::blocks::OldBlock;
 use quorate_test_signer::TestVerifier;
 use quorate_types::contracts::{ContractRecord, Reserve, Totals};
+use quorate_types::coord::{Entry, Head, LeaseRecord, Output};
 use quorate_types::layout::LayoutError;
 use quorate_types::operation::{OperationOutput, StoredValue};
 use quorate_types::roles::{Grant, LedgerChange, PendingChanges, Permission, RoleNames, RoleRecord, Usage};
@@ -58,7 +60,7 @@ pub fn vocabulary(bytes: &[u8]) {
         }};
     }
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    match kind % 8 {
+    match kind % 9 {
         0 => one!(StoredBlock, bytes),
         1 => one!(Block, bytes),
         2 => one!(Header, bytes),
@@ -66,7 +68,8 @@ pub fn vocabulary(bytes: &[u8]) {
         4 => one!(CertifiedBlock, bytes),
         5 => one!(SignedStatement, bytes),
         6 => one!(SignedTransaction, bytes),
-        _ => one!(Batch, bytes),
+        7 => one!(Batch, bytes),
+        _ => one!(Vec<OldBlock>, bytes),
     }
 }
 
@@ -86,7 +89,7 @@ pub(crate) fn canonical<T: PartialEq + Debug>(
 /// decode.
 pub fn layouts(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    match kind % 25 {
+    match kind % 29 {
         0 => canonical(bytes, Transaction::from_signed_bytes, Transaction::signed_bytes),
         1 => canonical(bytes, Operations::from_payload, Operations::to_payload),
         2 => canonical(bytes, OperationOutput::list_from_bytes, |list| OperationOutput::list_to_bytes(list)),
@@ -115,7 +118,16 @@ pub fn layouts(bytes: &[u8]) {
         21 => canonical(bytes, Usage::from_bytes, |usage| usage.to_bytes()),
         22 => canonical(bytes, ContractRecord::from_bytes, ContractRecord::to_bytes),
         23 => canonical(bytes, Totals::from_bytes, |totals| totals.to_bytes()),
-        _ => canonical(bytes, Reserve::from_bytes, |reserve| reserve.to_bytes()),
+        24 => canonical(bytes, Reserve::from_bytes, |reserve| reserve.to_bytes()),
+        25 => canonical(bytes, Head::from_bytes, Head::to_bytes),
+        26 => canonical(bytes, LeaseRecord::from_bytes, LeaseRecord::to_bytes),
+        // All unknown codes read as one, so an output has several layouts.
+        27 => {
+            if let Ok(output) = bounded(bytes, Output::from_bytes) {
+                assert_eq!(Output::from_bytes(&output.to_bytes()), Ok(output));
+            }
+        }
+        _ => assert!(Entry::from_bytes(bytes).ok().is_none_or(|entry| entry.to_bytes() == bytes)),
     }
 }
 

@@ -9,6 +9,11 @@
 //! | `receipt`, `wire` | a receipt, or edits of a valid one | verification accepts only the content of the valid receipt |
 //! | `log` | edits of a log's files | opening fails, or returns a prefix of the written records with all synced ones |
 //! | `store` | edits of a node's log and block files | the start fails, or the node continues from a prefix of the written data |
+//! | `reopen` | the same edits | the search fails, or finds an end that the ledger really had |
+//! | `frames` | a frame for old blocks or read marks, a proposed raise, a role, a certificate, a seal | no panic, one encoding, no forgery accepted |
+//! | `files` | a list of clients, a member's request, a plan, an approval, a transaction, a budget | no panic, no forgery accepted, a plan is written back unchanged |
+//! | `import` | CSV, JSON or lines | no panic, the same records however the input is cut into pieces |
+//! | `proxy` | requests of etcd, Consul and Kubernetes | no panic, the proxy still follows the ledger afterwards |
 //! | `bundle` | a payload of `coord` | as for an encoding; a replay gives the same leaves, whose sums are right; the work is paid for |
 //! | `contract` | a WebAssembly module | the engine runs whatever the check accepts; the fuel that a call reports is what it needs |
 //! | `core` | a sequence of inputs of one member | no panic, no contradicting statements |
@@ -19,10 +24,16 @@ mod core;
 mod cursor;
 mod decoders;
 mod disks;
+#[cfg(feature = "transport")]
+mod files;
+#[cfg(feature = "transport")]
+mod frames;
 mod log;
 mod member;
 mod memory;
 pub mod mutate;
+#[cfg(feature = "transport")]
+mod proxy;
 mod receipt;
 pub mod seeds;
 mod store;
@@ -34,9 +45,15 @@ pub use bundle::bundle;
 pub use contract::contract;
 pub use core::core;
 pub use decoders::{layouts, message, record, vocabulary};
+#[cfg(feature = "transport")]
+pub use frames::frames;
 pub use log::log;
+#[cfg(feature = "transport")]
+pub use proxy::proxy;
+#[cfg(feature = "transport")]
+pub use quorate::fuzzing::{files, import};
 pub use receipt::receipt;
-pub use store::store;
+pub use store::{reopen, store};
 pub use texts::{genesis, texts};
 #[cfg(feature = "transport")]
 pub use transport::{config, preface, wire};
@@ -55,6 +72,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("receipt", receipt),
     ("log", log),
     ("store", store),
+    ("reopen", reopen),
     ("bundle", bundle),
     ("contract", contract),
     ("core", core),
@@ -64,4 +82,12 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("wire", wire),
     #[cfg(feature = "transport")]
     ("config", config),
+    #[cfg(feature = "transport")]
+    ("frames", frames),
+    #[cfg(feature = "transport")]
+    ("files", files),
+    #[cfg(feature = "transport")]
+    ("import", import),
+    #[cfg(feature = "transport")]
+    ("proxy", proxy),
 ];

@@ -231,6 +231,17 @@ fn network_inputs(seeds: &mut Vec<Seed>) {
     let environment =
         format!("{config}\0QUORATE_API__LISTEN=127.0.0.1:2\nQUORATE_THREADS__VERIFY=3\nHOME=/\n");
     seeds.push(("config", "environment".to_owned(), environment.into_bytes()));
+    let origins =
+        config.replace("[api]\n", "[api]\norigins = [\"https://app.example\", \"http://[::1]:5173\"]\n");
+    seeds.push(("config", "origins".to_owned(), origins.into_bytes()));
+    for (target, samples) in [
+        ("files", crate::files::exchanged()),
+        ("import", crate::files::imported()),
+        ("frames", crate::frames::samples()),
+        ("proxy", crate::proxy::samples()),
+    ] {
+        seeds.extend(samples.into_iter().map(|(name, bytes)| (target, name.to_owned(), bytes)));
+    }
 }
 
 /// Adds seed inputs for the fuzz targets that interpret their input as a list of steps. In the
@@ -253,6 +264,8 @@ fn sequences(seeds: &mut Vec<Seed>) {
     }
     for image in 0..3 {
         seeds.push(("store", format!("intact-{image}"), vec![image]));
+        seeds.push(("reopen", format!("intact-{image}"), vec![image]));
+        seeds.push(("reopen", format!("edits-{image}"), some(image, 12)));
     }
     for me in 0..4 {
         seeds.push(("core", format!("ordered-{me}"), ordered(me)));

@@ -1,19 +1,28 @@
-//! Fuzz target that starts a node from damaged log and block files. The node must refuse to start,
-//! or continue from a prefix of the written data.
+//! Fuzz targets that start a node, or reopen a ledger, from damaged log and block files. Either must
+//! fail, or continue from a prefix of the written data.
 
 use crate::cursor::Cursor;
 use crate::disks::{disk_of, edit, files_of};
-use crate::member::{Member, START, ledger, records, transaction};
+use crate::member::{Member, START, ledger, records, transaction, vote_key};
+use quorate_crypto::Signer;
 use quorate_engine::Event;
+use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::{Program, applications};
+use quorate_storage::reopen::{Scratch, Search, Source, Store, find_end};
 use quorate_storage::{BlockStore, SimulatedDisk, SimulatedDisks, StoredBlock};
-use quorate_types::{BlockCertificate, HelloReply, Message, Monotonic, Notice, Record, ReplicaId, Seq};
+use quorate_test_signer::TestVerifier;
+use quorate_types::{
+    BlockCertificate, Header, HelloReply, Message, Monotonic, Notice, Record, ReplicaId, Seq, StoreId,
+};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// The files of a member after a power cut.
 struct Image {
     me: ReplicaId,
     disks: SimulatedDisks,
+    /// The headers of all blocks, also of those that the power cut has lost.
+    executed: Vec<Header>,
     records: Vec<Record>,
     blocks: Vec<StoredBlock>,
     certificates: Vec<Option<BlockCertificate>>,
@@ -106,6 +115,9 @@ fn run() -> (Vec<Image>, Vec<Message>) {
 
 impl Image {
     fn of(member: Member) -> Self {
+        let block = |height| member.blocks.block(Seq::new(height)).expect("the block must be intact");
+        let executed =
+            (1..=member.blocks.tip().get()).filter_map(block).map(|stored| stored.block.header).collect();
         let Member { me, disks, .. } = member;
         disks.lose_unsynced_writes();
         let records = records(&disks.fork()).expect("an intact log must open");
@@ -119,7 +131,7 @@ impl Image {
         let certificates = heights()
             .map(|height| store.certificate(height).expect("the certificate must be intact"))
             .collect();
-        Self { me, disks, records, blocks, certificates }
+        Self { me, disks, executed, records, blocks, certificates }
     }
 
     /// Opens the damaged files on `disks`. Checks that the log records and blocks read from them
@@ -180,6 +192,34 @@ pub(crate) fn samples() -> (&'static [Message], &'static [Record], &'static [Sto
 /// remaining bytes describe edits to the member's files. Each edit starts with a byte that selects
 /// the log (even) or the block files (odd).
 pub fn store(bytes: &[u8]) {
+    let (image, disks) = damaged(bytes);
+    image.compare(&disks);
+    let now = quorate_types::Now { monotonic: Monotonic(START.monotonic.0 + 60_000_000), ..START };
+    if let Ok(member) = Member::start(image.me, disks, now, 9) {
+        continue_running(member);
+    }
+}
+
+/// Fuzz target: damages a member's files as [`store`] does, then searches them for the ledger's end.
+pub fn reopen(bytes: &[u8]) {
+    let ((image, disks), genesis) = (damaged(bytes), &ledger().genesis);
+    let name = format!("node{}", image.me.get());
+    let mut store = Store::new(name.clone(), vote_key(image.me.get()).public_key(), StoreId([0; 16]));
+    store.sealed = true;
+    let program = Program { verifier: Arc::new(TestVerifier), ..applications().into() };
+    let mut search = Search::new(genesis, &program, Scratch::Disk(Arc::new(SimulatedDisk::new())));
+    search.sizes = TreeSizes::TINY;
+    let end = find_end(&search, &[Source::simulated(&name, genesis, &disks, Some(store))], |_| {});
+    if bytes.len() == 1 {
+        let last = image.executed.last();
+        assert_eq!(end.as_ref().ok().map(|end| &end.header), last, "intact files lose nothing");
+    }
+    if let Ok(end) = end {
+        assert!(end.header.height.get() == 0 || image.executed.contains(&end.header), "the end is invented");
+    }
+}
+
+fn damaged(bytes: &[u8]) -> (&'static Image, SimulatedDisks) {
     let mut cursor = Cursor::new(bytes);
     let image = &history().0[cursor.below(history().0.len())];
     let state = if cursor.flag() { SimulatedDisk::new() } else { image.disks.state.fork() };
@@ -193,11 +233,7 @@ pub fn store(bytes: &[u8]) {
     }
     let disks =
         SimulatedDisks { log: disk_of(&log), blocks: disk_of(&blocks), state, ..SimulatedDisks::default() };
-    image.compare(&disks);
-    let now = quorate_types::Now { monotonic: Monotonic(START.monotonic.0 + 60_000_000), ..START };
-    if let Ok(member) = Member::start(image.me, disks, now, 9) {
-        continue_running(member);
-    }
+    (image, disks)
 }
 
 /// Checks that `member` keeps working. Connects it to its peers, submits a transaction to it, and

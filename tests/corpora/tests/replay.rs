@@ -87,6 +87,7 @@ targets! {
     receipt: 1_500,
     log: 1_500,
     store: 100,
+    reopen: 100,
     bundle: 6_000,
     contract: 20_000,
     core: 150,
@@ -97,6 +98,10 @@ targets! {
     preface: 20_000,
     wire: 1_500,
     config: 2_000,
+    frames: 3_000,
+    files: 1_000,
+    import: 1_000,
+    proxy: 200,
 }
 
 #[cfg(feature = "transport")]

@@ -39,7 +39,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("model", "types crypto pbft test-signer"),
     (
         "fuzz-targets",
-        "types crypto codec pbft sandbox ledger storage engine proof api network node test-signer",
+        "types crypto codec pbft sandbox ledger storage engine proof api network node proxy cli test-signer",
     ),
 ];
 

@@ -3,9 +3,9 @@
 mod app;
 mod bench;
 mod block;
-mod bulk;
+pub(crate) mod bulk;
 mod contract;
-mod history;
+pub(crate) mod history;
 mod hold;
 mod kv;
 mod leases;

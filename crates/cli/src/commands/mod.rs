@@ -4,8 +4,8 @@
 //! command holds its arguments, the schemas of the JSON documents that it writes, and its code. What
 //! commands of several groups share stands outside this folder.
 
-mod ledger;
-mod operate;
+pub(crate) mod ledger;
+pub(crate) mod operate;
 mod start;
 mod tools;
 

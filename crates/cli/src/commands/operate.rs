@@ -1,15 +1,15 @@
 //! "Operate": the commands that set up a ledger, change it, back it up and watch over it.
 
-pub(super) mod access;
+pub(crate) mod access;
 mod backup;
 mod debug;
 mod genesis;
 mod health;
 mod key;
-mod member;
+pub(crate) mod member;
 mod node;
 mod proposal;
-pub(super) mod reopen;
+pub(crate) mod reopen;
 mod reopened_stores;
 mod role;
 mod rules;

@@ -1,7 +1,7 @@
 //! Authorizes requests to a private ledger, which only registered keys may read, and only as far as
 //! their roles allow (A14).
 
-mod need;
+pub(crate) mod need;
 mod routes;
 
 pub(crate) use need::Need;

@@ -5,7 +5,7 @@
 mod gap;
 mod keeper;
 mod server;
-mod wire;
+pub(crate) mod wire;
 
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;

@@ -5,7 +5,7 @@
 //! one nonce, and serves all reads that arrived before it began. However many reads wait, the other
 //! members therefore get one request at a time.
 
-mod wire;
+pub(crate) mod wire;
 
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;

@@ -243,3 +243,13 @@ pub(crate) fn owner_of(data: &Path) -> Result<Owner, DirectoryError> {
         node: meta.node,
     })
 }
+
+/// Reads any bytes as a seal.
+#[cfg(feature = "fuzzing")]
+pub fn fuzz_seal(bytes: &[u8]) {
+    if let Ok(file) = toml::from_slice::<SealFile>(bytes)
+        && let Ok(seal) = file.seal(Path::new("data"))
+    {
+        assert_eq!(seal.successors.len(), file.successors.len(), "a seal forgets no successor");
+    }
+}

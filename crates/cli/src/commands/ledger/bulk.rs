@@ -3,6 +3,8 @@
 
 mod csv;
 mod feed;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod input;
 mod json;
 mod layout;

@@ -1,7 +1,7 @@
 //! `quorate client` and `quorate operator`: show and change who may do what.
 
 mod add;
-mod file;
+pub(crate) mod file;
 pub(in crate::commands) mod keys;
 mod show;
 mod taken_names;

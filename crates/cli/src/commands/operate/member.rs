@@ -5,7 +5,7 @@ mod list;
 mod pair;
 pub(super) mod ready;
 pub(super) mod recovery;
-pub(super) mod request;
+pub(crate) mod request;
 mod rotation;
 
 use super::proposal::{self, Group};

@@ -9,7 +9,7 @@ mod derive;
 pub(crate) mod files;
 mod members;
 mod places;
-mod plan_file;
+pub(crate) mod plan_file;
 mod report;
 mod settings;
 mod signing;

@@ -57,7 +57,7 @@ pub(crate) fn read(argument: &str) -> Result<Vec<Raise>> {
 }
 
 /// Finds the payloads in `text`, among any other words. Returns `None` if one is damaged.
-fn find(text: &str) -> Option<Vec<Raise>> {
+pub(crate) fn find(text: &str) -> Option<Vec<Raise>> {
     // Mail programs wrap long lines, end them with `=`, quote them with `>`, and add invisible
     // places for a break.
     let is_noise = |letter: char| {

@@ -132,5 +132,13 @@ fn describe(key: &[u8], is_prefix: bool) -> Option<String> {
     Some(format!("the {kind}{plural} \"{quoted}{cut}{star}\"{place}"))
 }
 
+/// A refusal names the key that a client has asked for, and must be safe to print.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn fuzz(key: &[u8]) {
+    for need in [Need::Key(key.to_vec()), Need::Prefix(key.to_vec())] {
+        assert!(!need.refusal().contains(char::is_control), "{:?}", need.refusal());
+    }
+}
+
 #[cfg(test)]
 mod tests;

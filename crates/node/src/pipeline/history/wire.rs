@@ -84,6 +84,12 @@ impl Frame {
     }
 }
 
+/// A frame has one encoding.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn fuzz(bytes: &[u8]) {
+    assert!(Frame::decode(bytes).is_none_or(|frame| frame.encode() == bytes));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -48,3 +48,9 @@ impl Frame {
         }
     }
 }
+
+/// A frame has one encoding.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn fuzz(bytes: &[u8]) {
+    assert!(Frame::decode(bytes).is_none_or(|frame| frame.encode() == bytes));
+}

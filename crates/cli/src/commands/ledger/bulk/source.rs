@@ -123,7 +123,11 @@ impl Source {
     }
 
     fn find_encoding(&mut self) -> Result<(), Fault> {
-        while self.buffer.len() < 4 && !self.buffer.contains(&b'\n') && self.fill()? {}
+        // A pipe may fall silent after a short first line.
+        while self.buffer.len() < 4
+            && (self.size.is_some() || !self.buffer.contains(&b'\n'))
+            && self.fill()?
+        {}
         let unit = match self.buffer[..] {
             [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => {
                 let why = "it is a workbook, such as .xlsx, .xls or .ods, or an archive";

@@ -113,7 +113,7 @@ fn follow(file: &File, link: &mut [u8; LINK_BYTES], records: &mut Vec<u8>) -> io
 }
 
 /// Decodes records, and sorts them by their places.
-fn decode(bytes: &[u8]) -> Result<Vec<Record>, LayoutError> {
+pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Record>, LayoutError> {
     let (mut reader, mut records) = (Reader::new(bytes), Vec::new());
     while !reader.is_at_end() {
         let place = reader.u32()?;

@@ -1,36 +1,12 @@
-use super::input::{Content, Input};
-use super::record::{Record, Unit};
+use super::fuzzing::{Drip, keys, lines, read, records};
+use super::input::Input;
+use super::record::Unit;
 use super::report::resuming;
 use super::source::{MAX_RECORD_BYTES, Source};
 use crate::escape::shown;
-use crate::failure::Failure;
 use crate::output::bytes;
-use clap::Parser;
 use serde_json::json;
 use std::io::{Cursor, Read};
-
-#[derive(Parser)]
-struct Options {
-    #[command(flatten)]
-    reading: super::Reading,
-}
-
-fn keys(options: &str) -> Content {
-    Content::Keys(Options::parse_from(["import"].into_iter().chain(options.split_whitespace())).reading)
-}
-
-fn lines(from: u64) -> Content {
-    Content::Lines { topic: b"t".to_vec(), from }
-}
-
-/// Gives one byte at a time.
-struct Drip(Cursor<Vec<u8>>);
-
-impl Read for Drip {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        self.0.read(&mut buffer[..1])
-    }
-}
 
 /// A pipe that stays silent. A reader that waits for it would hold back what it has.
 struct Silent;
@@ -39,36 +15,6 @@ impl Read for Silent {
     fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
         panic!("the reader waits for more input")
     }
-}
-
-fn records(reader: impl Read + Send + 'static, content: Content) -> (Vec<Record>, Option<Failure>) {
-    let mut found = Vec::new();
-    let read = Input::begin(Source::new("f".to_owned(), Some(0), Box::new(reader)), content).and_then(
-        |mut input| {
-            while let Some(record) = input.next()? {
-                found.push(record);
-            }
-            Ok(())
-        },
-    );
-    (found, read.err())
-}
-
-/// The records as `position:key=value`, and then the failure. How the input is cut must not matter.
-fn read(input: impl AsRef<[u8]>, content: impl Fn() -> Content) -> String {
-    let told = |(records, failure): (Vec<Record>, Option<Failure>)| {
-        let one = |one: &Record| format!("{}:{}={}", one.span.first, shown(&one.key), shown(&one.value));
-        records
-            .iter()
-            .map(one)
-            .chain(failure.map(|failure| failure.sentence()))
-            .collect::<Vec<_>>()
-            .join(" | ")
-    };
-    let input = Cursor::new(input.as_ref().to_vec());
-    let whole = told(records(input.clone(), content()));
-    assert_eq!(told(records(Drip(input), content())), whole);
-    whole
 }
 
 fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {

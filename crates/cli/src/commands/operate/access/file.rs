@@ -358,5 +358,13 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
+/// Each client of a list has a line, and a key of its own.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn fuzz(text: &str) {
+    let Ok(list) = parse(text) else { return };
+    assert_eq!(list.clients.len(), list.lines.len());
+    assert!(list.clients.iter().all(|client| list.lines.contains_key(&client.key)));
+}
+
 #[cfg(test)]
 mod tests;

@@ -169,6 +169,12 @@ fn decode(file: File) -> Result<(LedgerId, Request, Signature), String> {
     Ok((parsed("ledger", &file.ledger)?, Request { joiner, replaces }, parsed("signature", &file.signature)?))
 }
 
+/// Nobody finds valid signatures by chance.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn fuzz(text: &str) {
+    from_text(text, "file", &LedgerId([0x11; 32])).expect_err("the request is forged");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -245,6 +245,13 @@ impl Plan {
     }
 }
 
+/// A member signs and writes the plan that it has read.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn fuzz(text: &str) {
+    let Ok(plan) = Plan::from_text(text) else { return };
+    assert_eq!(Plan::from_text(&plan.to_text().expect("a plan can be written")), Ok(plan));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
