@@ -1,5 +1,5 @@
-# Alert rules. For each alert, docs/operate/monitoring.md says what to do. The test
-# tests/cluster/waiting/faults.rs causes faults and checks that the right alerts fire.
+# Alert rules. For each alert, docs/operate/monitoring.md says what to do. Each needs a case in
+# tests/deploy/test_alerts.py.
 #
 # One Prometheus may scrape several ledgers. So a rule that compares replicas first takes the labels
 # `ledger` and `id` from quorate_ledger_info, and then groups by them.

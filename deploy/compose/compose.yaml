@@ -1,0 +1,115 @@
+# Four replicas, Prometheus and Grafana on one machine (docs/operate/compose.md):
+#   docker compose up --wait
+name: quorate
+
+x-program: &program
+  # The service alice builds this image. No registry has it.
+  image: quorate-compose
+  pull_policy: never
+  environment:
+    QUORATE_GENESIS: genesis.toml
+    QUORATE_KEY: client.pem
+    XDG_STATE_HOME: /data/state
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-replica: &replica
+  <<: *program
+  # Replicas must not wait for each other, since none is ready before three run.
+  depends_on:
+    setup: {condition: service_completed_successfully}
+  restart: unless-stopped
+  stop_grace_period: 30s
+  healthcheck:
+    test: [CMD, quorate, health, --endpoint, "127.0.0.1:7238"]
+    interval: 5s
+    start_period: 2m
+
+services:
+  setup:
+    build: {context: ../.., dockerfile: deploy/docker/Dockerfile, target: shell}
+    command: [sh, /setup.sh]
+    working_dir: /volumes
+    network_mode: none
+    volumes:
+      - ./setup.sh:/setup.sh:ro
+      - client:/volumes/client
+      - alice-keys:/volumes/alice
+      - alice-data:/volumes/alice/data
+      - bob-keys:/volumes/bob
+      - bob-data:/volumes/bob/data
+      - carol-keys:/volumes/carol
+      - carol-data:/volumes/carol/data
+      - dave-keys:/volumes/dave
+      - dave-data:/volumes/dave/data
+
+  alice:
+    <<: *replica
+    build: {context: ../.., dockerfile: deploy/docker/Dockerfile, target: program}
+    ports: ["127.0.0.1:7238:7238"]
+    volumes: ["alice-keys:/data", "alice-data:/data/data"]
+  bob:
+    <<: *replica
+    ports: ["127.0.0.1:7239:7238"]
+    volumes: ["bob-keys:/data", "bob-data:/data/data"]
+  carol:
+    <<: *replica
+    ports: ["127.0.0.1:7240:7238"]
+    volumes: ["carol-keys:/data", "carol-data:/data/data"]
+  dave:
+    <<: *replica
+    ports: ["127.0.0.1:7241:7238"]
+    volumes: ["dave-keys:/data", "dave-data:/data/data"]
+
+  # Runs only on request: docker compose run --rm client kv put hello world
+  client:
+    <<: *program
+    profiles: [client]
+    command: [status]
+    volumes: ["client:/data"]
+
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    command: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus]
+    restart: unless-stopped
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
+      - prometheus:/prometheus
+
+  grafana:
+    image: grafana/grafana:12.1.1
+    restart: unless-stopped
+    ports: ["127.0.0.1:3000:3000"]
+    environment:
+      # Everybody may look, and nobody can log in with the default password.
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_BASIC_ENABLED: "false"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/quorate.json
+      # Grafana would otherwise contact the internet.
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      GF_NEWS_NEWS_FEED_ENABLED: "false"
+      GF_PLUGINS_PREINSTALL_DISABLED: "true"
+      GF_PLUGINS_PUBLIC_KEY_RETRIEVAL_DISABLED: "true"
+      GF_SECURITY_DISABLE_GRAVATAR: "true"
+    volumes:
+      - ./grafana/datasources.yml:/etc/grafana/provisioning/datasources/quorate.yml:ro
+      - ./grafana/dashboards.yml:/etc/grafana/provisioning/dashboards/quorate.yml:ro
+      - ../grafana/quorate.json:/etc/grafana/dashboards/quorate.json:ro
+
+volumes:
+  alice-keys:
+  alice-data:
+  bob-keys:
+  bob-data:
+  carol-keys:
+  carol-data:
+  dave-keys:
+  dave-data:
+  client:
+  prometheus:

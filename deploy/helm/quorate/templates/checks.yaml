@@ -1,0 +1,50 @@
+{{- /* Refuses values that have the right types, but cannot work. */}}
+{{- if not .Values.image.repository }}
+  {{- fail "image.repository is missing: build deploy/docker/Dockerfile, push the image, and name it here" }}
+{{- end }}
+{{- if not .Values.members }}
+  {{- fail "members is empty: name the members that this release runs, as in members: {alice: {}}" }}
+{{- end }}
+
+{{- $owners := dict }}
+{{- range $name, $member := .Values.members }}
+  {{- $full := printf "%s-%s" $.Release.Name $name }}
+  {{- if not (regexMatch "^[a-z][a-z0-9-]{0,50}[a-z0-9]$" $full) }}
+    {{- fail (printf "members.%s: %q must be a host name of at most 52 small letters, digits and hyphens" $name $full) }}
+  {{- end }}
+  {{- if regexMatch "^proxy$|-external$" $name }}
+    {{- fail (printf "members.%s: the chart needs this name for another Service, so choose another" $name) }}
+  {{- end }}
+  {{- $secret := $member.secret | default $full }}
+  {{- with get $owners $secret }}
+    {{- fail (printf "%s and %s have the same Secret, %s: each member needs its own keys" . $name $secret) }}
+  {{- end }}
+  {{- $_ := set $owners $secret $name }}
+{{- end }}
+
+{{- range $name, $_ := .Values.tasks }}
+  {{- if not (hasKey $.Values.members $name) }}
+    {{- fail (printf "tasks.%s: members has no such member" $name) }}
+  {{- end }}
+{{- end }}
+
+{{- $spare := max 1 (div (sub (len .Values.members) 1) 3) }}
+{{- if gt (int .Values.maxUnavailable) $spare }}
+  {{- fail (printf "maxUnavailable may be at most %d, or a drain could stop the ledger" $spare) }}
+{{- end }}
+{{- if .Values.env.QUORATE_API__TLS_CLIENTS }}
+  {{- fail "env.QUORATE_API__TLS_CLIENTS cannot work, because the probes of Kubernetes have no client certificate" }}
+{{- end }}
+
+{{- if .Values.proxy.ports }}
+  {{- if not .Values.clientSecret }}
+    {{- fail "clientSecret is missing: the proxy needs a Secret with client.pem" }}
+  {{- end }}
+  {{- if not .Values.proxy.allowFrom }}
+    {{- fail "proxy.allowFrom is empty: whoever reaches the proxy writes with its key, so say who may" }}
+  {{- end }}
+  {{- $ports := append (values .Values.proxy.ports) 7238 | toStrings }}
+  {{- if ne (len $ports) (len (uniq $ports)) }}
+    {{- fail "proxy.ports must differ from each other, and from the node's port, 7238" }}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,21 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-config
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+data:
+  quorate.toml: |
+    [node]
+    dir = "/data/data"
+    genesis = "/ledger/genesis.toml"
+    keys = "/keys"
+
+    [api]
+    listen = "0.0.0.0:7238"
+    {{- if .Values.tls }}
+    tls-cert = "/keys/tls.pem"
+    tls-key = "/keys/tls-key.pem"
+
+    [peer]
+    gateways-trust = "/ledger/trust.pem"
+    {{- end }}

@@ -1,0 +1,24 @@
+{{- /* The policy exists without a proxy too: old pods keep theirs until they restart. */ -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ quote .Release.Name }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "quorate.replicas" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - {port: 7238, protocol: TCP}
+        - {port: 7238, protocol: UDP}
+      {{- with .Values.allowFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+{{- with .Values.proxy.ports }}
+    - from: {{ toJson $.Values.proxy.allowFrom }}
+      ports:
+        {{- range . }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,71 @@
+{{- /* Each member has its own StatefulSet, so that no pod can read the keys of another. */}}
+{{- $scheme := ternary "HTTPS" "HTTP" .Values.tls }}
+{{- range $name, $_ := .Values.members }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $.Release.Name }}-{{ $name }}
+  labels: {{- include "quorate.labels" $ | nindent 4 }}
+spec:
+  replicas: {{ if get $.Values.tasks $name }}0{{ else }}1{{ end }}
+  serviceName: {{ $.Release.Name }}-{{ $name }}
+  # A rolling update would restart all members at once.
+  updateStrategy: {type: OnDelete}
+  selector:
+    matchLabels: {{- include "quorate.replicas" $ | nindent 6 }}
+      quorate/member: {{ quote $name }}
+  template:
+    metadata:
+      labels: {{- include "quorate.replicas" $ | nindent 8 }}
+        quorate/member: {{ quote $name }}
+      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "node") $.Values.podAnnotations | toJson }}
+    spec: {{- include "quorate.pod" (list $ $name) | nindent 6 }}
+      containers:
+        - name: node
+          args: [node, run]
+          {{- include "quorate.node" $ | nindent 10 }}
+          ports:
+            - {name: api, containerPort: 7238, protocol: TCP}
+            - {name: peer, containerPort: 7238, protocol: UDP}
+          startupProbe:
+            httpGet: {path: /livez, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: {{ mul $.Values.startMinutes 12 }}
+          livenessProbe:
+            httpGet: {path: /livez, port: api, scheme: {{ $scheme }}}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 5
+            timeoutSeconds: 5
+        {{- with $.Values.proxy.ports }}
+        - name: proxy
+          args:
+            - proxy
+            - --shared
+            {{- range $protocol, $port := . }}
+            - --{{ $protocol }}=0.0.0.0:{{ $port }}
+            {{- end }}
+            {{- range $.Values.proxy.args }}
+            - {{ quote . }}
+            {{- end }}
+          {{- include "quorate.container" (list $ dict) | nindent 10 }}
+          resources: {{ toJson $.Values.proxy.resources }}
+          volumeMounts:
+            # Keeps the proxy's sessions, and hides the node's data.
+            - {name: data, mountPath: /data, subPath: proxy}
+            - {name: ledger, mountPath: /ledger, readOnly: true}
+            - {name: client, mountPath: /client, readOnly: true}
+          ports:
+            {{- range $protocol, $port := . }}
+            - {name: {{ $protocol }}, containerPort: {{ $port }}, protocol: TCP}
+            {{- end }}
+          readinessProbe:
+            httpGet: {path: /health, port: {{ keys . | sortAlpha | first }}}
+            periodSeconds: 5
+            timeoutSeconds: 5
+        {{- end }}
+{{- end }}

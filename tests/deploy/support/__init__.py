@@ -1,0 +1,1 @@
+"""Tools for the tests, and what stands in for a container engine."""

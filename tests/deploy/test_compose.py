@@ -1,0 +1,109 @@
+"""Does what docs/operate/compose.md describes."""
+
+import json
+import re
+import shutil
+from urllib.parse import urlencode
+
+import pytest
+
+from support.compose import Compose
+from support.tools import DEPLOY, MEMBERS, Failed, http, run, until
+
+pytestmark = pytest.mark.containers
+PUT = "--timeout 2m kv put hello world"
+GET = "--timeout 2m kv get hello"
+
+
+@pytest.fixture
+def compose(network):
+    compose = Compose(network)
+    compose.up(*MEMBERS, "prometheus")
+    compose.wait(*MEMBERS)
+    print(compose.run("client", PUT))
+    return compose
+
+
+def prometheus(path, parameters=()):
+    return json.loads(http(f"http://127.0.0.1:9090/api/v1/{path}?{urlencode(parameters)}"))["data"]
+
+
+def query(expression):
+    return prometheus("query", {"query": expression})["result"]
+
+
+def firing():
+    """The summaries of the alerts, except those that a busy or full test machine causes."""
+    alerts = [alert for alert in prometheus("alerts")["alerts"] if alert["state"] == "firing"]
+    found = {alert["labels"]["alertname"]: alert["annotations"]["summary"] for alert in alerts}
+    return {name: found[name] for name in found.keys() - {"DiskFull", "SyncSlow", "ViewChangesFrequent"}}
+
+
+def test_the_ledger_outlasts_its_containers_and_serves_the_host(compose):
+    until("the rules are raised", lambda: compose.run("client", "rules raise --key operator.pem"))
+    assert any(compose.volume("client").glob("state/quorate/*")), "the client keeps its sessions"
+    assert [compose.running[name].stop() for name in MEMBERS] == [0] * 4
+
+    compose.up("alice")
+    until("alice runs", lambda: http("http://127.0.0.1:7238/livez"))
+    with pytest.raises(Failed, match="exit code 7"):
+        compose.check_health("alice")
+    compose.up(*MEMBERS[1:])
+    compose.wait(*MEMBERS)
+
+    for file in ["genesis.toml", "client.pem"]:
+        shutil.copy(compose.volume("alice-keys") / file, ".")
+    endpoints = ",".join(f"127.0.0.1:{port}" for port in range(7238, 7242))
+    on_host = ["quorate", "--genesis=genesis.toml", "--key=client.pem", f"--endpoints={endpoints}"]
+    assert run(*on_host, *GET.split()).strip() == "world"
+    assert "committed" in run(*on_host, *PUT.split())
+    until("the host sees all vote", lambda: run(*on_host, "status"))
+
+
+def test_a_lost_volume_raises_alerts_until_it_is_recovered(compose):
+    until("all are scraped", lambda: len(query("up == 1")) == 4)
+    compose.running["dave"].stop()
+    shutil.rmtree(compose.volume("dave-data"))
+    compose.up("dave")
+    with pytest.raises(Failed, match="Q0801"):
+        compose.running["dave"].output()
+    compose.run("client", PUT)
+    until("three alerts fire", lambda: firing().keys() == {"NodeDown", "MemberSilent", "NoFaultTolerated"})
+    assert firing()["MemberSilent"] == "compose: no replica is connected to dave"
+
+    compose.run("dave", "node recover")
+    compose.up("dave")
+    print(compose.running["dave"].exec(["quorate", "node", "recover", "--wait"]))
+    compose.wait(*MEMBERS)
+    until("the alerts end", lambda: not firing())
+    compose.running["bob"].stop()
+    assert "committed" in compose.run("client", PUT)
+
+
+def test_each_query_of_the_dashboard_returns_data(compose):
+    until("all are scraped", lambda: len(query("rate(quorate_tx_total[5m])")) >= 4)
+    dashboard = json.loads((DEPLOY / "grafana/quorate.json").read_text())
+    values = {"__rate_interval": "5m"}
+
+    def ask(expression):
+        return query(re.sub(r"\$(\w+)", lambda name: values[name[1]], expression))
+
+    for variable in dashboard["templating"]["list"]:
+        if variable["type"] == "query":
+            selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]["query"]).groups()
+            values[variable["name"]] = "|".join({one["metric"][label] for one in ask(selector)})
+    for panel in dashboard["panels"]:
+        for target in panel["targets"]:
+            found = until(f"{panel['title']} has data", lambda target=target: ask(target["expr"]))
+            assert set(re.findall(r"{{(\w+)}}", target.get("legendFormat", ""))) <= found[0]["metric"].keys()
+
+
+def test_an_interrupted_setup_is_not_taken_for_a_ledger(network):
+    compose = Compose(network)
+    obstacle = compose.volume("carol-keys") / "quorate.toml"
+    obstacle.mkdir()
+    with pytest.raises(Failed, match=r"quorate\.toml"):
+        compose.run("setup")
+    obstacle.rmdir()
+    with pytest.raises(Failed, match="was interrupted"):
+        compose.run("setup")

@@ -1,0 +1,34 @@
+"""Checks what `docker compose config` makes of the Compose file."""
+
+from pathlib import Path
+
+import yaml
+
+from support.compose import services
+from support.tools import DEPLOY
+
+
+def test_ports_are_published_only_on_loopback():
+    assert {port["host_ip"] for service in services().values() for port in service.get("ports", [])} == {"127.0.0.1"}
+
+
+def test_the_files_and_stages_exist():
+    for service in services().values():
+        assert all(Path(mount["source"]).is_file() for mount in service["volumes"] if mount["type"] == "bind")
+        if build := service.get("build"):
+            assert f" AS {build['target']}\n" in Path(build["context"], build["dockerfile"]).read_text()
+
+
+def test_grafana_is_pointed_at_the_dashboard_and_at_prometheus():
+    found = services()
+    files = {Path(mount["target"]): Path(mount["source"]) for mount in found["grafana"]["volumes"]}
+
+    def provisioned(kind):
+        return yaml.safe_load(files[Path("/etc/grafana/provisioning", kind, "quorate.yml")].read_text())
+
+    [source] = provisioned("datasources")["datasources"]
+    assert source["url"] == f"http://prometheus:{found['prometheus']['ports'][0]['target']}"
+    dashboard = Path(found["grafana"]["environment"]["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"])
+    assert files[dashboard] == DEPLOY / "grafana/quorate.json"
+    [provider] = provisioned("dashboards")["providers"]
+    assert Path(provider["options"]["path"]) == dashboard.parent

@@ -1,0 +1,155 @@
+"""Runs the commands of docs/operate/kubernetes.md."""
+
+import json
+import shlex
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from urllib.error import HTTPError
+
+import pytest
+
+from support import images
+from support.container import Container
+from support.control_plane import DEFAULT, ControlPlane
+from support.kubelet import Kubelet
+from support.tools import CHART, MEMBERS, block, http, run, until
+
+pytestmark = pytest.mark.containers
+
+OTHER_VALUES = """
+image: {tag: "1", pullSecrets: [registry]}
+tls: false
+ledgerConfigMap: trade
+allowFrom: [{ipBlock: {cidr: 10.47.0.0/24}}]
+env: {QUORATE_LOG__FORMAT: pretty}
+storage: {size: 1Ti, className: fast}
+tolerations: [{key: ledger, operator: Exists}]
+podAnnotations: {team: ledger}
+members:
+  alice: {secret: trade-alice, nodeSelector: {disk: fast}, loadBalancer: {annotations: {team: ledger}}}
+"""
+
+
+@pytest.fixture
+def cluster(network, monkeypatch):
+    monkeypatch.setenv("CHART", str(CHART))
+    for port, name in enumerate(MEMBERS, 7238):
+        network.forward(port, f"trade-{name}.default.svc", 7238)
+    with closing(Kubelet(ControlPlane(network))) as kubelet:
+        yield kubelet
+
+
+def shell(commands):
+    output = run("sh", "-ec", commands)
+    print(commands, output, sep="\n")
+    return output
+
+
+def in_pod(cluster, pod, command):
+    return cluster.pods[pod].containers["node"].exec(command.split())
+
+
+def may_evict(cluster, pod):
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
+    try:
+        cluster.api.ask(f"{DEFAULT}/pods/{pod}/eviction?dryRun=All", "POST", eviction)
+    except HTTPError as error:
+        assert error.code == 429
+        return False
+    return True
+
+
+def test_four_members(cluster):
+    shell(block("quorate genesis new"))
+    shell(block("kubectl create configmap"))
+    Path("trade.yaml").write_text(block("members: {alice"))
+    shell(block("helm install"))
+    until("the rules are raised", lambda: shell(block("quorate rules raise")))
+    shell(block("quorate rules raise") + "quorate --timeout 2m app add coord --key operator.pem")
+    add_the_proxy(cluster)
+    lose_a_volume(cluster)
+    shell("helm uninstall trade")
+    until("the pods have ended", lambda: not cluster.api.ask(f"{DEFAULT}/pods")["items"])
+    claims = cluster.api.ask(f"{DEFAULT}/persistentvolumeclaims")["items"]
+    assert ["deletionTimestamp" in claim["metadata"] for claim in claims] == [False] * 4
+
+
+def add_the_proxy(cluster):
+    Path("trade.yaml").write_text(block("members: {alice") + block("proxy:\n"))
+    shell("helm upgrade trade $CHART -f trade.yaml")
+    shell("kubectl wait statefulset --all --for jsonpath=.status.observedGeneration=3 --timeout 5m")
+    pods = cluster.api.ask(f"{DEFAULT}/pods?labelSelector=app.kubernetes.io/component=replica")["items"]
+    old = [pod for pod in pods if len(pod["spec"]["containers"]) == 1 and "deletionTimestamp" not in pod["metadata"]]
+    assert len(old) == 4, "an upgrade restarts no pod"
+    shell(block("kubectl delete pod"))
+
+    first, *_, last = until(
+        "the Service has four proxies", lambda: len(found := cluster.api.endpoints()["trade-proxy"]) == 4 and found
+    )
+    until("a proxy writes", lambda: http(f"http://{first}:2379/v3/kv/put", '{"key": "YQ==", "value": "Yg=="}'))
+    answer = until("another reads", lambda: http(f"http://{last}:2379/v3/kv/range", '{"key": "YQ=="}'))
+    assert json.loads(answer)["kvs"][0]["value"] == "Yg=="
+    until("it serves Consul", lambda: json.loads(http(f"http://{first}:8500/v1/kv/a", "b", method="PUT")))
+    assert any(cluster.api.network.directory.glob("*/proxy/state/quorate/*")), "a proxy keeps its sessions"
+
+
+def lose_a_volume(cluster):
+    until("the budget lets a member go", lambda: may_evict(cluster, "trade-alice-0"))
+    shell("kubectl scale statefulset/trade-bob --replicas 0")
+    until("bob has stopped", lambda: "trade-bob-0" not in cluster.pods)
+    until("the budget keeps the others", lambda: not may_evict(cluster, "trade-alice-0"))
+
+    shell(block("tasks.bob=node recover"))
+    until("bob follows", lambda: '"state":"learner"' in http("https://127.0.0.1:7239/v1/status"))
+    bob = cluster.pods["trade-bob-0"]
+    assert bob.passes("node", "startupProbe") and bob.passes("node", "livenessProbe")
+    assert not bob.passes("node", "readinessProbe")
+    print(in_pod(cluster, *block("kubectl exec").removeprefix("kubectl exec ").split(" -- ")))
+    until("all vote", lambda: in_pod(cluster, "trade-bob-0", "quorate status"))
+    assert "world" in in_pod(cluster, "trade-bob-0", "quorate --timeout 2m kv get hello")
+
+
+def release(name, options=""):
+    Path("one.yaml").write_text(block("loadBalancer").replace("alice", name))
+    Path("other.yaml").write_text(OTHER_VALUES.replace("alice", name))
+    shell(f"helm upgrade --install {name} $CHART -f one.yaml -f other.yaml {options}")
+
+
+def test_one_member_in_each_release(cluster):
+    """Each release is an organisation, which the others reach by its load balancer's Service."""
+    shell(block("quorate genesis new").replace("--https", "--private"))
+    shell(r"sed -i -E 's/trade-([a-z]+)\./\1-\1-external./' genesis.toml")
+    shell(block("kubectl create configmap"))
+
+    release("alice")
+    alice = until("alice has a pod", lambda: cluster.pods.get("alice-alice-0"))
+    assert "Q0801" in until("alice refuses the empty volume", lambda: alice.last_words)
+
+    for name in MEMBERS:
+        release(name, f"--set 'tasks.{name}=node init'")
+    shell("kubectl wait job --all --for condition=Complete --timeout 5m")
+    for name in MEMBERS:
+        release(name)
+    shell("kubectl wait pdb --all --for jsonpath=.status.currentHealthy=1 --timeout 5m")
+    assert "committed" in in_pod(cluster, "alice-alice-0", "quorate --timeout 2m kv put hello world")
+    assert not may_evict(cluster, "alice-alice-0")
+    assert 'event="started"' in cluster.pods["alice-alice-0"].containers["node"].log.read_text(), "env is applied"
+    join(cluster)
+
+
+def join(cluster):
+    shell("quorate key new --role replica --out eve; kubectl create secret generic trade-eve --from-file eve")
+    release("eve", "--set 'tasks.eve=node init --join'")
+    shell("kubectl wait job/eve-eve-1 --for condition=Complete --timeout 5m")
+    release("eve")
+    until("eve is alive", lambda: (eve := cluster.pods.get("eve-eve-0")) and eve.passes("node", "livenessProbe"))
+    request = in_pod(cluster, "eve-eve-0", "quorate -q member request --peer eve-eve-external.default.svc:7238")
+    Path("request.toml").write_text(request)
+
+    network = cluster.api.network
+    image = replace(images.built("program"), user="0:0")
+    add = shlex.split("quorate member add request.toml --genesis genesis.toml --key operator.pem --timeout 2m")
+    operator = (network, network.host(), "operator", image, add, {}, [("/data", Path.cwd(), True)])
+    until("the operator has added eve", lambda: Container(*operator).output())
+    shell("kubectl wait pod/eve-eve-0 --for condition=Ready --timeout 5m")
