@@ -5,7 +5,7 @@
 mod causes;
 mod connections;
 mod current_reads;
-pub(crate) mod faults;
+mod faults;
 mod health;
 pub(crate) mod held_commands;
 mod in_process;
@@ -13,4 +13,5 @@ mod links;
 mod locks;
 mod memory;
 mod outage;
+mod pair_alerts;
 mod unseen;

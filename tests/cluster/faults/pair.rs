@@ -6,32 +6,12 @@ use crate::support::harness::{Net, Place, all_equal, copy, until};
 use crate::support::ledgers::verify_all;
 use crate::support::load::Load;
 use crate::support::pair::{ask, assert_stopped, in_step, until_says};
-use crate::support::promql::{Scrape, evaluate};
 use crate::support::scrape::{get, total};
-use crate::waiting::faults::alerts;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::Duration;
 
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Waits until, of the alerts about quorums, exactly `expected` fire on the metrics of `running`.
-fn until_alerts(net: &Net<'_>, running: &[usize], expected: &[&str]) {
-    until(&format!("the alerts are {expected:?}"), || {
-        let mut scrape = Scrape { at: 0.0, samples: Vec::new() };
-        for node in running {
-            let response = get(&net.api(*node), "/metrics");
-            scrape.add(&format!("node{node}"), Some(response.split_once("\r\n\r\n").unwrap().1));
-        }
-        let scrapes = [scrape];
-        let all = alerts()
-            .into_iter()
-            .filter(|(name, _)| ["NoQuorum", "NoFaultTolerated", "Unreplicated"].contains(name));
-        all.filter(|(_, rule)| !evaluate(rule, &scrapes).is_empty())
-            .map(|(name, _)| name)
-            .eq(expected.iter().copied())
-    });
-}
 
 fn is_ok(net: &Net<'_>, node: usize, path: &str) -> bool {
     get(&net.api(node), path).starts_with("HTTP/1.1 200")
@@ -54,7 +34,6 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     assert_eq!(standby["state"], "standby");
     assert_eq!(standby["rules"][0]["active"], standby["rules"][0]["known"], "both have raised the rules");
     until_says(&net, "why", "in-step", 0);
-    until_alerts(&net, &[0, 1], &[]);
     let current = "/v1/kv/a?read=current";
     assert!((0..2).all(|node| is_ok(&net, node, "/readyz") && is_ok(&net, node, current)));
     assert!(get(&net.api(1), "/v1/status").contains(r#""pair":{"state":"following""#));
@@ -85,7 +64,6 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     assert!(status["verdict"].as_str().unwrap().ends_with("are on one disk."), "{status}");
     assert!(has_phase(&until_says(&net, "why", "alone", 10), "down"));
     net.succeed(&["health"]);
-    until_alerts(&net, &[0], &["NoFaultTolerated", "Unreplicated"]);
     assert_eq!(net.fail(&["member", "promote", "--dir", "node1"], 7)["code"], "Q0503");
 
     net.succeed(&["testnet", "kill", "0"]);
@@ -113,7 +91,6 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     });
     assert!(get(&net.api(1), &format!("{current}&wait_ms=200")).contains("the primary, node0, must report"));
     assert!(is_ok(&net, 1, "/v1/kv/a"), "local reads go on");
-    until_alerts(&net, &[1], &["NoQuorum"]);
 
     net.succeed(&["testnet", "start", "0"]);
     net.json(&["kv", "put", "a", "2"]);

@@ -240,6 +240,13 @@ impl Machine {
         }
     }
 
+    /// Prepares a command that has this machine's network, but the host's files.
+    pub(crate) fn in_network(&self, program: &str) -> Command {
+        let mut command = enter(&self.pid, &["--net"]);
+        command.arg(program);
+        command
+    }
+
     /// Stops the node, as an operator would, and waits for the process to exit.
     pub(crate) fn stop_node(&self) {
         self.run("kill $(pidof quorate); while pidof quorate > /dev/null; do sleep 0.05; done");

@@ -1,12 +1,12 @@
 //! Causes each fault listed in docs/operate/troubleshooting.md, and checks that all operator tools report
 //! it consistently. The tools are `quorate why`, `quorate status`, `quorate health`, `/readyz` and
-//! the alerts.
+//! the alerts of a real Prometheus.
 
 use crate::faults::clocks::compile_shim;
 use crate::operate::operating::{ALL_VOTE, Blocks, NAMES, set_up};
 use crate::support::harness::Place;
 use crate::support::machines::{Machine, Network, lacks_machines};
-use crate::support::promql::{Scrape, evaluate};
+use crate::support::prometheus::{Prometheus, lacks_prometheus};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,7 +18,7 @@ const OF_THIS_MACHINE: [&str; 4] = ["DiskFillsUp", "DiskFull", "SyncSlow", "View
 
 /// How long the test waits for all tools to report a fault correctly. This must exceed 10 s,
 /// because a connection to a silent machine takes that long to time out.
-const ROW_LIMIT: Duration = Duration::from_secs(30);
+const ROW_LIMIT: Duration = Duration::from_secs(60);
 
 /// The alerts that indicate that the ledger has stopped committing.
 const OUTAGES: [&str; 5] = ["NoMetrics", "NoQuorum", "NoCommits", "NoCertificates", "TwoResults"];
@@ -56,16 +56,6 @@ fn table() -> BTreeMap<&'static str, Row> {
     .collect()
 }
 
-/// The name and the expression of each alert.
-pub(crate) fn alerts() -> Vec<(&'static str, &'static str)> {
-    let rules = include_str!("../../../deploy/prometheus/alerts.yml");
-    let alerts = rules.split("- alert: ").skip(1).map(|rule| {
-        let (name, rest) = rule.split_once('\n').unwrap();
-        (name, rest.trim_start().strip_prefix("expr: ").unwrap().lines().next().unwrap())
-    });
-    alerts.collect()
-}
-
 /// What all tools say at one moment.
 #[derive(Debug, Default)]
 struct Said {
@@ -88,13 +78,13 @@ for tool in why status health; do
 done
 for number in 1 2 3 4; do
   node=https://10.0.0.$number:7238
-  (curl -sfm 3 --cacert trust.pem $node/metrics > metrics$number || rm metrics$number) &
   curl -sm 3 --cacert trust.pem -o /dev/null -w '%{http_code}' $node/readyz > ready$number &
 done
 wait"#;
 
 struct Operator<'m> {
     machine: &'m Machine,
+    prometheus: Prometheus<'m>,
     table: BTreeMap<&'static str, Row>,
     /// The discrepancies between the tools' output and docs/operate/troubleshooting.md.
     wrong: Vec<String>,
@@ -104,7 +94,7 @@ impl<'m> Operator<'m> {
     /// Creates an operator who expects to see each fault for which `is_caused` returns true.
     fn new(machine: &'m Machine, is_caused: impl Fn(&str) -> bool) -> Self {
         let table = table().into_iter().filter(|(fault, _)| is_caused(fault)).collect();
-        Self { machine, table, wrong: Vec::new() }
+        Self { machine, prometheus: Prometheus::on(machine), table, wrong: Vec::new() }
     }
 
     /// Fails if a tool contradicted the page, or if the test did not cause an expected fault.
@@ -113,7 +103,7 @@ impl<'m> Operator<'m> {
         assert!(self.table.is_empty(), "no test causes {:?}", self.table.keys());
     }
 
-    fn ask(&self, scrapes: &mut Vec<Scrape>) -> Said {
+    fn ask(&self) -> Said {
         let (asked, output) = self.machine.tries(ASK);
         assert!(asked, "{output}");
         let read = |name: &str| std::fs::read_to_string(self.machine.home.join(name)).ok();
@@ -123,20 +113,12 @@ impl<'m> Operator<'m> {
         let all = |document: &Value, field: &str| document[field].as_array().cloned().unwrap_or_default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let exits = ["why", "status", "health"].map(|tool| read(&format!("{tool}.exit")).unwrap());
-        // Pretend that the metrics are scraped every 5 s, as prometheus.yml specifies. To save
-        // time, the test only sets the timestamps that way, and does not wait between scrapes.
-        let mut scrape =
-            Scrape { at: 5.0 * f64::from(u32::try_from(scrapes.len()).unwrap()), samples: Vec::new() };
         let mut ready = BTreeSet::new();
         for (number, name) in NAMES.iter().enumerate() {
-            let metrics = read(&format!("metrics{}", number + 1));
-            scrape.add(name, metrics.as_deref());
             if read(&format!("ready{}", number + 1)).unwrap() == "200" {
                 ready.insert((*name).to_owned());
             }
         }
-        scrapes.push(scrape);
-        let fires = |expression: &str| !evaluate(expression, scrapes).is_empty();
         let found = all(&json("why"), "findings");
         let healthy = all(&json("health"), "nodes").into_iter().filter(|node| node["ready"] == true);
         Said {
@@ -144,11 +126,7 @@ impl<'m> Operator<'m> {
             exits: exits.map(|exit| exit.trim().parse().unwrap()).to_vec(),
             healthy: healthy.map(|node| text(&node["node"])).collect(),
             ready,
-            alerts: alerts()
-                .into_iter()
-                .filter(|(_, rule)| fires(rule))
-                .map(|(name, _)| name.to_owned())
-                .collect(),
+            alerts: self.prometheus.alerts(),
         }
     }
 
@@ -161,6 +139,7 @@ impl<'m> Operator<'m> {
 
     /// Like [`Operator::expect`], but calls `work` before each run of the tools.
     fn expect_while(&mut self, faults: &[(&'static str, &str)], work: impl Fn()) {
+        self.prometheus.catch_up();
         let started = Instant::now();
         let rows: Vec<(Row, &str)> = faults
             .iter()
@@ -179,10 +158,9 @@ impl<'m> Operator<'m> {
         let found = rows.iter().filter_map(|(row, member)| Some(((*member).to_owned(), row.phase.clone()?)));
         let found: BTreeSet<(String, String)> = found.collect();
         let alerts: BTreeSet<String> = rows.iter().flat_map(|(row, _)| row.alerts.clone()).collect();
-        let mut scrapes = Vec::new();
         loop {
             work();
-            let said = self.ask(&mut scrapes);
+            let said = self.ask();
             let outage = OUTAGES.iter().any(|alert| said.alerts.contains(*alert));
             // If there is no fault, no tool may report one.
             let fits = if faults.is_empty() {
@@ -250,7 +228,7 @@ fn clock_ahead(shim: &Path, seconds: i64) -> String {
 
 #[test]
 fn all_tools_say_the_same_about_faults_of_machines_and_links() {
-    if lacks_machines() {
+    if lacks_machines() || lacks_prometheus() {
         return;
     }
     let place = Place::waiting(133);
@@ -327,7 +305,7 @@ fn all_tools_say_the_same_about_faults_of_machines_and_links() {
 
 #[test]
 fn all_tools_say_the_same_about_faults_of_identity_and_quorum() {
-    if lacks_machines() {
+    if lacks_machines() || lacks_prometheus() {
         return;
     }
     let place = Place::waiting(135);

@@ -1,0 +1,108 @@
+//! A real Prometheus, with the configuration and the alerts of `deploy/prometheus`.
+
+use crate::support::harness::until;
+use crate::support::machines::Machine;
+use crate::support::needs;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Child, Command};
+use std::time::UNIX_EPOCH;
+
+const CONFIGURATION: &str = include_str!("../../../deploy/prometheus/prometheus.yml");
+const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yml");
+
+/// Continues the group of the alerts, and so tells which scrapes they have seen.
+const SEEN: &str = "      - {record: seen, expr: timestamp(up)}\n";
+
+/// Returns true if Prometheus is missing, and then calls `needs::skip`. The test must return.
+#[must_use]
+pub(crate) fn lacks_prometheus() -> bool {
+    needs::lacks(&["prometheus", "curl"])
+}
+
+pub(crate) struct Prometheus<'m> {
+    process: Child,
+    machine: Option<&'m Machine>,
+    address: String,
+    targets: usize,
+}
+
+impl<'m> Prometheus<'m> {
+    /// Scrapes the four members of docs/operate/one-organisation.md, over TLS.
+    pub(crate) fn on(machine: &'m Machine) -> Self {
+        let with_tls = ["scheme:", "tls_config:", "  ca_file:"]
+            .into_iter()
+            .fold(CONFIGURATION.to_owned(), |text, key| text.replace(&format!("# {key}"), key));
+        Self::start(Some(machine), &machine.home, "127.0.0.1", &with_tls, 4)
+    }
+
+    /// Scrapes replicas on loopback, and listens at their IP address.
+    pub(crate) fn beside(dir: &Path, targets: &[String]) -> Self {
+        let listed = CONFIGURATION.lines().find_map(|line| line.trim().strip_prefix("- targets: ")).unwrap();
+        let (host, _) = targets[0].split_once(':').unwrap();
+        Self::start(None, dir, host, &CONFIGURATION.replace(listed, &format!("{targets:?}")), targets.len())
+    }
+
+    fn start(
+        machine: Option<&'m Machine>,
+        dir: &Path,
+        host: &str,
+        configuration: &str,
+        targets: usize,
+    ) -> Self {
+        let faster = configuration
+            .replace("evaluation_interval: 5s", "evaluation_interval: 500ms")
+            .replace("scrape_interval: 5s", "scrape_interval: 2s");
+        std::fs::write(dir.join("prometheus.yml"), faster).unwrap();
+        std::fs::write(dir.join("alerts.yml"), format!("{ALERTS}{SEEN}")).unwrap();
+        let address = format!("{host}:19090");
+        let process = command(machine, "prometheus")
+            .args(["--config.file=prometheus.yml", "--storage.tsdb.path=samples", "--log.level=error"])
+            .args(["--web.listen-address", &address])
+            .current_dir(dir)
+            .spawn()
+            .unwrap();
+        Self { process, machine, address, targets }
+    }
+
+    /// Waits until the alerts have seen a scrape of each target that began after this call.
+    pub(crate) fn catch_up(&self) {
+        let path = format!("query?query=seen%3E{}", UNIX_EPOCH.elapsed().unwrap().as_secs_f64());
+        until("Prometheus has scraped all targets", || {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            self.ask(&path)["result"].as_array().is_some_and(|seen| seen.len() == self.targets)
+        });
+    }
+
+    /// The alerts whose conditions hold, even if not yet for long enough to fire. `tests/deploy`
+    /// checks those delays.
+    pub(crate) fn alerts(&self) -> BTreeSet<String> {
+        let answer = self.ask("rules?type=alert");
+        let rules = answer["groups"][0]["rules"].as_array().expect("Prometheus must answer");
+        for rule in rules {
+            assert_eq!(rule["health"], "ok", "{rule}");
+        }
+        let active = rules.iter().filter(|rule| rule["state"] != "inactive");
+        active.map(|rule| rule["name"].as_str().unwrap().to_owned()).collect()
+    }
+
+    /// Returns null while Prometheus starts.
+    fn ask(&self, path: &str) -> Value {
+        let url = format!("http://{}/api/v1/{path}", self.address);
+        let output =
+            command(self.machine, "curl").args(["-sm", "60", "--noproxy", "*", &url]).output().unwrap();
+        serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()["data"].take()
+    }
+}
+
+impl Drop for Prometheus<'_> {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+fn command(machine: Option<&Machine>, program: &str) -> Command {
+    machine.map_or_else(|| Command::new(program), |machine| machine.in_network(program))
+}
