@@ -44,6 +44,24 @@ def test_only_the_named_clients_may_reach_the_proxy():
     assert {port["port"] for port in proxies["ports"]} == {2379, 8500}
 
 
+def test_a_list_of_clients_does_not_part_the_members():
+    objects = render("allowFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]")
+    own, listed = objects["NetworkPolicy/trade"]["ingress"][0]["from"]
+    labels = objects["StatefulSet/trade-bob"]["template"]["metadata"]["labels"]
+    assert own["podSelector"]["matchLabels"].items() <= labels.items()
+    assert own["podSelector"]["matchLabels"]["app.kubernetes.io/instance"] == "trade"
+    assert listed == {"ipBlock": {"cidr": "192.0.2.0/24"}}
+
+
+def test_a_map_may_lose_its_last_entry():
+    assert render("env:\ntasks:\npodAnnotations:\n") == render("")
+
+
+def test_an_image_may_have_a_port_and_a_digest():
+    bob = render("image: {repository: 'registry:5000/quorate', tag: '1@sha256:ab'}")["StatefulSet/trade-bob"]
+    assert bob["template"]["spec"]["containers"][0]["image"] == "registry:5000/quorate:1@sha256:ab"
+
+
 def test_a_load_balancer_carries_both_protocols_before_the_node_is_ready():
     service = render("members: {bob: {loadBalancer: {}}}")["Service/trade-bob-external"]
     assert service["publishNotReadyAddresses"]
@@ -59,6 +77,12 @@ def test_a_release_needs_members():
     ("changes", "error"),
     [
         ("image: {repository: ''}", "image.repository is missing"),
+        ("image: {repository: 'quorate:1'}", "move it to image.tag"),
+        ("startMinutes:", "missing property 'startMinutes'"),
+        ("spreadBy:", "missing property 'spreadBy'"),
+        ("clientSecret: trade-bob", "clientSecret is the Secret of bob"),
+        (PROXY.replace("matchLabels", "labels"), "'labels' not allowed"),
+        (PROXY.replace("{app: shop}", ""), "/podSelector/matchLabels"),
         ("replicas: 4", "'replicas' not allowed"),
         ("members: {Eve: {}}", "must be a host name"),
         ("members: {" + "e" * 47 + ": {}}", "at most 52"),

@@ -32,7 +32,8 @@ clientSecret: ""
 env: {}
 
 # Who may reach the nodes, as in `from` of a NetworkPolicy; by default everybody. A list must
-# include all members, also those of this release.
+# include clients, Prometheus, and the members outside this release. Behind a load balancer, the
+# policy may see only your machines' addresses.
 allowFrom: []
 
 storage:

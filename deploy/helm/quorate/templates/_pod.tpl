@@ -72,7 +72,7 @@ env:
 {{- /* A container with the files of a node. */}}
 {{- define "quorate.node" -}}
 {{- $env := dict "QUORATE_CONFIG" "/config/quorate.toml" "QUORATE_DAMAGED_STORE_EXIT" "9" -}}
-{{ include "quorate.container" (list . (mergeOverwrite $env .Values.env)) }}
+{{ include "quorate.container" (list . (mergeOverwrite $env (.Values.env | default dict))) }}
 resources: {{ toJson .Values.resources }}
 volumeMounts:
   - {name: data, mountPath: /data}

@@ -2,6 +2,9 @@
 {{- if not .Values.image.repository }}
   {{- fail "image.repository is missing: build deploy/docker/Dockerfile, push the image, and name it here" }}
 {{- end }}
+{{- if regexMatch "[:@][^/]*$" (trimSuffix "@sha256" .Values.image.repository) }}
+  {{- fail "image.repository has a tag or a digest: move it to image.tag, as TAG or TAG@sha256:DIGEST" }}
+{{- end }}
 {{- if not .Values.members }}
   {{- fail "members is empty: name the members that this release runs, as in members: {alice: {}}" }}
 {{- end }}
@@ -16,6 +19,9 @@
     {{- fail (printf "members.%s: the chart needs this name for another Service, so choose another" $name) }}
   {{- end }}
   {{- $secret := $member.secret | default $full }}
+  {{- if eq $secret ($.Values.clientSecret | default "") }}
+    {{- fail (printf "clientSecret is the Secret of %s: every container could read that member's keys" $name) }}
+  {{- end }}
   {{- with get $owners $secret }}
     {{- fail (printf "%s and %s have the same Secret, %s: each member needs its own keys" . $name $secret) }}
   {{- end }}
@@ -32,7 +38,7 @@
 {{- if gt (int .Values.maxUnavailable) $spare }}
   {{- fail (printf "maxUnavailable may be at most %d, or a drain could stop the ledger" $spare) }}
 {{- end }}
-{{- if .Values.env.QUORATE_API__TLS_CLIENTS }}
+{{- if (.Values.env).QUORATE_API__TLS_CLIENTS }}
   {{- fail "env.QUORATE_API__TLS_CLIENTS cannot work, because the probes of Kubernetes have no client certificate" }}
 {{- end }}
 

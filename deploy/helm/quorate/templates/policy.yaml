@@ -13,7 +13,10 @@ spec:
         - {port: 7238, protocol: TCP}
         - {port: 7238, protocol: UDP}
       {{- with .Values.allowFrom }}
-      from: {{ toJson . }}
+      from:
+        - podSelector:
+            matchLabels: {{- include "quorate.labels" $ | nindent 14 }}
+        {{- toYaml . | nindent 8 }}
       {{- end }}
 {{- with .Values.proxy.ports }}
     - from: {{ toJson $.Values.proxy.allowFrom }}

@@ -8,7 +8,7 @@ metadata:
   name: {{ $.Release.Name }}-{{ $name }}
   labels: {{- include "quorate.labels" $ | nindent 4 }}
 spec:
-  replicas: {{ if get $.Values.tasks $name }}0{{ else }}1{{ end }}
+  replicas: {{ if get ($.Values.tasks | default dict) $name }}0{{ else }}1{{ end }}
   serviceName: {{ $.Release.Name }}-{{ $name }}
   # A rolling update would restart all members at once.
   updateStrategy: {type: OnDelete}
@@ -19,7 +19,7 @@ spec:
     metadata:
       labels: {{- include "quorate.replicas" $ | nindent 8 }}
         quorate/member: {{ quote $name }}
-      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "node") $.Values.podAnnotations | toJson }}
+      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "node") ($.Values.podAnnotations | default dict) | toJson }}
     spec: {{- include "quorate.pod" (list $ $name) | nindent 6 }}
       containers:
         - name: node
