@@ -14,7 +14,7 @@ mod lost_rights;
 mod many_clients;
 mod narrow_readers;
 pub(crate) mod outcomes;
-mod proxy;
+pub(crate) mod proxy;
 mod pruned;
 mod readers;
 mod reads;

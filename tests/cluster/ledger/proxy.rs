@@ -49,7 +49,7 @@ fn start_and_read(command: &mut Command) -> (Process, String) {
 }
 
 /// A running proxy, and its addresses.
-struct Proxy {
+pub(crate) struct Proxy {
     _process: Process,
     etcd: String,
     consul: String,
@@ -57,7 +57,7 @@ struct Proxy {
 }
 
 impl Proxy {
-    fn start(net: &Net<'_>, options: &str) -> Self {
+    pub(crate) fn start(net: &Net<'_>, options: &str) -> Self {
         Self::of(net.command(&[]), options)
     }
 
@@ -82,11 +82,11 @@ impl Proxy {
     }
 
     /// Returns the new revision.
-    fn put(&self, key: &str, value: &str) -> i64 {
+    pub(crate) fn put(&self, key: &str, value: &str) -> i64 {
         revision(&self.done("kv/put", &json!({ "key": base64(key), "value": base64(value) })))
     }
 
-    fn get(&self, key: &str) -> Value {
+    pub(crate) fn get(&self, key: &str) -> Value {
         self.done("kv/range", &json!({ "key": base64(key) }))
     }
 }

@@ -3,6 +3,8 @@
 //! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build.
 //! `.ci/full upgrades` builds these binaries, and runs the tests against each release.
 
+mod whole_way;
+
 use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
 use quorate_client::{Client, Outcome};
 use quorate_types::{
@@ -39,10 +41,11 @@ struct Mixed<'p> {
 
 impl<'p> Mixed<'p> {
     fn start(place: &'p Place, programs: [&str; 4]) -> Self {
-        let mut mixed = Self {
-            net: place.new_testnet(&["--checkpoint-every", "16"]),
-            replicas: vec![None, None, None, None],
-        };
+        Self::of(place.new_testnet(&["--checkpoint-every", "16"]), programs)
+    }
+
+    fn of(net: Net<'p>, programs: [&str; 4]) -> Self {
+        let mut mixed = Self { net, replicas: vec![None, None, None, None] };
         for (node, program) in programs.into_iter().enumerate() {
             mixed.run(node, program);
         }

@@ -16,7 +16,7 @@ pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) struct Place {
     _turn: Turn,
     pub(crate) dir: tempfile::TempDir,
-    address: String,
+    pub(crate) address: String,
     /// Extra environment variables for every process that the test starts.
     pub(crate) environment: Vec<(&'static str, PathBuf)>,
 }
