@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-cargo build --profile dist --locked --bin quorate >&2
+cargo build --profile dist --locked -p quorate >&2
 target=${CARGO_TARGET_DIR:-target}
 program=$target/dist/quorate
 version=$("$program" --version | cut -d ' ' -f 2)

@@ -5,22 +5,30 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-#[ignore = "builds everything anew, which takes minutes, and needs the registries of Rust and Python"]
+#[ignore = "builds everything anew, which takes minutes, and needs the registries of Rust, Python and npm"]
 fn the_commands_in_install_md_work() {
     let place = tempfile::tempdir().unwrap();
     let clone = place.path().join("quorate.git");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap();
     let cloned = Command::new("git").args(["clone", "--quiet", "--bare"]).arg(&root).arg(&clone).status();
     assert!(cloned.unwrap().success());
-    let installed = place.path().join("installed");
+    // `.ci/full install` goes on with the program in this folder.
+    let installed = root.join("target/install/root");
+    drop(std::fs::remove_dir_all(&installed));
+    let absent = place.path().join("absent");
+    std::fs::create_dir(&absent).unwrap();
+    for program in ["node", "nodejs", "npm", "npx"] {
+        std::os::unix::fs::symlink("/bin/false", absent.join(program)).unwrap();
+    }
     let path = format!("{}/bin:{}", installed.display(), std::env::var("PATH").unwrap());
     for (part, block) in pages::blocks(include_str!("../../../docs/start/install.md")).into_iter().enumerate()
     {
         let folder = place.path().join(part.to_string());
         std::fs::create_dir(&folder).unwrap();
-        // Add `--debug`, which builds the program in a quarter of the time. Add `--port 0` to
-        // select a free port, which avoids conflicts with other programs.
-        let block = block.replace("--locked", "--locked --debug").replace("dev --", "dev --port 0 --");
+        // Only the JavaScript client may need Node.js.
+        let path = if block.contains("npm ") { path.clone() } else { format!("{}:{path}", absent.display()) };
+        // Add `--port 0` to select a free port, which avoids conflicts with other programs.
+        let block = block.replace("dev --", "dev --port 0 --");
         let block = match cfg!(target_arch = "x86_64") {
             true => block,
             false => block.replace(r#"RUSTFLAGS='--cfg curve25519_dalek_backend="avx512"' "#, ""),
