@@ -1,11 +1,13 @@
 //! A copy of `coord`'s state in memory, with its recent history and the watches on it.
 
 mod history;
+mod loading;
 mod replay;
 mod snapshot;
 mod watch;
 mod watchers;
 
+pub(crate) use loading::Loading;
 pub use replay::{Diverged, Event, Step, Written};
 pub use snapshot::{Item, Snapshot};
 pub use watch::{Compacted, Watch};
@@ -54,7 +56,11 @@ impl Mirror {
     /// If a leaf is not one of `coord`'s, or the state is older than the mirror. The mirror then
     /// stays as it was.
     pub fn reset(&self, leaves: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), Diverged> {
-        let snapshot = Snapshot::from_leaves(leaves)?;
+        self.reset_to(Loading::of(leaves))
+    }
+
+    pub(crate) fn reset_to(&self, leaves: Loading) -> Result<(), Diverged> {
+        let snapshot = leaves.finish()?;
         let _writer = lock(&self.0.writer);
         let mut state = self.state();
         let (old, new) = (state.history.latest().revision(), snapshot.revision());

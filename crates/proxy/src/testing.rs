@@ -1,6 +1,7 @@
 //! A ledger in memory, on which tests run a real [`Store`]. It executes each bundle at once, in a
 //! block of its own.
 
+use crate::mirror::Loading;
 use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State};
 use crate::{Error, Options, Store};
 use quorate_ledger::coord::Coord;
@@ -167,7 +168,7 @@ impl Ledger for Memory {
         if height < not_before {
             Err("no state is new enough".to_owned())
         } else {
-            Ok(State { height, leaves })
+            Ok(State { height, leaves: Loading::of(leaves) })
         }
     }
 

@@ -11,6 +11,7 @@ use super::Client;
 use crate::checks::check_application;
 use crate::error::{ClientError, Error};
 use crate::gateways::{Api, Gateway, Pool};
+use futures_util::stream::{Stream, TryStreamExt, select_all, try_unfold};
 use piece::{KeysAndValues, Place};
 use quorate_api::v1::{self, get_state_request::What};
 use quorate_crypto::header_hash;
@@ -20,6 +21,7 @@ use quorate_types::{BlockCertificate, CertificateKind, Header, Message, Seq, Sta
 use sources::{Miss, Sources, ask};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
 
 /// A download may take this long, plus [`TIME_PER_BYTE`] for each verified byte.
@@ -28,6 +30,10 @@ const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 /// Each round tries the list of every gateway, and multiplies the allowed time by its factor. The
 /// later rounds are for slow links.
 const ROUNDS: [u32; 4] = [1, 4, 16, 64];
+/// How many requests a download keeps in flight, so that gateways read while the client verifies.
+const LANES: u32 = 4;
+/// How many leaves a download gathers before it hands them to the caller's collection.
+const BATCH_LEAVES: usize = if cfg!(test) { 4 } else { 8_192 };
 
 /// All leaves of one application in a certified state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +53,8 @@ pub struct StateDownload {
     sources: Sources,
     /// Where the next piece begins. `None` after the last piece.
     next: Option<Place>,
+    /// The index of the part before which this download ends.
+    end: u32,
 }
 
 impl Client {
@@ -63,6 +71,21 @@ impl Client {
     /// [`ClientError::MayNotRead`] if the client's key may not read the whole ledger.
     /// [`ClientError::Unreachable`] if no gateway sends the state.
     pub async fn download_leaves(&self, app: &str, not_before: Seq) -> Result<Leaves, Error> {
+        let (height, mut leaves) = self.download_leaves_into::<Vec<_>>(app, not_before).await?;
+        leaves.sort_unstable();
+        Ok(Leaves { height, leaves })
+    }
+
+    /// Like [`Client::download_leaves`], but adds the leaves to a collection of your own, in no order.
+    /// Another thread does that while the download goes on. If the download begins again, so does the
+    /// collection. Also returns the state's height.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::download_leaves`].
+    pub async fn download_leaves_into<C>(&self, app: &str, not_before: Seq) -> Result<(Seq, C), Error>
+    where
+        C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static,
+    {
         check_application(app)?;
         Ok(self.in_time(leaves_below(&self.pool, &namespace(app), not_before, GRACE)).await?)
     }
@@ -79,12 +102,12 @@ impl Client {
 }
 
 /// Downloads the leaves whose keys begin with `prefix`.
-async fn leaves_below(
+async fn leaves_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
     pool: &Arc<Pool>,
     prefix: &[u8],
     not_before: Seq,
     grace: Duration,
-) -> Result<Leaves, ClientError> {
+) -> Result<(Seq, C), ClientError> {
     let mut why = String::new();
     for factor in ROUNDS {
         let mut tried = Vec::new();
@@ -124,7 +147,10 @@ impl StateDownload {
         let enough = (pool.gateways.len() + 1).saturating_sub(pool.weak_quorum()).max(pool.witnesses());
         let found = sources.race(pool, except, enough, fetch).await;
         let (source, list) = found.map_err(|misses| misses.error(pool, pool.witnesses()))?;
-        Ok((source, Self { pool: pool.clone(), next: Place::first_from(&list, 0), list, sources }))
+        Ok((
+            source,
+            Self { pool: pool.clone(), next: Place::first_from(&list, 0), end: u32::MAX, list, sources },
+        ))
     }
 
     /// The header of the last block applied to the state.
@@ -144,7 +170,7 @@ impl StateDownload {
     /// If no gateway sends the leaves. [`ClientError::NotFound`] means that a gateway has replaced
     /// this state with a later one, so begin a new download.
     pub async fn next(&mut self) -> Result<Option<KeysAndValues>, ClientError> {
-        let Some(place) = self.next else { return Ok(None) };
+        let Some(place) = self.next.filter(|place| place.index < self.end) else { return Ok(None) };
         let (pool, list) = (&*self.pool, &self.list);
         let fetch = |at: usize| place.fetch(pool, &pool.gateways[at], list);
         let found = self.sources.race(pool, &[], usize::MAX, fetch).await;
@@ -153,25 +179,59 @@ impl StateDownload {
         Ok(Some(piece.leaves))
     }
 
-    /// Finishes the download, and keeps the leaves whose keys begin with `prefix`. Gives up if it
+    /// Fetches all pieces, from [`LANES`] ranges of parts at once.
+    fn pieces(&self) -> impl Stream<Item = Result<KeysAndValues, ClientError>> + Unpin + use<> {
+        let width = u32::try_from(self.list.parts.len()).unwrap_or(u32::MAX).div_ceil(LANES);
+        select_all((0..LANES).map(|lane| {
+            let (pool, list, sources) = (self.pool.clone(), self.list.clone(), self.sources.clone());
+            let (next, end) = (Place::first_from(&list, lane * width), width.saturating_mul(lane + 1));
+            Box::pin(try_unfold(Self { pool, list, sources, next, end }, |mut lane| async move {
+                Ok(lane.next().await?.map(|piece| (piece, lane)))
+            }))
+        }))
+    }
+
+    /// Carries out the download, and keeps the leaves whose keys begin with `prefix`. Gives up if it
     /// takes longer than `grace`, plus `time_per_byte` for each verified byte.
-    async fn keep_below(
-        mut self,
+    async fn keep_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
+        self,
         prefix: &[u8],
         grace: Duration,
         time_per_byte: Duration,
-    ) -> Result<Leaves, ClientError> {
-        let (mut leaves, mut deadline) = (Vec::new(), Instant::now() + grace);
+    ) -> Result<(Seq, C), ClientError> {
+        let (mut filling, mut batch) = (spawn_blocking(C::default), Vec::new());
+        let (mut pieces, mut deadline) = (self.pieces(), Instant::now() + grace);
         let slow = |_| ClientError::Unreachable("the state arrives too slowly".to_owned());
-        while let Some(piece) = timeout_at(deadline, self.next()).await.map_err(slow)?? {
+        while let Some(piece) = timeout_at(deadline, pieces.try_next()).await.map_err(slow)?? {
             let bytes: usize = piece.iter().map(|(key, value)| key.len() + value.len()).sum();
             deadline += time_per_byte * u32::try_from(bytes).unwrap_or(u32::MAX);
             let own = |(key, value): (Vec<u8>, _)| Some((key.strip_prefix(prefix)?.to_vec(), value));
-            leaves.extend(piece.into_iter().filter_map(own));
+            batch.extend(piece.into_iter().filter_map(own));
+            if batch.len() >= BATCH_LEAVES && filling.is_finished() {
+                filling = fill(filled(filling).await?, std::mem::take(&mut batch));
+            }
         }
-        leaves.sort_unstable();
-        Ok(Leaves { height: self.list.header.height, leaves })
+        Ok((self.list.header.height, filled(fill(filled(filling).await?, batch)).await?))
     }
+}
+
+/// Adds `batch` to `leaves` on another thread. A tree takes sorted keys with fewer cache misses.
+fn fill<C: Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
+    mut leaves: C,
+    mut batch: KeysAndValues,
+) -> JoinHandle<C> {
+    spawn_blocking(move || {
+        batch.sort_unstable();
+        leaves.extend(batch);
+        leaves
+    })
+}
+
+async fn filled<C>(filling: JoinHandle<C>) -> Result<C, ClientError> {
+    filling.await.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(_) => ClientError::Unreachable("the runtime is shutting down".to_owned()),
+    })
 }
 
 /// Fetches and verifies the list of parts of a gateway's newest state.

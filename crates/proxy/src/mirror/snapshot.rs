@@ -7,13 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_ledger::coord::View;
 use quorate_types::coord::{
-    ATTACHED, ENTRY, Entry, HEAD_KEY, Head, LEASE, LeaseId, LeaseRecord, Revision, attached_key, entry_key,
-    lease_key,
+    ENTRY, Entry, Head, LEASE, LeaseId, LeaseRecord, Revision, attached_key, entry_key, lease_key,
 };
 use quorate_types::roles::KeyRange;
 use rpds::RedBlackTreeMapSync;
-
-use super::Diverged;
 
 pub(super) type Leaves = RedBlackTreeMapSync<Bytes, Arc<[u8]>>;
 
@@ -56,31 +53,6 @@ pub struct Snapshot {
 impl Snapshot {
     pub(super) fn empty() -> Self {
         Self { head: Head::EMPTY, entries: Leaves::new_sync(), leases: Leaves::new_sync() }
-    }
-
-    pub(super) fn from_leaves(leaves: Vec<(Vec<u8>, Vec<u8>)>) -> Result<Self, Diverged> {
-        let mut snapshot = Self::empty();
-        let mut head = leaves.is_empty().then_some(Head::EMPTY);
-        for (key, value) in leaves {
-            if key == HEAD_KEY {
-                head = Head::from_bytes(&value).ok().filter(|head| (1..i64::MAX).contains(&head.revision));
-                continue;
-            }
-            let known = match key.split_first() {
-                Some((&ENTRY, _)) => Entry::from_bytes(&value).is_ok(),
-                Some((&LEASE, id)) => {
-                    id.len() == size_of::<LeaseId>() && LeaseRecord::from_bytes(&value).is_ok()
-                }
-                Some((&ATTACHED, rest)) => rest.len() > size_of::<LeaseId>(),
-                _ => false,
-            };
-            if !known {
-                return Err(Diverged::Leaf(key));
-            }
-            snapshot.set(key, Some(value));
-        }
-        snapshot.head = head.ok_or_else(|| Diverged::Leaf(HEAD_KEY.to_vec()))?;
-        Ok(snapshot)
     }
 
     /// The summary of the state.

@@ -146,7 +146,8 @@ fn apply(shared: &Shared, block: Block) -> Result<(), String> {
 /// Replaces the mirror's state. Writes in the blocks that this skips time out.
 async fn install(shared: &Shared, State { height, leaves }: State) -> Result<(), String> {
     let mirror = shared.mirror.clone();
-    let reset = tokio::task::spawn_blocking(move || mirror.reset(leaves).map_err(|error| error.to_string()));
+    let reset =
+        tokio::task::spawn_blocking(move || mirror.reset_to(leaves).map_err(|error| error.to_string()));
     let reset = reset.await.unwrap_or_else(|error| Err(error.to_string()));
     reset.map_err(|why| format!("in the state after block {height}: {why}"))?;
     shared.timers.restart(&shared.mirror);

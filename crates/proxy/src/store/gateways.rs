@@ -72,9 +72,9 @@ impl Ledger for Client {
     }
 
     async fn download(&self, not_before: u64) -> Result<State, String> {
-        let state = self.download_leaves(APP, Seq::new(not_before)).await;
-        let state = state.map_err(|error| error.to_string())?;
-        Ok(State { height: state.height.get(), leaves: state.leaves })
+        let state = self.download_leaves_into(APP, Seq::new(not_before)).await;
+        let (height, leaves) = state.map_err(|error| error.to_string())?;
+        Ok(State { height: height.get(), leaves })
     }
 
     fn follow(&self, from: u64) -> Blocks {

@@ -2,6 +2,7 @@
 
 use super::Error;
 use super::queue::OPENING;
+use crate::mirror::Loading;
 use quorate_types::TransactionId;
 use quorate_types::coord::{Head, RULES};
 
@@ -39,7 +40,7 @@ pub(crate) struct Point {
 /// The leaves of `coord` after a block.
 pub(crate) struct State {
     pub(crate) height: u64,
-    pub(crate) leaves: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) leaves: Loading,
 }
 
 /// The bundles that a block has executed. Void ones are left out, since they can still execute.

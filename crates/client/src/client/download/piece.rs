@@ -15,7 +15,7 @@ pub(super) type KeysAndValues = Vec<(Vec<u8>, Vec<u8>)>;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     /// The index of the part, which is always in the list.
-    index: u32,
+    pub(super) index: u32,
     /// The lowest key hash that the piece covers.
     from: Digest,
 }

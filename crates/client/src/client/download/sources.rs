@@ -89,7 +89,7 @@ impl Misses {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Sources {
     /// How much time each gateway has taken, by index.
     spent: Vec<Duration>,
