@@ -78,7 +78,7 @@ fn the_container_build_gets_only_sources() {
     let text = std::fs::read_to_string(root().join(".dockerignore")).unwrap();
     let mut rules = text.lines().filter(|line| !line.starts_with('#'));
     assert_eq!(rules.next(), Some("*"), "everything is left out, except what the other lines name");
-    let read: Vec<&str> = rules.map(|line| line.strip_prefix('!').unwrap()).collect();
+    let read: Vec<&str> = rules.filter_map(|line| line.strip_prefix('!')).collect();
     let metadata = cargo_metadata::MetadataCommand::new()
         .manifest_path(root().join("Cargo.toml"))
         .no_deps()
