@@ -32,10 +32,10 @@ use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, run_against};
-use quorate_simulator::{run_pair_seed, run_seed, scenario};
+use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
-use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq};
+use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq, Statement, View, limits};
 use std::io;
 use std::panic::catch_unwind;
 use std::path::PathBuf;
@@ -270,6 +270,22 @@ fn damaged_pages_give_no_values() -> bool {
     tree.get(&[1]).is_err()
 }
 
+/// R2: a member floods a peer with votes of a later view. Seeds seldom fill the buffer for such votes.
+fn early_votes_stay_within_their_limit() -> bool {
+    let mut world = World::new(4, small(), 3);
+    world.run(Duration::from_secs(1));
+    world.cluster.checkers.faulty.insert(id(3));
+    // Member 3 is a backup in each of these views.
+    for view in (1..).step_by(4).take(2 * limits::FUTURE_MESSAGES_PER_PEER) {
+        let vote = Statement::Prepare { view: View::new(view), seq: Seq::new(2), digest: Digest([9; 32]) };
+        let vote = Message::Vote(world.cluster.signed_by(id(3), vote));
+        world.cluster.forge(id(3), id(0), vote);
+        world.cluster.settle();
+    }
+    world.cluster.observe();
+    world.cluster.checkers.violations.iter().all(|violation| violation.property != "M1 memory")
+}
+
 type Test = fn() -> bool;
 
 /// Pairs each mutant with the test that detects it. `NullBatchIsEmptyBatch` does not change how a
@@ -278,6 +294,8 @@ type Test = fn() -> bool;
 const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),
+    (Mutant::PrepareWithoutBatch, || scenario_holds("v9-no-prepare-without-the-batch")),
+    (Mutant::KeepAllFutureMessages, early_votes_stay_within_their_limit),
     (Mutant::FixedQuorum, quorums_hold),
     (Mutant::MixViewsInQuorum, || scenario_holds("v7-v8-v9-null-slot-and-missing-batch")),
     (Mutant::IgnoreVotedDigest, || scenario_holds("n7-values-are-compared")),
@@ -410,18 +428,51 @@ fn seeds_detect_the_mistakes_of_a_pair() {
         (Mutant::HandOverAlone, 0, "P7 the next primary has every block"),
     ];
     assert_eq!(expected.map(|(mutant, ..)| mutant), OF_PAIRS);
-    // The first seed that is tried once showed the violation. Later ones stand in for it if a
-    // change to the simulator makes it draw something else.
-    for (mutant, first, property) in expected {
+    assert_seeds_detect(&expected);
+}
+
+#[test]
+fn seeds_detect_the_mistakes_that_have_no_script() {
+    assert_seeds_detect(&[
+        (Mutant::CountViewChangeMessages, 2, "S9 committed slots stay"),
+        (Mutant::BlameForNewestRequest, 174, "L3 no needless view change"),
+        (Mutant::RebuildViewChange, 0, "S6 one vote"),
+        (Mutant::IgnoreFailedSync, 15, "D durable before sent"),
+        (Mutant::AcceptDamagedLog, 527, "D4 damage is no torn tail"),
+        (Mutant::SessionsOutsideState, 0, "L1 progress"),
+        (Mutant::RememberLastNumberOnly, 0, "S11 reference ledger"),
+        (Mutant::RollBackInNewView, 0, "S2 order"),
+        (Mutant::SkipFirstSlot, 7, "L4 changes take effect"),
+        (Mutant::AcceptPartialReproposals, 194, "S9 committed slots stay"),
+        (Mutant::LocalCheckpointBeforeExecution, 10, "S12 local checkpoint is executed"),
+        (Mutant::AcceptUncertifiedBlock, 3, "S5 certificate"),
+        (Mutant::InstallBlocksFirst, 74, "D4 stored data is readable"),
+        (Mutant::UnsignedEpoch, 0, "S18 one domain"),
+        (Mutant::UnsignedLedger, 0, "S18 one domain"),
+        (Mutant::VoteAfterLostDisk, 57, "S16 silent after lost votes"),
+        (Mutant::UnlimitedRepair, 11, "M5 repair within its budget"),
+        (Mutant::CheckClockOfReproposals, 6, "L1 progress"),
+        (Mutant::AttestBeforeDurable, 0, "D durable before sent"),
+        (Mutant::ShowVoidAsOutcome, 13, "S14 outcome"),
+        (Mutant::NewViewWithoutBatch, 6, "D durable before sent"),
+        (Mutant::SuspectOldVotes, 72, "L1 progress"),
+        (Mutant::CacheWithoutSignature, 48, "D durable before sent"),
+    ]);
+}
+
+/// Each row has a mutant, a seed that once showed its violation, and the property. Later seeds stand in
+/// for that one if a change to the simulator makes it draw something else.
+fn assert_seeds_detect(expected: &[(Mutant, u64, &str)]) {
+    for &(mutant, first, property) in expected {
         let notices = |seed: &u64| {
             activate(Some(mutant));
             let failed =
-                catch_unwind(|| run_pair_seed(*seed).err().map(|failure| failure.violation.property));
+                catch_unwind(|| run_against(mutant, *seed).err().map(|failure| failure.violation.property));
             activate(None);
             failed.is_ok_and(|failed| failed == Some(property))
         };
         let seed = (first..first + 500).find(notices).unwrap_or_else(|| panic!("{mutant:?} goes unnoticed"));
-        assert!(run_pair_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
+        assert!(run_against(mutant, seed).is_ok(), "the unmodified code passes seed {seed}");
     }
 }
 
