@@ -202,7 +202,7 @@ pub(super) struct Operators {
     /// The path of the next page; null if there are no more operators.
     next: Option<String>,
     /// The proposals that still need approvals. They change clients, operators, settings,
-    /// applications or roles. Only the first page lists proposals.
+    /// applications, roles or contracts. Only the first page lists proposals.
     proposals: Vec<Proposal>,
 }
 
