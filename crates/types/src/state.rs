@@ -123,6 +123,13 @@ pub fn namespace(application: &str) -> Vec<u8> {
     Writer::untagged().u8(len).fixed(application.as_bytes()).finish()
 }
 
+/// Splits a state key into the name of its application and the key within that [`namespace`].
+pub fn split_namespace(key: &[u8]) -> Option<(&str, &[u8])> {
+    let (length, rest) = key.split_first()?;
+    let (application, rest) = rest.split_at_checked(usize::from(*length))?;
+    Some((str::from_utf8(application).ok()?, rest))
+}
+
 impl StateKey<'_> {
     /// The prefix of all the ledger's own keys.
     pub const OWN: [u8; 1] = [0];

@@ -17,6 +17,7 @@ use quorate_client::{
 };
 use quorate_proof::{KeyProof, KeyRights, StateProof};
 use quorate_types::operation::StoredValue;
+use quorate_types::state::split_namespace;
 use quorate_types::text_file::TextFileError;
 use quorate_types::{
     BlockCertificate, Handover, LedgerId, RegistryMode, ReplicaId, StateKey, Transaction, TransactionResult,
@@ -325,13 +326,12 @@ fn subject(proof: &StateProof) -> Subject {
 fn state_text(proof: &StateProof) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
     // Outside `kv`, a key begins with the name of its application. The ledger's own keys have none.
-    let named =
-        |key: &[u8]| match key.split_first().and_then(|(len, rest)| rest.split_at_checked((*len).into())) {
-            Some((app, rest)) if key == proof.key && !app.is_empty() => {
-                format!("{} of {}", quoted(rest), quoted(app))
-            }
-            _ => quoted(key),
-        };
+    let named = |key: &[u8]| match split_namespace(key) {
+        Some((app, rest)) if key == proof.key && !app.is_empty() => {
+            format!("{} of {}", quoted(rest), quoted(app.as_bytes()))
+        }
+        _ => quoted(key),
+    };
     let held = match subject(proof) {
         Subject::Value(key, None) => format!("key {} absent", named(&key)),
         Subject::Value(key, Some(value)) => format!("key {} = {}", named(&key), quoted(&value)),

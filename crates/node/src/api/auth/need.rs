@@ -5,7 +5,7 @@ use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicList, TopicPage, TopicRead};
 use quorate_ledger::State;
 use quorate_types::roles::{KeyRange, Rights};
-use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC};
+use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC, split_namespace};
 use quorate_types::{PublicKey, StateKey, governance, operation};
 
 /// A refusal quotes this many bytes of a name at most, because gRPC sends it in a header.
@@ -81,7 +81,7 @@ impl Need {
         let within = |key, may: &dyn Fn(&str, &[u8]) -> bool| {
             // The keys of `members` are the code of contracts.
             StateKey::is_own(key)
-                || split(key).is_some_and(|(app, rest)| app == governance::APP || may(app, rest))
+                || split_namespace(key).is_some_and(|(app, rest)| app == governance::APP || may(app, rest))
         };
         state.reads_everything(reader)
             || match self {
@@ -110,16 +110,9 @@ impl Need {
     }
 }
 
-/// The application of a state key, and the key within that application.
-fn split(key: &[u8]) -> Option<(&str, &[u8])> {
-    let (length, rest) = key.split_first()?;
-    let (app, rest) = rest.split_at_checked(usize::from(*length))?;
-    Some((str::from_utf8(app).ok()?, rest))
-}
-
 /// Names a state key, or all that begin with it, in the notation of `quorate role allow`.
 fn describe(key: &[u8], is_prefix: bool) -> Option<String> {
-    let (app, key) = split(key)?;
+    let (app, key) = split_namespace(key)?;
     let (kind, name, place) = match (app, key) {
         (operation::APP, [KV_ENTRY, name @ ..]) => ("key", name, String::new()),
         (operation::APP, [KV_TOPIC, name @ ..]) => ("topic", name, String::new()),
