@@ -72,7 +72,8 @@ impl Client {
     /// [`ClientError::Unreachable`] if no gateway sends the state.
     pub async fn download_leaves(&self, app: &str, not_before: Seq) -> Result<Leaves, Error> {
         let (height, mut leaves) = self.download_leaves_into::<Vec<_>>(app, not_before).await?;
-        leaves.sort_unstable();
+        // The leaves arrive in sorted batches, which the stable sort only merges.
+        leaves.sort();
         Ok(Leaves { height, leaves })
     }
 
