@@ -6,8 +6,8 @@ mod roles;
 mod starting;
 
 use crate::ledger::http::Answer;
-use crate::operate::reopened::Process;
 use crate::support::harness::{Net, Place, TIME_LIMIT, until};
+use crate::support::process::Process;
 use crate::support::scrape;
 use base64::Engine;
 use serde_json::{Value, json};

@@ -2,21 +2,13 @@
 //! ones of the old ledger.
 
 use crate::support::harness::{Net, Place, until};
+use crate::support::process::Process;
 use crate::support::scrape::get;
 use serde_json::{Value, json};
-use std::process::{Child, Output, Stdio};
+use std::process::{Output, Stdio};
 
 /// The options with which a command in the testnet's directory uses the new ledger.
 pub(crate) const NEW: [&str; 4] = ["--genesis", "new/genesis.toml", "--key", "keys/client.pem"];
-
-/// A process that is killed when this value is dropped.
-pub(crate) struct Process(pub(crate) Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
 
 /// Starts the node in `dir`, and waits until it listens. Its log goes to `dir/run.log`.
 pub(crate) fn start(net: &Net<'_>, dir: &str, options: &[&str]) -> Process {

@@ -2,9 +2,9 @@
 //! `kv`. The released command line stands for the released Rust client, on which it is built.
 //! `.ci/full upgrades` builds these programs and runs the test.
 
-use crate::operate::reopened::Process;
 use crate::promises::released_clients::{old_command, old_python};
 use crate::support::harness::{Net, Place, TIME_LIMIT, until};
+use crate::support::process::Process;
 use quorate_client::{Client, Outcome};
 use quorate_types::{Operation, Operations, coord};
 use serde_json::Value;

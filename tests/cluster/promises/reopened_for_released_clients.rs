@@ -1,9 +1,10 @@
 //! Checks that released clients work on a reopened ledger from the moment at which it has only its
 //! opening, a block that they know nothing about.
 
-use crate::operate::reopened::{LOCK, NEW, Process, start, token, write_and_reopen};
+use crate::operate::reopened::{LOCK, NEW, start, token, write_and_reopen};
 use crate::promises::released_clients::old_command;
 use crate::support::harness::{Place, until};
+use crate::support::process::Process;
 use std::fs::File;
 
 #[test]

@@ -3,9 +3,9 @@
 //! `.ci/full upgrades` builds these programs and runs the tests.
 
 use crate::operate::by_hand::set_up;
-use crate::operate::reopened::Process;
 use crate::promises::upgrades::{OLD, program};
 use crate::support::harness::{Place, TIME_LIMIT, appears, signal, until};
+use crate::support::process::Process;
 use quorate_client::{Client, Outcome, Session};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::roles::{Budget, DEFAULT, Grant, KeyRange, LedgerChange, Permission, Verb};

@@ -3,10 +3,11 @@
 use crate::support::harness::until;
 use crate::support::machines::Machine;
 use crate::support::needs;
+use crate::support::process::Process;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 const CONFIGURATION: &str = include_str!("../../../deploy/prometheus/prometheus.yml");
@@ -22,7 +23,7 @@ pub(crate) fn lacks_prometheus() -> bool {
 }
 
 pub(crate) struct Prometheus<'m> {
-    process: Child,
+    _process: Process,
     machine: Option<&'m Machine>,
     address: String,
     targets: usize,
@@ -63,7 +64,7 @@ impl<'m> Prometheus<'m> {
             .current_dir(dir)
             .spawn()
             .unwrap();
-        Self { process, machine, address, targets }
+        Self { _process: Process(process), machine, address, targets }
     }
 
     /// Waits until the alerts have seen a scrape of each target that began after this call.
@@ -93,13 +94,6 @@ impl<'m> Prometheus<'m> {
         let output =
             command(self.machine, "curl").args(["-sm", "60", "--noproxy", "*", &url]).output().unwrap();
         serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()["data"].take()
-    }
-}
-
-impl Drop for Prometheus<'_> {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
