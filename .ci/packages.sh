@@ -1,0 +1,13 @@
+# shellcheck shell=bash
+# Functions that install programs. A script sets `dir` to its folder below target/, and sources this file.
+
+fail() { echo "$*" >&2 && exit 1; }
+apt_install() { apt-get update -q && apt-get install -y -q --no-install-recommends "$@"; }
+
+# from_conda PACKAGE VERSION PROGRAM
+from_conda() {
+  [ ! -x "$dir/$1-$2/bin/$3" ] || return 0
+  command -v micromamba > /dev/null || fail "micromamba is missing, and $3 comes from conda-forge: install micromamba"
+  rm -rf "${dir:?}/$1-$2"
+  micromamba create -q -y -p "$dir/$1-$2" -c conda-forge "$1=$2"
+}
