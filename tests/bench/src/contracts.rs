@@ -1,6 +1,7 @@
 //! `quorate-bench contracts`: the speed of a token beside `kv`, and honest calls during a flood.
 
 use crate::net::Net;
+use crate::slack::Slack;
 use crate::table::spread;
 use crate::worst::modules::endless;
 use crate::writers::{Sample, load, put, signing};
@@ -36,6 +37,8 @@ pub(crate) struct Plan {
     /// How many calls the flooding client keeps waiting at each gateway
     #[arg(long, default_value_t = quorate_types::limits::POOL_REQUESTS_PER_SENDER)]
     in_flight: usize,
+    #[command(flatten)]
+    slack: Slack,
 }
 
 /// Returns the report, and each broken bound.
@@ -155,7 +158,8 @@ async fn flood(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<(St
     broken.extend((executed == 0).then(|| "the flood has not reached the ledger".to_owned()));
     for (name, Sample { writes_per_second, p50, p99, .. }) in [("transfers", light), ("heavy calls", heavy)] {
         let _ = writeln!(text, "| {name} | {writes_per_second:.0} | {p50:.0} | {p99:.0} |");
-        broken.extend((p99 >= MOST_P99_MS).then(|| format!("the p99 of {name} was {p99:.0} ms")));
+        let miss = || format!("the p99 of {name} was {p99:.0} ms, and must be below {MOST_P99_MS}");
+        broken.extend(plan.slack.failures(|slack| Vec::from_iter((p99 >= MOST_P99_MS * slack).then(miss))));
     }
     Ok((text, broken))
 }

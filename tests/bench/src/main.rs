@@ -20,6 +20,7 @@ mod scale;
 #[path = "../../cluster/support/scrape.rs"]
 mod scrape;
 mod size;
+mod slack;
 mod soak;
 mod standard;
 mod table;

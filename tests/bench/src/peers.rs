@@ -16,6 +16,7 @@ mod rpc;
 mod systems;
 mod targets;
 
+use crate::slack::Slack;
 use crate::{Runs, at_least_one};
 use clap::Args;
 use programs::Program;
@@ -77,6 +78,8 @@ pub(crate) struct Plan {
     /// if the median of `proxy` is below that of `etcd` from 256 clients on
     #[arg(long)]
     check: bool,
+    #[command(flatten)]
+    slack: Slack,
 }
 
 pub(crate) struct Report {
@@ -167,7 +170,8 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
     if !plan.reads {
         text += &format!("\n{}", results::guarantees(&systems));
     }
-    let mut broken = if plan.check { targets::missed(&rows) } else { Vec::new() };
+    let mut broken =
+        if plan.check { plan.slack.failures(|slack| targets::missed(&rows, slack)) } else { Vec::new() };
     if let Some(path) = &plan.svg
         && let Err(why) = std::fs::write(path, chart::svg(&rows))
     {

@@ -39,15 +39,15 @@ pub(super) fn can_be_checked(cases: &[Case], systems: &[Kind]) -> Result<(), Str
     Ok(())
 }
 
-/// A sentence for each target that is missed.
-pub(super) fn missed(rows: &[Row]) -> Vec<String> {
+/// A sentence for each target that is missed. `slack` eases only the comparisons with etcd.
+pub(super) fn missed(rows: &[Row], slack: f64) -> Vec<String> {
     let miss = |row: &Row| {
         let (kind, least) = target(row.kind, row.case)?;
         let (median, slowest, _) = find(rows, row.case, kind)?.rates();
-        let (theirs, what) =
-            if kind == Kind::Quorate { (slowest, "slowest run") } else { (median, "median") };
+        let (theirs, what, slack) =
+            if kind == Kind::Quorate { (slowest, "slowest run", 1.0) } else { (median, "median", slack) };
         let (ratio, who) = (row.rates().0 / theirs, if row.kind == Kind::Proxy { "proxy" } else { "writer" });
-        (!ratio.is_finite() || ratio < least).then(|| {
+        (!ratio.is_finite() || ratio * slack < least).then(|| {
             format!(
                 "{}: the {who} has {ratio:.2} times the {what} of {}, and needs {least}",
                 row.case,

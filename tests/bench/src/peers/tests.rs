@@ -143,17 +143,16 @@ fn each_target_is_missed_just_below_its_ratio() {
     ] {
         let missed = |rate: f64| {
             let old = Row { old: true, ..row(case, Kind::Writer, &[1.0]) };
-            targets::missed(&[
-                row(case, other, &[800.0, 1_000.0, 1_100.0]),
-                row(case, Kind::Writer, &[rate]),
-                old,
-            ])
+            targets::missed(
+                &[row(case, other, &[800.0, 1_000.0, 1_100.0]), row(case, Kind::Writer, &[rate]), old],
+                1.0,
+            )
             .len()
         };
         assert_eq!([needed + 1.0, needed - 1.0, f64::NAN].map(missed), [0, 1, 1], "{case:?}");
     }
     assert!(
-        targets::missed(&[row((64, 128), Kind::Etcd, &[9.0]), row((64, 128), Kind::Writer, &[1.0])])
+        targets::missed(&[row((64, 128), Kind::Etcd, &[9.0]), row((64, 128), Kind::Writer, &[1.0])], 1.0)
             .is_empty()
     );
 }
@@ -162,10 +161,22 @@ fn each_target_is_missed_just_below_its_ratio() {
 fn the_proxy_must_reach_etcd_under_load() {
     for (case, below) in [((1, 128), 0), ((256, 128), 1), ((1_000, 128), 1), ((1_000, 1_024), 1)] {
         let missed = |rate| {
-            targets::missed(&[row(case, Kind::Etcd, &[1_000.0]), row(case, Kind::Proxy, &[rate])]).len()
+            targets::missed(&[row(case, Kind::Etcd, &[1_000.0]), row(case, Kind::Proxy, &[rate])], 1.0).len()
         };
         assert_eq!([1_000.0, 999.0].map(missed), [0, below], "{case:?}");
     }
+}
+
+#[test]
+fn slack_eases_only_the_comparisons_with_etcd() {
+    let failures = |options, case, other, rate| {
+        let rows = [row(case, other, &[1_000.0]), row(case, Kind::Writer, &[rate])];
+        plan(options).slack.failures(|slack| targets::missed(&rows, slack)).len()
+    };
+    assert_eq!(failures("--check", (256, 1_024), Kind::Etcd, 999.0), 1);
+    assert_eq!(failures("--slack 2", (256, 1_024), Kind::Etcd, 500.0), 0);
+    assert_eq!(failures("--slack 2", (256, 1_024), Kind::Etcd, 499.0), 1);
+    assert_eq!(failures("--slack 2", (1, 128), Kind::Quorate, 899.0), 1);
 }
 
 fn plan(options: &str) -> Plan {
