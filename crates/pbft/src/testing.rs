@@ -350,12 +350,14 @@ impl Cluster {
 
     /// Executes the oldest waiting batch of each member.
     pub(crate) fn execute_next(&mut self) {
-        for member in 0..self.members.count() {
-            let held = self.held.as_mut().expect("the test must have held back execution");
-            let next = held.iter().position(|(of, _, _)| *of == member);
-            if let Some((_, seq, batch)) = next.and_then(|next| held.remove(next)) {
-                self.execute(member, seq, batch);
-            }
+        (0..self.members.count()).for_each(|member| self.execute_next_at(member));
+    }
+
+    pub(crate) fn execute_next_at(&mut self, member: u16) {
+        let held = self.held.as_mut().expect("the test must have held back execution");
+        let next = held.iter().position(|(of, _, _)| *of == member);
+        if let Some((_, seq, batch)) = next.and_then(|next| held.remove(next)) {
+            self.execute(member, seq, batch);
         }
     }
 

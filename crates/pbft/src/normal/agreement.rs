@@ -121,7 +121,9 @@ impl<S: Signer> Replica<S> {
         if batch.time.0 > now.wall.0.saturating_add(skew) {
             return Verdict::Ignored(Ignored::Clock);
         }
-        let first_hand = from == self.primary() && seq > self.highest_other_proposal(seq);
+        // A replica checks held proposals again until it has executed them, with itself as `from`.
+        let first_hand =
+            from == self.primary() && from != self.me() && seq > self.highest_other_proposal(seq);
         if first_hand && batch.time.0.saturating_add(self.allowed_lag_ms()) < now.wall.0 {
             self.suspect(Suspicion::BadTime, out);
         }

@@ -20,7 +20,7 @@ const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
 /// Each sender has a quota of requests and bytes in the pool. While other senders are active too,
 /// the quota is divided by this number.
 const SHARED_QUOTA_DIVISOR: usize = 4;
-/// Forwarded requests may take this many times the sender's quota of bytes. A client can fill its
+/// Forwarded requests may take this many times the sender's quota. A client can fill its
 /// quota at every gateway, and each of them suspects a primary that drops what it forwards.
 const FORWARDED_QUOTAS: usize = 4;
 /// A sender has a large backlog if it has more bytes than this in the pool, however few requests.
@@ -127,9 +127,12 @@ impl RequestPool {
         let from_sender = self.senders.get(sender);
         let (count, bytes) = from_sender.map_or((0, 0), |sender| (sender.requests, sender.bytes));
         let peer_count = peer.and_then(|peer| self.by_peer.get(&peer)).copied().unwrap_or(0);
-        let part = if self.recent_senders.has_others(sender) { SHARED_QUOTA_DIVISOR } else { 1 };
+        // A client that waits long for its answer is no recent sender, but still needs its share.
+        let others_wait = self.senders.keys().any(|other| other != sender);
+        let part =
+            if others_wait || self.recent_senders.has_others(sender) { SHARED_QUOTA_DIVISOR } else { 1 };
         let gateways = if peer.is_some() { FORWARDED_QUOTAS } else { 1 };
-        if count >= limits::POOL_REQUESTS_PER_SENDER / part
+        if count >= gateways * limits::POOL_REQUESTS_PER_SENDER / part
             || bytes + size > gateways * limits::POOL_BYTES_PER_SENDER / part
             || self.bytes + size > limits::POOL_BYTES
             || peer_count >= limits::POOL_REQUESTS_PER_PEER

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 mod repair;
 mod reservations;
+mod slow_execution;
 
 #[test]
 fn n1_to_n9_one_request_is_executed_and_certified_by_all() {

@@ -262,3 +262,19 @@ fn c2_large_requests_take_turns_to_be_forwarded() {
         assert_eq!(sent.iter().map(|sent| sent.transaction.number.get()).collect::<Vec<_>>(), expected);
     }
 }
+
+#[test]
+fn c5_a_sender_stays_active_while_its_request_waits() {
+    let mut pool = pool(&[(2, 0)]);
+    let at = |number| NOW.plus(Duration::from_secs(number));
+    let taken =
+        (0..2_000).take_while(|number| pool.insert(transaction(1, *number, 4), None, at(*number)).is_ok());
+    assert_eq!(taken.count(), 256);
+}
+
+#[test]
+fn c2_forwarded_requests_may_fill_the_quotas_of_four_gateways() {
+    let (mut pool, peer) = (pool(&[(2, 0)]), Some(ReplicaId::new(1)));
+    let taken = (0..2_000).take_while(|number| pool.insert(transaction(1, *number, 4), peer, NOW).is_ok());
+    assert_eq!(taken.count(), 4 * 256);
+}
