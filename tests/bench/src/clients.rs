@@ -9,6 +9,7 @@ mod roles;
 
 use crate::net::{Load, Net};
 use crate::processes::resident_mib;
+use crate::slack::Slack;
 use crate::table::spread;
 use admission::Admitting;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
@@ -40,6 +41,7 @@ pub(crate) struct Plan {
     pub(crate) in_genesis: bool,
     /// How many roles with budgets the second ledger has.
     pub(crate) roles: usize,
+    pub(crate) slack: Slack,
 }
 
 /// A table row: the name of a figure, its number of decimal places, and one pair of values per run
@@ -73,10 +75,11 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
     let mut rows = if plan.roles == 0 { admissions(&registered, plan.runs) } else { Vec::new() };
     let measured = replicas(program, &registered, plan)?;
     let (kept, ..) = spread(measured[0].2.iter().map(|[few, many]| many / few).collect());
-    let broken = (plan.roles > 0 && kept < KEPT_WITH_ROLES)
-        .then(|| format!("the ledger with roles kept {kept:.2} of the throughput, under {KEPT_WITH_ROLES}"));
+    let miss = format!("the ledger with roles kept {kept:.2} of the throughput, under {KEPT_WITH_ROLES}");
+    let broken =
+        if plan.roles == 0 { Vec::new() } else { plan.slack.above(1.0 / kept, 1.0 / KEPT_WITH_ROLES, &miss) };
     rows.extend(measured);
-    Ok((text(plan, rows), broken.into_iter().collect()))
+    Ok((text(plan, rows), broken))
 }
 
 /// The order in which to measure the two ledgers. The order is reversed whenever `run` is odd.

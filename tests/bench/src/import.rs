@@ -4,6 +4,7 @@
 use crate::at_least_one;
 use crate::net::Net;
 use crate::processes::{Running, watch};
+use crate::slack::Slack;
 use crate::table::spread;
 use clap::{Args, value_parser};
 use std::fmt::Write as _;
@@ -30,6 +31,8 @@ pub(crate) struct Plan {
     /// How many times to import each number, each time into a new testnet
     #[arg(long, default_value_t = 3, value_parser = at_least_one)]
     runs: usize,
+    #[command(flatten)]
+    slack: Slack,
 }
 
 /// The seconds, the peak MiB and the growth in MiB of one import.
@@ -114,10 +117,10 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
             case.samples.push(sample);
         }
     }
-    Ok(judge(&cases))
+    Ok(judge(&cases, plan.slack))
 }
 
-fn judge(cases: &[Case]) -> (String, Vec<String>) {
+fn judge(cases: &[Case], slack: Slack) -> (String, Vec<String>) {
     let mut text = String::from("| keys | seconds (least–most) | times the first row | keys/s |");
     text += " the command's peak, MiB | its growth, MiB |\n|---|---|---|---|---|---|\n";
     let mut broken = Vec::new();
@@ -132,8 +135,9 @@ fn judge(cases: &[Case]) -> (String, Vec<String>) {
             text,
             "| {keys} | {seconds:.2} ({least:.2}–{most:.2}) | {longer:.1} | {rate:.0} | {peak:.0} | {shown} |"
         );
-        if more > 1.0 && longer > TIME_MARGIN * more {
-            broken.push(format!("{more:.1} times the keys take {longer:.1} times as long"));
+        if more > 1.0 {
+            let miss = format!("{more:.1} times the keys take {longer:.1} times as long");
+            broken.extend(slack.above(longer, TIME_MARGIN * more, &miss));
         }
         if more > 1.0 && (growth > GROWTH_MARGIN_MIB || peak > PEAK_MARGIN * first.spread(1).0) {
             broken.push(format!("the memory grows by {growth:.0} MiB, to a peak of {peak:.0} MiB"));
@@ -144,12 +148,12 @@ fn judge(cases: &[Case]) -> (String, Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Case, judge};
+    use super::{Case, Slack, judge};
 
     #[test]
     fn too_much_time_or_memory_breaks_a_bound() {
         let first = || Case { keys: 10, samples: vec![[1.0, 30.0, 20.0]] };
-        let broken = |sample| judge(&[first(), Case { keys: 100, samples: vec![sample] }]).1;
+        let broken = |sample| judge(&[first(), Case { keys: 100, samples: vec![sample] }], Slack::NONE).1;
         assert_eq!(broken([11.9, 40.0, 2.0]), [""; 0]);
         assert_eq!(broken([12.1, 30.0, 0.0]), ["10.0 times the keys take 12.1 times as long"]);
         assert_eq!(broken([10.0, 39.0, 9.0]), ["the memory grows by 9 MiB, to a peak of 39 MiB"]);

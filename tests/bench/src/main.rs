@@ -123,6 +123,8 @@ enum Command {
         /// less than 90 % of the first one's throughput
         #[arg(long, default_value_t = 0)]
         roles: usize,
+        #[command(flatten)]
+        slack: slack::Slack,
     },
     /// Compare write performance with etcd and CometBFT under the same load, with and without
     /// joined writes, or `quorate proxy` with etcd. `tests/bench/install-peers` builds their programs
@@ -216,13 +218,14 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Verify { seconds, runs } => {
             ("verify", verify::run(&program(options)?, Duration::from_secs(*seconds), *runs)?)
         }
-        Command::Clients { few, many, runs, seconds, in_genesis, roles } => {
+        Command::Clients { few, many, runs, seconds, in_genesis, roles, slack } => {
             let plan = clients::Plan {
                 clients: [*few, *many],
                 runs: *runs,
                 duration: Duration::from_secs(*seconds),
                 in_genesis: *in_genesis,
                 roles: *roles,
+                slack: *slack,
             };
             let text;
             (text, broken) = clients::run(&program(options)?, &plan)?;

@@ -17,6 +17,7 @@ fn row<'t>(table: &'t str, name: &str) -> &'t str {
 fn ledgers_with_few_and_many_clients_are_compared() {
     for (many, in_genesis, roles) in [(20_000, false, 0), (2_000, true, 0), (2_000, false, 20)] {
         let plan = clients::Plan {
+            slack: crate::slack::Slack::NONE,
             clients: [100, many],
             runs: 2,
             duration: Duration::from_secs(1),
