@@ -98,8 +98,14 @@ impl<'p> Mixed<'p> {
         until("all replicas vote after the upgrade", || self.net.status().0);
     }
 
+    /// The view of all replicas. Under load one may be catching up, so this waits until all vote.
     fn views(&self) -> Option<u64> {
-        same_in_all(&self.net, "view")
+        let mut view = None;
+        until("all replicas vote in one view", || {
+            view = same_in_all(&self.net, "view");
+            view.is_some()
+        });
+        view
     }
 
     /// Checks that all replicas have the same blocks, and that executing these blocks again

@@ -28,7 +28,7 @@ func TestFailover(t *testing.T) {
 
 func failover(t *testing.T, host *host, store, firstProxy, secondProxy string) {
 	first := host.start(t, "first", "127.0.0.2", store, firstProxy)
-	harness.Await(t, "the first member to lead", func() bool { return first.is("primary") })
+	harness.Await(t, "the first member to lead", first.takesWrites)
 	first.must(t, "CREATE TABLE notes (note text); INSERT INTO notes VALUES ('before')")
 
 	second := host.start(t, "second", "127.0.0.3", store, secondProxy)
@@ -48,7 +48,7 @@ func failover(t *testing.T, host *host, store, firstProxy, secondProxy string) {
 
 	first.crash()
 	crashed := time.Now()
-	harness.Await(t, "the second member to take over", func() bool { return second.is("primary") })
+	harness.Await(t, "the second member to take over", second.takesWrites)
 	t.Logf("the failover took %v", time.Since(crashed).Round(time.Second))
 	second.must(t, "INSERT INTO notes VALUES ('then')")
 	if got, leader := second.must(t, notes), second.leader(t); got != "before streamed then" || leader != "second" {
@@ -66,6 +66,12 @@ func (m *member) is(role string) bool {
 	}
 	defer response.Body.Close()
 	return response.StatusCode == http.StatusOK
+}
+
+// takesWrites asks PostgreSQL too, because Patroni calls a member primary before its promotion ends.
+func (m *member) takesWrites() bool {
+	recovers, _ := m.query("SELECT pg_is_in_recovery()")
+	return recovers == "f" && m.is("primary")
 }
 
 // leader returns the leader that the member finds in the store.
