@@ -77,10 +77,10 @@ pub const MAX_NAME_BYTES: usize = 64;
 pub const MAX_SESSION_WINDOW: u32 = 1_024;
 /// The maximum number of requests from one sender in the request pool. The limit keeps a single
 /// client from filling the pool (C2). While several clients are sending, each gets a quarter of
-/// this limit.
+/// this limit. Forwarded requests may take four times the whole limit.
 pub const POOL_REQUESTS_PER_SENDER: usize = 1_024;
 /// The maximum total size of one sender's requests in the request pool (C2). While several clients
-/// are sending, each gets a quarter of this limit.
+/// are sending, each gets a quarter of this limit. Forwarded requests may take four times as much.
 pub const POOL_BYTES_PER_SENDER: usize = 4 * 1024 * 1024;
 /// The maximum total size of all requests in the request pool (C2).
 pub const POOL_BYTES: usize = 64 * 1024 * 1024;

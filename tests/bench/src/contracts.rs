@@ -158,7 +158,7 @@ async fn flood(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<(St
     broken.extend((executed == 0).then(|| "the flood has not reached the ledger".to_owned()));
     for (name, Sample { writes_per_second, p50, p99, .. }) in [("transfers", light), ("heavy calls", heavy)] {
         let _ = writeln!(text, "| {name} | {writes_per_second:.0} | {p50:.0} | {p99:.0} |");
-        let miss = format!("the p99 of {name} was {p99:.0} ms, and must be below {MOST_P99_MS}");
+        let miss = format!("the p99 of {name} was {p99:.0} ms, and must be at most {MOST_P99_MS}");
         broken.extend(plan.slack.above(p99, MOST_P99_MS, &miss));
     }
     Ok((text, broken))

@@ -8,6 +8,9 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use uncertified::Uncertified;
+
+mod uncertified;
 
 /// The number of requests per batch that is divided equally among the active senders. When several
 /// senders are active, each may put only its share into a batch. A share is never smaller than
@@ -15,7 +18,7 @@ use std::time::Duration;
 const SHARED_BATCH_REQUESTS: usize = 512;
 const MIN_SHARE_REQUESTS: usize = 16;
 
-/// A sender counts as active for at least this long after a request.
+/// A sender counts as active for at least this long after a request, and after its answer.
 const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
 /// Each sender has a quota of requests and bytes in the pool. While other senders are active too,
 /// the quota is divided by this number.
@@ -93,6 +96,7 @@ pub(crate) struct RequestPool {
     by_nonce: BTreeSet<(TransactionNonce, u64)>,
     senders: BTreeMap<PublicKey, Sender>,
     recent_senders: RecentSenders,
+    uncertified: Uncertified,
     /// The unproposed requests of each sender. The primary fills its batches from these queues.
     ready: BTreeMap<PublicKey, BTreeSet<u64>>,
     /// All unproposed requests.
@@ -127,13 +131,17 @@ impl RequestPool {
         let from_sender = self.senders.get(sender);
         let (count, bytes) = from_sender.map_or((0, 0), |sender| (sender.requests, sender.bytes));
         let peer_count = peer.and_then(|peer| self.by_peer.get(&peer)).copied().unwrap_or(0);
-        // A client that waits long for its answer is no recent sender, but still needs its share.
-        let others_wait = self.senders.keys().any(|other| other != sender);
-        let part =
-            if others_wait || self.recent_senders.has_others(sender) { SHARED_QUOTA_DIVISOR } else { 1 };
-        let gateways = if peer.is_some() { FORWARDED_QUOTAS } else { 1 };
-        if count >= gateways * limits::POOL_REQUESTS_PER_SENDER / part
-            || bytes + size > gateways * limits::POOL_BYTES_PER_SENDER / part
+        let part = if self.others_are_active(sender) { SHARED_QUOTA_DIVISOR } else { 1 };
+        let (most, most_bytes) = (limits::POOL_REQUESTS_PER_SENDER, limits::POOL_BYTES_PER_SENDER / part);
+        let is_over_quota = if peer.is_some() {
+            // The gateways may not know of the other senders yet. The bytes are divided all the same, or
+            // four keys could fill the pool.
+            count >= FORWARDED_QUOTAS * most || bytes + size > FORWARDED_QUOTAS * most_bytes
+        } else {
+            let (executed, executed_bytes) = self.uncertified.of(sender);
+            count + executed >= most / part || bytes + executed_bytes + size > most_bytes
+        };
+        if is_over_quota
             || self.bytes + size > limits::POOL_BYTES
             || peer_count >= limits::POOL_REQUESTS_PER_PEER
         {
@@ -141,6 +149,30 @@ impl RequestPool {
         }
         self.add(transaction, peer, now, None);
         Ok(())
+    }
+
+    /// Keeps counting the requests of the executed block `seq`, until [`Self::note_certified`].
+    pub(crate) fn note_executed(&mut self, seq: Seq, transactions: &[SignedTransaction]) {
+        self.uncertified.add(seq, transactions);
+    }
+
+    /// Frees the quota that the blocks up to `certified` have used. Their senders now get their answers,
+    /// and are likely to send again.
+    pub(crate) fn note_certified(&mut self, certified: Seq, now: Monotonic) {
+        for sender in self.uncertified.take_through(certified) {
+            self.recent_senders.note(sender, now);
+        }
+    }
+
+    /// A sender is *active* while it waits for an answer, and shortly after.
+    fn others_are_active(&self, than: &PublicKey) -> bool {
+        self.recent_senders.has_others(than)
+            || self.senders.keys().chain(self.uncertified.senders()).any(|sender| sender != than)
+    }
+
+    /// A lower bound of the number of active senders.
+    fn active_senders(&self) -> usize {
+        self.recent_senders.count().max(self.senders.len()).max(self.uncertified.most_senders())
     }
 
     /// V10: adds `transaction`, which is part of the accepted proposal for slot `seq`. If the pool
@@ -285,7 +317,7 @@ impl RequestPool {
         max_bytes: usize,
     ) -> Vec<HashedTransaction> {
         self.oldest_goes_first();
-        let senders = self.recent_senders.count().max(self.ready.len());
+        let senders = self.active_senders();
         let each = if senders > 1 {
             (SHARED_BATCH_REQUESTS / senders).max(MIN_SHARE_REQUESTS)
         } else {

@@ -42,6 +42,7 @@ impl<S: Signer> Replica<S> {
             && from.is_none_or(|from| self.view.is_active() && self.primary() != from);
         let mut verdict = Verdict::Accepted;
         let mut admitted = Vec::new();
+        self.forget_certified_requests(now);
         for request in requests {
             let copy = passes_on.then(|| request.signed().clone());
             match self.pool.insert(request, from, now.monotonic) {
@@ -130,7 +131,17 @@ impl<S: Signer> Replica<S> {
         for number in consumed {
             self.pool.remove_nonce(number);
         }
+        if let Some(batch) = batch {
+            self.pool.note_executed(seq, &batch.batch().transactions);
+        }
+        self.forget_certified_requests(now);
         self.drop_expired(now);
+    }
+
+    /// C2: frees the quota that the requests of certified blocks have used.
+    fn forget_certified_requests(&mut self, now: Now) {
+        let certified = self.attestations.proven().max(self.progress.stable_checkpoint());
+        self.pool.note_certified(certified, now.monotonic);
     }
 
     /// F15: removes expired requests from the pool. A request is expired once ledger time has

@@ -241,6 +241,7 @@ fn c5_one_sender_does_not_make_batches_as_large_as_it_likes() {
         56,
         "the share stays small although no other sender waits"
     );
+    (2..10).for_each(|client| pool.remove_sender(&PublicKey([client; 32])));
     // Only sender 1 keeps sending, until the pool no longer counts the other senders as active.
     for second in 1..=2 {
         let later = NOW.plus(RECENT_SENDER_TIME * 2 * second);
@@ -275,6 +276,34 @@ fn c5_a_sender_stays_active_while_its_request_waits() {
 #[test]
 fn c2_forwarded_requests_may_fill_the_quotas_of_four_gateways() {
     let (mut pool, peer) = (pool(&[(2, 0)]), Some(ReplicaId::new(1)));
-    let taken = (0..2_000).take_while(|number| pool.insert(transaction(1, *number, 4), peer, NOW).is_ok());
-    assert_eq!(taken.count(), 4 * 256);
+    let taken = (0..5_000).take_while(|number| pool.insert(transaction(1, *number, 4), peer, NOW).is_ok());
+    assert_eq!(taken.count(), 4 * 1_024);
+}
+
+/// How many more requests of `size` bytes a client with the key 1 can submit.
+fn room(pool: &RequestPool, size: usize) -> usize {
+    let mut pool = pool.clone();
+    (0..2_000).take_while(|number| pool.insert(transaction(1, *number, size), None, NOW).is_ok()).count()
+}
+
+#[test]
+fn c2_requests_use_the_quota_until_their_block_is_certified() {
+    for (size, quota) in [(4, 1_024), (100_000, 41)] {
+        let (mut pool, block) = (pool(&[]), vec![transaction(1, 0, size).signed().clone(); 10]);
+        pool.note_executed(Seq::new(1), &block);
+        pool.note_executed(Seq::new(2), &block);
+        for (certified, used) in [(0, 20), (1, 10), (2, 0)] {
+            pool.note_certified(Seq::new(certified), NOW);
+            assert_eq!(room(&pool, size), quota - used);
+        }
+    }
+}
+
+#[test]
+fn c5_a_sender_is_active_just_before_and_after_its_answer() {
+    let mut pool = pool(&[]);
+    pool.note_executed(Seq::new(1), &[transaction(2, 0, 4).signed().clone()]);
+    assert_eq!(room(&pool, 4), 256);
+    pool.note_certified(Seq::new(1), NOW);
+    assert_eq!(room(&pool, 4), 256);
 }

@@ -89,3 +89,13 @@ fn v11_a_flood_of_costly_requests_raises_no_suspicion() {
         assert!(flood.honest.iter().all(|number| *number > 3), "clients starve: {:?}", flood.honest);
     }
 }
+
+#[test]
+fn c2_the_fastest_gateway_does_not_set_the_pace_of_a_flood() {
+    // A single honest client is often unknown to the fastest gateway.
+    for (honest, costs_ms, least) in [(8, [4, 2, 4, 4], 12), (8, [2, 4, 4, 4], 10), (1, [4, 2, 3, 5], 5)] {
+        let flood = Flood::run(honest, costs_ms);
+        assert!(flood.suspicions().is_empty(), "{honest}, {costs_ms:?}: {:?}", flood.suspicions());
+        assert!(flood.honest.iter().all(|number| *number >= least), "clients starve: {:?}", flood.honest);
+    }
+}
