@@ -230,7 +230,7 @@ impl<S: Signer> Replica<S> {
         self.is_primary()
             && self.view.is_active()
             && self.can_vote()
-            && !self.catching_up
+            && (!self.catching_up || self.only_execution_lags())
             && self.next_proposal <= self.window_end()
             && self.uncommitted_proposals() < self.config.parameters.depth
             && (mutant(Mutant::KeepPrimaryAfterRestart)

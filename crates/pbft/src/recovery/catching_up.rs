@@ -28,6 +28,13 @@ impl<S: Signer> Replica<S> {
         self.progress.stable_checkpoint() > self.progress.executed() || beyond >= self.quorums().weak()
     }
 
+    /// N1: whether this replica has every slot up to the stable checkpoint, but is still executing them.
+    /// Under heavy load, that holds for the slowest replica at every checkpoint.
+    pub(crate) fn only_execution_lags(&self) -> bool {
+        let stable = self.progress.stable_checkpoint();
+        self.progress.executed() < stable && stable <= self.progress.committed()
+    }
+
     /// Requests the next blocks when a FETCH is due, and detects when this replica has caught up.
     pub(crate) fn catch_up(&mut self, now: Now, out: &mut Outbox) {
         const FETCH_DELAY: Duration = Duration::from_millis(10);

@@ -99,3 +99,10 @@ fn c2_the_fastest_gateway_does_not_set_the_pace_of_a_flood() {
         assert!(flood.honest.iter().all(|number| *number >= least), "clients starve: {:?}", flood.honest);
     }
 }
+
+#[test]
+fn n1_a_primary_proposes_while_it_executes_up_to_a_stable_checkpoint() {
+    let flood = Flood::run(8, [3, 2, 2, 2]);
+    assert!(flood.cluster.nodes[0].reports.iter().any(|report| matches!(report, Report::CatchingUp { .. })));
+    assert!(flood.suspicions().is_empty(), "{:?}", flood.suspicions());
+}
