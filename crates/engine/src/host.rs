@@ -19,8 +19,9 @@ use quorate_pbft::{
 };
 use quorate_types::{
     BlockCertificate, CertifiedBlock, Message, Monotonic, Notice, Now, ReplicaId, Seq, StoreId,
-    TransactionId, View,
+    TransactionId, TransactionNonce, View,
 };
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -283,8 +284,8 @@ impl<S: Signer> Host<S> {
                 });
             }
             CheckedMessage::Forward(_) => {
-                let useful =
-                    message.retain_transactions(|transaction| self.is_worth_ordering(now, transaction));
+                let mut early = BTreeSet::new();
+                let useful = message.retain_transactions(|one| self.is_worth_ordering(now, one, &mut early));
                 self.input(now, Input::Message { from, message: useful }, output);
             }
             _ => self.input(now, Input::Message { from, message }, output),
@@ -302,8 +303,13 @@ impl<S: Signer> Host<S> {
 
     /// Whether a forwarded transaction passes the admission rules. The rules keep out transactions
     /// that would be void in a block, for example because the number is already used or the sender
-    /// is unregistered.
-    fn is_worth_ordering(&self, now: Now, transaction: &HashedTransaction) -> bool {
+    /// is unregistered. `early` has the nonces above their window that the same message has brought.
+    fn is_worth_ordering(
+        &self,
+        now: Now,
+        transaction: &HashedTransaction,
+        early: &mut BTreeSet<TransactionNonce>,
+    ) -> bool {
         // `NextSessionLater` means that the sender is opening sessions too quickly, so the
         // transaction will be void in its block. Accept it anyway, because every replica removes
         // the transaction from its pool once a block includes it. If the primary dropped the
@@ -319,6 +325,14 @@ impl<S: Signer> Host<S> {
             // The same holds for a transaction that has expired on the way. Its block makes ledger
             // time pass the expiry, and every replica then drops it.
             Admission::Expired => transaction.valid_until >= self.admission.time(),
+            // The peer may have executed more blocks, and seen the session's window move. A backup
+            // still drops the transaction: it would suspect a primary of an older release, which does too.
+            // One transaction for each nonce is enough. If they were void, each would take a block of
+            // its own, and hold up the sender's other requests.
+            Admission::AboveWindow => {
+                let nonce = transaction.nonce();
+                self.status.primary == self.status.me && !self.replica.has_nonce(nonce) && early.insert(nonce)
+            }
             _ => false,
         }
     }

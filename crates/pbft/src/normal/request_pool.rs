@@ -514,6 +514,10 @@ impl RequestPool {
         self.by_id.contains_key(id)
     }
 
+    pub(crate) fn contains_nonce(&self, nonce: TransactionNonce) -> bool {
+        self.by_nonce.range((nonce, 0)..=(nonce, u64::MAX)).next().is_some()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.requests.len()
     }

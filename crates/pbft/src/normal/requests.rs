@@ -14,6 +14,11 @@ impl<S: Signer> Replica<S> {
         self.pool.contains(id)
     }
 
+    /// Whether the request pool holds any transaction with `nonce`.
+    pub fn has_nonce(&self, nonce: quorate_types::TransactionNonce) -> bool {
+        self.pool.contains_nonce(nonce)
+    }
+
     /// C2: takes in requests that clients submitted to this replica.
     pub(crate) fn on_requests(
         &mut self,

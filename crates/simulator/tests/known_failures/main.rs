@@ -6,6 +6,7 @@ mod attacks;
 mod censored;
 mod epochs;
 mod expiry;
+mod lagging_primary;
 mod large_requests;
 mod late_requests;
 mod memory;

@@ -1,0 +1,42 @@
+//! Tests that a client cannot depose a correct primary by moving its session's window faster than the
+//! primary executes.
+
+use crate::world::{World, id};
+use quorate_simulator::cluster::InFlight;
+use quorate_types::{Message, Operations, Parameters, View};
+use std::time::Duration;
+
+/// C2: the backups admit a number that is still above the window in the primary's state.
+#[test]
+fn c2_a_lagging_primary_orders_numbers_above_its_session_window() {
+    let mut world = World::new(4, Parameters { session_window: 1, ..Parameters::default() }, 1);
+    // Without the votes, the primary executes nothing.
+    let mut no_votes = |sent: &InFlight| sent.to != id(0) || matches!(sent.message(), Message::Forward(_));
+    for number in 0..3 {
+        let transaction = world.cluster.transaction(0, (1, number), 60_000, &Operations::default());
+        world.cluster.submit(id(1), transaction);
+        world.step_with(&mut no_votes);
+        assert_eq!([0, 1].map(|member| world.status(member).executed.get()), [0, number + 1]);
+    }
+    world.until("the primary executes", Duration::from_secs(5), |world| world.status(0).executed.get() == 3);
+    assert_eq!(world.status(1).view, View::ZERO);
+}
+
+/// C2: a faulty member forwards many transactions with one number above the window. Each would be void.
+#[test]
+fn c2_only_the_primary_holds_a_number_above_the_window_and_only_once() {
+    let mut world = World::new(4, Parameters { session_window: 1, ..Parameters::default() }, 1);
+    for validities in [60_000..60_010, 60_010..60_020] {
+        let variant = |valid_ms| world.cluster.transaction(0, (1, 5), valid_ms, &Operations::default());
+        let variants: Vec<_> = validities.map(variant).collect();
+        world.cluster.submit_together(id(3), variants.clone());
+        for member in [0, 1] {
+            world.cluster.forge(id(3), id(member), Message::Forward(variants.clone()));
+        }
+        assert_eq!([0, 1].map(|member| world.status(member).pool_requests), [1, 0]);
+    }
+    world.run(Duration::from_secs(5));
+    for status in world.present() {
+        assert_eq!((status.view, status.executed.get(), status.pool_requests), (View::ZERO, 1, 0));
+    }
+}
