@@ -165,13 +165,13 @@ fn commits_wait_for_their_certificates() -> bool {
 
 /// X1: a replica never reports a lower height after a restart than it did before.
 fn restarts_serve_no_old_reads() -> bool {
-    run_seed(9).is_ok()
+    run_seed(10).is_ok()
 }
 
 /// D4: at startup, a replica syncs the data that it reads from its files, because the previous
 /// process may have died before syncing that data.
 fn starts_make_durable_what_they_read() -> bool {
-    [1, 8, 10, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
+    [1, 8, 10, 20, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
 
 /// A6: the removal of a client revokes all its keys.
