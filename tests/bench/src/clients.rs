@@ -8,8 +8,8 @@ mod admission;
 mod roles;
 
 use crate::net::{Load, Net};
+use crate::order;
 use crate::processes::resident_mib;
-use crate::slack::Slack;
 use crate::table::spread;
 use admission::Admitting;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
@@ -27,8 +27,6 @@ const MAX_SENDERS: usize = 100;
 const TURNS: usize = 20;
 /// How long the operator may take to register all clients.
 const REGISTRATION_LIMIT: &str = "120s";
-/// The share of its throughput that a ledger must keep with roles and budgets.
-const KEPT_WITH_ROLES: f64 = 0.9;
 
 /// The parameters of the benchmark.
 pub(crate) struct Plan {
@@ -41,7 +39,6 @@ pub(crate) struct Plan {
     pub(crate) in_genesis: bool,
     /// How many roles with budgets the second ledger has.
     pub(crate) roles: usize,
-    pub(crate) slack: Slack,
 }
 
 /// A table row: the name of a figure, its number of decimal places, and one pair of values per run
@@ -65,26 +62,29 @@ fn signer(number: usize) -> Ed25519Signer {
 
 /// Measures a ledger with few registered clients and a ledger with many, each `plan.runs` times.
 /// First measures, inside this process, how long it takes to admit a transaction. Then starts
-/// testnets for the other measurements. With roles, measures only testnets. Returns the table, and
-/// a description of each broken bound.
+/// testnets for the other measurements. With roles, measures only testnets. Returns the table.
 ///
 /// # Errors
 /// If a command fails, a transaction is not admitted, or two replicas have different ledgers.
-pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), String> {
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     let registered = plan.clients.map(clients);
     let mut rows = if plan.roles == 0 { admissions(&registered, plan.runs) } else { Vec::new() };
-    let measured = replicas(program, &registered, plan)?;
-    let (kept, ..) = spread(measured[0].2.iter().map(|[few, many]| many / few).collect());
-    let miss = format!("the ledger with roles kept {kept:.2} of the throughput, under {KEPT_WITH_ROLES}");
-    let broken =
-        if plan.roles == 0 { Vec::new() } else { plan.slack.above(1.0 / kept, 1.0 / KEPT_WITH_ROLES, &miss) };
-    rows.extend(measured);
-    Ok((text(plan, rows), broken))
+    rows.extend(replicas(program, &registered, plan)?);
+    Ok(text(plan, rows))
 }
 
-/// The order in which to measure the two ledgers. The order is reversed whenever `run` is odd.
-fn order(run: usize) -> [usize; 2] {
-    if run.is_multiple_of(2) { [0, 1] } else { [1, 0] }
+/// The transactions per second of a new ledger with `count` registered clients, who share `roles` roles.
+pub(crate) fn rate_with_roles(
+    program: &Path,
+    count: usize,
+    roles: usize,
+    duration: Duration,
+) -> Result<f64, String> {
+    let registered = clients(count);
+    let net = started(program, &registered, false)?;
+    roles::give(&net, &registered, roles)?;
+    let rate = net.measure(&LOAD, duration)?.throughput;
+    net.verify_ledgers(&[0, 1, 2, 3]).map(|()| rate)
 }
 
 fn admissions(registered: &[Vec<NamedKey>; 2], runs: usize) -> Vec<Row> {

@@ -1,12 +1,12 @@
 //! `quorate-bench contracts`: the speed of a token beside `kv`, and honest calls during a flood.
 
 use crate::net::Net;
-use crate::slack::Slack;
 use crate::table::spread;
 use crate::worst::modules::endless;
 use crate::writers::{Sample, load, put, signing};
 use clap::Args;
 use quorate_client::{Client, Ed25519Signer, Outcome, Session, public_key_to_text};
+use quorate_types::limits::POOL_REQUESTS_PER_SENDER;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 
 const MEMBERS: u16 = 4;
 const CLIENTS: usize = 256;
-const MOST_P99_MS: f64 = 2_000.0;
 /// With the payload `h`, a call of this contract needs more than the guaranteed fuel.
 const COUNTER: &str = include_str!("../../../crates/simulator/src/counter.wat");
 
@@ -35,14 +34,33 @@ pub(crate) struct Plan {
     #[arg(long, default_value_t = 60)]
     flood: u64,
     /// How many calls the flooding client keeps waiting at each gateway
-    #[arg(long, default_value_t = quorate_types::limits::POOL_REQUESTS_PER_SENDER)]
+    #[arg(long, default_value_t = POOL_REQUESTS_PER_SENDER)]
     in_flight: usize,
-    #[command(flatten)]
-    slack: Slack,
 }
 
-/// Returns the report, and each broken bound.
-pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), String> {
+impl Plan {
+    /// One measurement of `seconds`, and a flood of four times that.
+    pub(crate) fn once(token: &Path, seconds: u64) -> Self {
+        Self {
+            token: token.to_owned(),
+            runs: 1,
+            seconds,
+            flood: 4 * seconds,
+            in_flight: POOL_REQUESTS_PER_SENDER,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Report {
+    pub(crate) text: String,
+    pub(crate) broken: Vec<String>,
+    pub(crate) transfers_per_second: f64,
+    /// The higher p99 of the two kinds of honest calls during the flood.
+    pub(crate) honest_p99_ms: f64,
+}
+
+pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
     let token = std::fs::read(&plan.token).map_err(|why| format!("--token: {why}"))?;
     let net = Net::new(program, MEMBERS)?;
     net.run(&["testnet", "up", ".", "--detach"])?;
@@ -51,10 +69,11 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
         std::fs::write(net.place.path().join(name), wasm).map_err(|why| why.to_string())?;
         net.run(&["contract", "deploy", name, "--wasm", name, "--give", "issuer=client"])?;
     }
-    let report = tokio::runtime::Runtime::new().map_err(|why| why.to_string())?.block_on(async {
+    let mut report = Report::default();
+    tokio::runtime::Runtime::new().map_err(|why| why.to_string())?.block_on(async {
         let holders = Arc::new(Holders::of(&net).await?);
-        let table = compare(&net, &holders, plan).await?;
-        flood(&net, &holders, plan).await.map(|(text, broken)| (table + &text, broken))
+        compare(&net, &holders, plan, &mut report).await?;
+        flood(&net, &holders, plan, &mut report).await
     })?;
     net.settle(&[0, 1, 2, 3])?;
     net.verify_ledgers(&[0, 1, 2, 3]).map(|()| report)
@@ -100,7 +119,12 @@ impl Holders {
     }
 }
 
-async fn compare(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<String, String> {
+async fn compare(
+    net: &Net<'_>,
+    holders: &Arc<Holders>,
+    plan: &Plan,
+    report: &mut Report,
+) -> Result<(), String> {
     let (pids, size) = (Vec::from_iter(net.pids()?.into_iter().flatten()), (CLIENTS, plan.seconds));
     let (mut puts, mut transfers) = (Vec::new(), Vec::new());
     for _ in 0..plan.runs {
@@ -109,7 +133,7 @@ async fn compare(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<S
         );
         transfers.push(holders.load(size, &pids, |client, payment| call(client, "tokens", payment)).await?);
     }
-    let mut text = format!(
+    report.text += &format!(
         "| {CLIENTS} clients | tx/s (least–most) | × puts | p50, ms | CPU-s per 1,000 |\n|---|---|---|---|---|\n"
     );
     let of = |samples: &[Sample], figure: fn(&Sample) -> f64| spread(samples.iter().map(figure).collect());
@@ -118,14 +142,20 @@ async fn compare(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<S
         let ratio = rate / of(&puts, |one| one.writes_per_second).0;
         let (p50, cpu) = (of(samples, |one| one.p50).0, of(samples, |one| one.cpu).0);
         let _ = writeln!(
-            text,
+            report.text,
             "| {name} | {rate:.0} ({least:.0}–{most:.0}) | {ratio:.2} | {p50:.1} | {cpu:.3} |"
         );
     }
-    Ok(text)
+    report.transfers_per_second = of(&transfers, |one| one.writes_per_second).0;
+    Ok(())
 }
 
-async fn flood(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<(String, Vec<String>), String> {
+async fn flood(
+    net: &Net<'_>,
+    holders: &Arc<Holders>,
+    plan: &Plan,
+    report: &mut Report,
+) -> Result<(), String> {
     let (view, key, executed) = (net.view()?, Ed25519Signer::generate(), Arc::new(AtomicU64::new(0)));
     // Dropping the set ends the flood.
     let mut hostile = JoinSet::new();
@@ -149,17 +179,16 @@ async fn flood(net: &Net<'_>, holders: &Arc<Holders>, plan: &Plan) -> Result<(St
     )?;
     drop(hostile);
     let (views, executed) = (net.view()? - view, executed.load(Ordering::Relaxed));
-    let mut text = format!(
+    report.text += &format!(
         "\nIn {} s, the ledger executed {executed} calls of the endless contract, with {views} view changes.\n\n\
          | honest calls meanwhile | calls/s | p50, ms | p99, ms |\n|---|---|---|---|\n",
         plan.flood
     );
-    let mut broken = Vec::from_iter((views > 0).then(|| "the flood has changed the view".to_owned()));
-    broken.extend((executed == 0).then(|| "the flood has not reached the ledger".to_owned()));
+    report.broken.extend((views > 0).then(|| "the flood has changed the view".to_owned()));
+    report.broken.extend((executed == 0).then(|| "the flood has not reached the ledger".to_owned()));
     for (name, Sample { writes_per_second, p50, p99, .. }) in [("transfers", light), ("heavy calls", heavy)] {
-        let _ = writeln!(text, "| {name} | {writes_per_second:.0} | {p50:.0} | {p99:.0} |");
-        let miss = format!("the p99 of {name} was {p99:.0} ms, and must be at most {MOST_P99_MS}");
-        broken.extend(plan.slack.above(p99, MOST_P99_MS, &miss));
+        let _ = writeln!(report.text, "| {name} | {writes_per_second:.0} | {p50:.0} | {p99:.0} |");
+        report.honest_p99_ms = report.honest_p99_ms.max(p99);
     }
-    Ok((text, broken))
+    Ok(())
 }

@@ -1,10 +1,9 @@
-//! Checks that the time of `quorate kv import` grows with the number of keys and no faster, and that
-//! its memory does not grow.
+//! Measures how the time of `quorate kv import` grows with the number of keys, and checks that its
+//! memory does not grow.
 
 use crate::at_least_one;
 use crate::net::Net;
 use crate::processes::{Running, watch};
-use crate::slack::Slack;
 use crate::table::spread;
 use clap::{Args, value_parser};
 use std::fmt::Write as _;
@@ -14,8 +13,6 @@ use std::path::Path;
 use std::process::Stdio;
 
 pub(crate) const VALUE_BYTES: usize = 100;
-/// Ten times the keys may take twelve times as long.
-pub(crate) const TIME_MARGIN: f64 = 1.2;
 /// The allocator's share of the memory varies by about 20 MiB, and a longer run meets higher peaks.
 /// So growth is the median memory in the last quarter of a run, less that in the second. With a
 /// million keys, this margin shows a leak of 17 bytes for each.
@@ -31,8 +28,6 @@ pub(crate) struct Plan {
     /// How many times to import each number, each time into a new testnet
     #[arg(long, default_value_t = 3, value_parser = at_least_one)]
     runs: usize,
-    #[command(flatten)]
-    slack: Slack,
 }
 
 /// The seconds, the peak MiB and the growth in MiB of one import.
@@ -85,7 +80,7 @@ pub(crate) fn check(net: &Net<'_>, genesis: &str, keys: u64, value_bytes: usize)
     lines.next().map_or(Ok(()), |line| Err(format!("the list has a further line: {line:?}")))
 }
 
-fn measure(program: &Path, keys: u64) -> Result<Sample, String> {
+pub(crate) fn measure(program: &Path, keys: u64) -> Result<Sample, String> {
     let net = Net::new(program, 4)?;
     write_file(&net.place.path().join("keys.csv"), keys, VALUE_BYTES).map_err(|why| why.to_string())?;
     net.run(&["testnet", "up", ".", "--detach"])?;
@@ -117,10 +112,10 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
             case.samples.push(sample);
         }
     }
-    Ok(judge(&cases, plan.slack))
+    Ok(judge(&cases))
 }
 
-fn judge(cases: &[Case], slack: Slack) -> (String, Vec<String>) {
+fn judge(cases: &[Case]) -> (String, Vec<String>) {
     let mut text = String::from("| keys | seconds (least–most) | times the first row | keys/s |");
     text += " the command's peak, MiB | its growth, MiB |\n|---|---|---|---|---|---|\n";
     let mut broken = Vec::new();
@@ -135,10 +130,6 @@ fn judge(cases: &[Case], slack: Slack) -> (String, Vec<String>) {
             text,
             "| {keys} | {seconds:.2} ({least:.2}–{most:.2}) | {longer:.1} | {rate:.0} | {peak:.0} | {shown} |"
         );
-        if more > 1.0 {
-            let miss = format!("{more:.1} times the keys take {longer:.1} times as long");
-            broken.extend(slack.above(longer, TIME_MARGIN * more, &miss));
-        }
         if more > 1.0 && (growth > GROWTH_MARGIN_MIB || peak > PEAK_MARGIN * first.spread(1).0) {
             broken.push(format!("the memory grows by {growth:.0} MiB, to a peak of {peak:.0} MiB"));
         }
@@ -148,14 +139,13 @@ fn judge(cases: &[Case], slack: Slack) -> (String, Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Case, Slack, judge};
+    use super::{Case, judge};
 
     #[test]
-    fn too_much_time_or_memory_breaks_a_bound() {
+    fn too_much_memory_breaks_a_bound() {
         let first = || Case { keys: 10, samples: vec![[1.0, 30.0, 20.0]] };
-        let broken = |sample| judge(&[first(), Case { keys: 100, samples: vec![sample] }], Slack::NONE).1;
+        let broken = |sample| judge(&[first(), Case { keys: 100, samples: vec![sample] }]).1;
         assert_eq!(broken([11.9, 40.0, 2.0]), [""; 0]);
-        assert_eq!(broken([12.1, 30.0, 0.0]), ["10.0 times the keys take 12.1 times as long"]);
         assert_eq!(broken([10.0, 39.0, 9.0]), ["the memory grows by 9 MiB, to a peak of 39 MiB"]);
         assert_eq!(broken([10.0, 46.0, 0.0]), ["the memory grows by 0 MiB, to a peak of 46 MiB"]);
     }

@@ -20,10 +20,11 @@ mod scale;
 #[path = "../../cluster/support/scrape.rs"]
 mod scrape;
 mod size;
-mod slack;
 mod soak;
+mod speed;
 mod standard;
 mod table;
+mod verdict;
 mod verify;
 mod worst;
 mod writers;
@@ -119,12 +120,9 @@ enum Command {
         /// Name all clients in the genesis, instead of adding them with `quorate client add`
         #[arg(long)]
         in_genesis: bool,
-        /// Give the clients of the second ledger this many roles with budgets, and fail if it keeps
-        /// less than 90 % of the first one's throughput
+        /// Give the clients of the second ledger this many roles with budgets
         #[arg(long, default_value_t = 0)]
         roles: usize,
-        #[command(flatten)]
-        slack: slack::Slack,
     },
     /// Compare write performance with etcd and CometBFT under the same load, with and without
     /// joined writes, or `quorate proxy` with etcd. `tests/bench/install-peers` builds their programs
@@ -134,15 +132,17 @@ enum Command {
     Size(size::Plan),
     /// Compare the throughput of writes to random keys in ledgers with few and with many keys
     Keys(keys::Plan),
-    /// Import files with few and with many keys. Fail if the time grows over a fifth faster than the
-    /// number of keys, or if the command's memory grows
+    /// Import files with few and with many keys. Fail if the command's memory grows
     Import(import::Plan),
     /// Reopen ledgers with few and with many keys. Fail if the time grows over a fifth faster than the
     /// number of keys, if the command takes over 256 MiB above the cache, or if it shows no progress
     Reopen(reopen::Plan),
     /// Compare transfers of a token with puts. Then let one client flood an endless contract, and fail if a
-    /// view changes, an honest call fails, or the p99 of honest calls reaches 2 s
+    /// view changes or an honest call fails
     Contracts(contracts::Plan),
+    /// Measure this program and a released one in turns. Fail if a median is over a tenth slower than
+    /// the released program's slowest run
+    Speed(speed::Plan),
     /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
     /// view change occurs
     Soak(soak::Plan),
@@ -174,6 +174,11 @@ impl Runs {
     fn wants(&self, name: &str) -> bool {
         self.only.as_ref().is_none_or(|part| name.contains(part))
     }
+}
+
+/// The order in which to measure two things. The order is reversed whenever `run` is odd.
+fn order(run: usize) -> [usize; 2] {
+    if run.is_multiple_of(2) { [0, 1] } else { [1, 0] }
 }
 
 fn at_least_one(text: &str) -> Result<usize, String> {
@@ -218,18 +223,15 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Verify { seconds, runs } => {
             ("verify", verify::run(&program(options)?, Duration::from_secs(*seconds), *runs)?)
         }
-        Command::Clients { few, many, runs, seconds, in_genesis, roles, slack } => {
+        Command::Clients { few, many, runs, seconds, in_genesis, roles } => {
             let plan = clients::Plan {
                 clients: [*few, *many],
                 runs: *runs,
                 duration: Duration::from_secs(*seconds),
                 in_genesis: *in_genesis,
                 roles: *roles,
-                slack: *slack,
             };
-            let text;
-            (text, broken) = clients::run(&program(options)?, &plan)?;
-            (if *roles == 0 { "clients" } else { "roles" }, text)
+            (if *roles == 0 { "clients" } else { "roles" }, clients::run(&program(options)?, &plan)?)
         }
         Command::Peers(plan) => {
             let report = peers::run(&program(options)?, plan)?;
@@ -249,9 +251,14 @@ fn measure(options: &Options) -> Result<(), String> {
             ("reopen", text)
         }
         Command::Contracts(plan) => {
+            let report = contracts::run(&program(options)?, plan)?;
+            broken = report.broken;
+            ("contracts", report.text)
+        }
+        Command::Speed(plan) => {
             let text;
-            (text, broken) = contracts::run(&program(options)?, plan)?;
-            ("contracts", text)
+            (text, broken) = speed::run(&program(options)?, plan)?;
+            ("speed", text)
         }
         Command::Worst(plan) => {
             let report = worst::run(plan)?;

@@ -13,10 +13,9 @@ mod programs;
 mod proxy;
 mod results;
 mod rpc;
+mod single_client;
 mod systems;
-mod targets;
 
-use crate::slack::Slack;
 use crate::{Runs, at_least_one};
 use clap::Args;
 use programs::Program;
@@ -24,7 +23,8 @@ use results::{Case, Row};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use systems::{Kind, System};
+pub(crate) use systems::Kind;
+use systems::System;
 use tokio::runtime::Runtime;
 
 /// How long each of a peer's settings is tried, after the warm-up.
@@ -71,20 +71,15 @@ pub(crate) struct Plan {
     /// Write a chart of the writes per second to this SVG file
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
-    /// Fail if the writer misses a target in a measured case. With 128 bytes, its median must be
-    /// 1.7 times that of `etcd` with 256 clients, and 2.5 times with 1,000. With 1,024 bytes, it
-    /// must reach that of `etcd` from 256 clients on. With one client, it must reach that of
-    /// `quorate`; to allow for noise, 90 % of the slowest run of `quorate` is enough. Also fail
-    /// if the median of `proxy` is below that of `etcd` from 256 clients on
+    /// Fail if one client is slower with `writer` than with `quorate`. Ratios to the peers get no
+    /// verdict, because they depend on the processor
     #[arg(long)]
     check: bool,
-    #[command(flatten)]
-    slack: Slack,
 }
 
 pub(crate) struct Report {
     pub(crate) text: String,
-    /// Missed targets, and other reasons to fail although there are results.
+    /// Reasons to fail although there are results.
     pub(crate) broken: Vec<String>,
 }
 
@@ -155,7 +150,7 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
             .to_owned());
     }
     if plan.check {
-        targets::can_be_checked(&cases, &plan.systems)?;
+        single_client::can_be_checked(&cases, &plan.systems)?;
     }
     let etcd =
         systems.iter().find(|system| system.kind == Kind::Etcd).filter(|_| !plan.no_etcdctl && !plan.reads);
@@ -170,8 +165,7 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
     if !plan.reads {
         text += &format!("\n{}", results::guarantees(&systems));
     }
-    let mut broken =
-        if plan.check { plan.slack.failures(|slack| targets::missed(&rows, slack)) } else { Vec::new() };
+    let mut broken = if plan.check { single_client::slowed(&rows) } else { Vec::new() };
     if let Some(path) = &plan.svg
         && let Err(why) = std::fs::write(path, chart::svg(&rows))
     {
@@ -184,6 +178,21 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
         }
     }
     Ok(Report { text, broken })
+}
+
+/// The writes per second that `clients` get from a new ledger, with values of `size` bytes. `kind` must
+/// be one of Quorate's systems.
+pub(crate) fn rate(
+    program: &Path,
+    kind: Kind,
+    clients: usize,
+    size: usize,
+    duration: Duration,
+) -> Result<f64, String> {
+    let system =
+        System { kind, old: false, reads: false, program: Program::quorate(program)?, settings: Vec::new() };
+    let runtime = Runtime::new().map_err(|why| why.to_string())?;
+    Ok(runtime.block_on(system.measure(Case { clients, size }, 0, duration))?.writes_per_second)
 }
 
 /// Measures one case. The systems take turns, and their order is reversed after each run.

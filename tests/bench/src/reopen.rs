@@ -2,7 +2,7 @@
 //! memory is bounded, and that it shows its progress.
 
 use crate::at_least_one;
-use crate::import::{TIME_MARGIN, VALUE_BYTES, check, write_file};
+use crate::import::{VALUE_BYTES, check, write_file};
 use crate::net::{Net, START_TIME_LIMIT, is_ready};
 use crate::processes::{Running, disk_mib, peak};
 use crate::table::spread;
@@ -13,6 +13,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Instant;
 
+/// Ten times the keys may take twelve times as long.
+const TIME_MARGIN: f64 = 1.2;
 /// The default size of a node's cache for the state.
 const CACHE_MIB: f64 = 128.0;
 /// How much more memory the command may take.
@@ -119,6 +121,12 @@ fn measure(program: &Path, keys: u64, plan: &Plan) -> Result<Case, String> {
     let state_mib = disk_mib(&path("new/node0/data/state"));
     check_new_ledger(&net, keys, plan.value_bytes)?;
     Ok(Case { keys, state_mib, samples })
+}
+
+/// The seconds that one reopening of a new ledger with `keys` keys takes.
+pub(crate) fn seconds(program: &Path, keys: u64) -> Result<f64, String> {
+    let plan = Plan { keys: vec![keys], value_bytes: VALUE_BYTES, runs: 1 };
+    Ok(measure(program, keys, &plan)?.spread(0).0)
 }
 
 /// Returns the table of results, and the bounds that they break.

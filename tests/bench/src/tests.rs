@@ -13,18 +13,17 @@ fn row<'t>(table: &'t str, name: &str) -> &'t str {
 }
 
 #[test]
-#[ignore = "starts testnets, and takes half a minute"]
+#[ignore = "takes half a minute; `.ci/full roles` runs it"]
 fn ledgers_with_few_and_many_clients_are_compared() {
     for (many, in_genesis, roles) in [(20_000, false, 0), (2_000, true, 0), (2_000, false, 20)] {
         let plan = clients::Plan {
-            slack: crate::slack::Slack::NONE,
             clients: [100, many],
             runs: 2,
             duration: Duration::from_secs(1),
             in_genesis,
             roles,
         };
-        let (table, _) = clients::run(&quorate(), &plan).unwrap();
+        let table = clients::run(&quorate(), &plan).unwrap();
         println!("{table}");
         assert!(row(&table, "memory").contains("(") && !table.contains("NaN"), "{table}");
     }
@@ -67,6 +66,14 @@ fn ledgers_with_few_and_many_keys_are_compared() {
     assert!(row(&table, "| 100 keys |").ends_with(" % |"), "{table}");
 }
 
+#[test]
+fn two_programs_are_measured_in_turns() {
+    let line = "bench speed --only import --keys 100 --runs 2 --old".split(' ').map(PathBuf::from);
+    let Command::Speed(plan) = Options::parse_from(line.chain([quorate()])).command else { panic!() };
+    let (table, _) = speed::run(&quorate(), &plan).unwrap();
+    assert!(row(&table, "import keys=100").contains("| ms |") && !table.contains("NaN"), "{table}");
+}
+
 fn compare_peers(options: &str) -> String {
     let line = format!("bench peers --runs 1 --seconds 2 --clients 16 --size 100 --no-etcdctl {options}");
     let Command::Peers(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
@@ -90,7 +97,7 @@ fn the_proxy_is_measured_with_the_requests_of_etcd() {
 }
 
 #[test]
-#[ignore = "needs the programs `etcd` and `cometbft`"]
+#[ignore = "needs the programs `etcd` and `cometbft`; `.ci/full peers` runs it"]
 fn peers_are_compared() {
     let table = compare_peers("--txn-depth 1,2 --gossip-sleep 5");
     for name in ["| etcd |", "| etcd, joined |", "| CometBFT |", "| Quorate |", "| Quorate, joined |"] {

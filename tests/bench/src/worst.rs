@@ -13,7 +13,6 @@ pub(crate) mod modules;
 mod roles;
 
 use crate::processes::peak_mib;
-use crate::slack::Slack;
 use cases::{CASES, Case, Sizes, Stage};
 use clap::Args;
 use ledger::Ledger;
@@ -62,8 +61,6 @@ pub(crate) struct Plan {
     /// Execute one block on the state in this folder, and print its cost
     #[arg(long, hide = true, requires = "only")]
     on: Option<PathBuf>,
-    #[command(flatten)]
-    slack: Slack,
 }
 
 /// What executing one block took.
@@ -155,9 +152,8 @@ fn compare(costs: &[(&Case, Cost)], plan: &Plan) -> Report {
             stage if stage >= Stage::Coord => MOST_TIMES_IN_COORD,
             _ => MOST_TIMES,
         };
-        if plan.shrink == 1 {
-            let miss = format!("\"{name}\" took {times:.1} times as long as the plain block, over {most}");
-            broken.extend(plan.slack.above(times, most, &miss));
+        if plan.shrink == 1 && times > most {
+            broken.push(format!("\"{name}\" took {times:.1} times as long as the plain block, over {most}"));
         }
         if above > MOST_MIB {
             broken.push(format!("\"{name}\" needed {above:.0} MiB above the cache, over {MOST_MIB}"));

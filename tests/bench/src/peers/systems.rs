@@ -18,7 +18,7 @@ const MEMBERS: u16 = 4;
 const MAX_TXN_BYTES: usize = 1_400_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// Three nodes of etcd, with one request for each write
     Etcd,
     /// The same, with concurrent writes joined into a Txn

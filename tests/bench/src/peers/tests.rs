@@ -2,7 +2,7 @@ use super::joining::{Joiner, Queue, Rule};
 use super::programs::module_version;
 use super::results::{Case, Row, guarantees, table, thousands};
 use super::systems::{Kind, unique};
-use super::{Plan, chart, rpc, run, targets};
+use super::{Plan, chart, rpc, run, single_client};
 use crate::writers::Sample;
 use clap::Parser;
 
@@ -133,50 +133,15 @@ fn the_chart_has_a_panel_for_each_size_and_stripes_on_joined_bars() {
 }
 
 #[test]
-fn each_target_is_missed_just_below_its_ratio() {
-    for (case, other, needed) in [
-        ((256, 128), Kind::Etcd, 1_700.0),
-        ((1_000, 128), Kind::Etcd, 2_500.0),
-        ((256, 1_024), Kind::Etcd, 1_000.0),
-        ((1_000, 1_024), Kind::Etcd, 1_000.0),
-        ((1, 128), Kind::Quorate, 720.0),
-    ] {
-        let missed = |rate: f64| {
-            let old = Row { old: true, ..row(case, Kind::Writer, &[1.0]) };
-            targets::missed(
-                &[row(case, other, &[800.0, 1_000.0, 1_100.0]), row(case, Kind::Writer, &[rate]), old],
-                1.0,
-            )
-            .len()
-        };
-        assert_eq!([needed + 1.0, needed - 1.0, f64::NAN].map(missed), [0, 1, 1], "{case:?}");
-    }
-    assert!(
-        targets::missed(&[row((64, 128), Kind::Etcd, &[9.0]), row((64, 128), Kind::Writer, &[1.0])], 1.0)
-            .is_empty()
-    );
-}
-
-#[test]
-fn the_proxy_must_reach_etcd_under_load() {
-    for (case, below) in [((1, 128), 0), ((256, 128), 1), ((1_000, 128), 1), ((1_000, 1_024), 1)] {
-        let missed = |rate| {
-            targets::missed(&[row(case, Kind::Etcd, &[1_000.0]), row(case, Kind::Proxy, &[rate])], 1.0).len()
-        };
-        assert_eq!([1_000.0, 999.0].map(missed), [0, below], "{case:?}");
-    }
-}
-
-#[test]
-fn slack_eases_only_the_comparisons_with_etcd() {
-    let failures = |options, case, other, rate| {
-        let rows = [row(case, other, &[1_000.0]), row(case, Kind::Writer, &[rate])];
-        plan(options).slack.failures(|slack| targets::missed(&rows, slack)).len()
+fn only_a_writer_that_slows_one_client_gets_a_verdict() {
+    let slowed = |clients, other, rate| {
+        let case = (clients, 128);
+        let old = Row { old: true, ..row(case, Kind::Writer, &[1.0]) };
+        let rows = [row(case, other, &[800.0, 1_000.0, 1_100.0]), row(case, Kind::Writer, &[rate]), old];
+        single_client::slowed(&rows).len()
     };
-    assert_eq!(failures("--check", (256, 1_024), Kind::Etcd, 999.0), 1);
-    assert_eq!(failures("--slack 2", (256, 1_024), Kind::Etcd, 500.0), 0);
-    assert_eq!(failures("--slack 2", (256, 1_024), Kind::Etcd, 499.0), 1);
-    assert_eq!(failures("--slack 2", (1, 128), Kind::Quorate, 899.0), 1);
+    assert_eq!([721.0, 719.0, f64::NAN].map(|rate| slowed(1, Kind::Quorate, rate)), [0, 1, 1]);
+    assert_eq!([slowed(1, Kind::Etcd, 1.0), slowed(256, Kind::Etcd, 1.0)], [0, 0]);
 }
 
 fn plan(options: &str) -> Plan {
@@ -207,11 +172,8 @@ fn a_plan_that_cannot_work_fails_before_it_measures() {
         ("--systems cometbft --cometbft true", "--cometbft"),
         ("--systems writer --only nothing", "--only"),
         ("--systems writer --runs 0", "--runs"),
-        ("--systems writer --check --clients 256", "add `etcd`"),
-        ("--systems quorate --check --clients 1", "add `writer`"),
-        ("--systems writer --check --clients 64", "no target"),
-        ("--systems proxy --check --clients 256", "add `etcd`"),
-        ("--systems proxy --check --clients 1", "no target"),
+        ("--systems quorate --check --clients 1", "`writer` to --systems"),
+        ("--systems quorate,writer --check --clients 64", "1 to --clients"),
         ("--systems proxy,writer --reads", "--systems etcd,proxy"),
     ] {
         let why = run("/".as_ref(), &plan(options)).err().unwrap();
