@@ -210,7 +210,7 @@ async fn outside(
     // The server ends when `_serving` is dropped.
     let (_serving, dropped) = tokio::sync::oneshot::channel::<()>();
     let ended = async { drop(dropped.await) };
-    server::start_with(listener, routes, socket.tls.clone(), socket.log, ended).map_err(failed)?;
+    server::start_with(listener, routes, socket.tls.clone(), socket.log, Box::pin(ended)).map_err(failed)?;
     tokio::select! {
         caught_up = epochs::catch_up(config, &trust, true) => caught_up,
         never = certificate::run_outside(socket.tls, config) => match never {},

@@ -135,7 +135,6 @@ impl Listener {
         // A web page cannot reach a Unix socket, and clients put any name into `Host` there.
         let any_host = is_shared || matches!(self.socket, Socket::Unix(_));
         let routes = protocol.merge(own.with_state(store)).layer(from_fn_with_state(any_host, guard));
-        // The crate that boxes a future compiles it. The command line would do so without optimisation.
         match self.socket {
             Socket::Tcp(socket) => {
                 use axum::serve::ListenerExt;
@@ -156,7 +155,7 @@ async fn is_abandoned(path: &Path) -> bool {
 async fn accept(mut listener: impl axum::serve::Listener, routes: Router, max_unsent: usize) {
     let (places, unsent) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), Unsent::new(max_unsent));
     while let Ok(place) = places.clone().acquire_owned().await {
-        let connection = converse(listener.accept().await.0, routes.clone(), unsent.clone());
+        let connection = converse(Box::new(listener.accept().await.0), routes.clone(), unsent.clone());
         tokio::spawn(async move {
             connection.await;
             drop(place);
@@ -164,11 +163,12 @@ async fn accept(mut listener: impl axum::serve::Listener, routes: Router, max_un
     }
 }
 
-async fn converse(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    routes: Router,
-    unsent: Arc<Unsent>,
-) {
+/// A TCP or Unix connection. As a trait object, it lets both share one copy of hyper's code.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+async fn converse(stream: Box<dyn Stream>, routes: Router, unsent: Arc<Unsent>) {
     let (routes, (account, closed)) = (TowerToHyperService::new(routes), unsent.open());
     let service = service_fn(move |request| {
         let account = account.clone();

@@ -106,7 +106,6 @@ impl Store {
         client: quorate_client::Client,
         options: Options,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        // The crate that boxes a future compiles it. The command line would do so without optimisation.
         Box::pin(async move {
             gateways::check(&client, &options.scope).await?;
             Self::start_on(client, options).await

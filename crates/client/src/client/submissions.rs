@@ -7,6 +7,7 @@ use crate::gateways::{Api, Gateway, Limit, epoch_of, needs_token};
 use crate::read::read_expiry;
 use crate::submit::{Outcome, outcome_of, permanent_fault};
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
 use quorate_crypto::transaction_id;
@@ -113,42 +114,44 @@ impl Client {
     /// Submits a signed transaction. Set `replaceable` if the caller can sign the payload again
     /// with a different number. The client then does not send a transaction whose number the ledger
     /// would refuse.
-    async fn submit_until(
+    fn submit_until(
         &self,
         transaction: Arc<SignedTransaction>,
         deadline: Instant,
         replaceable: bool,
-    ) -> Result<Outcome, ClientError> {
-        if transaction.transaction.app.len() > usize::from(u16::MAX) {
-            // Check the application name first. A transaction whose application name exceeds 65,535
-            // bytes cannot be encoded, and therefore has no id.
-            check_application(&transaction.transaction.app)?;
-        }
-        let id = transaction_id(&transaction.transaction);
-        let mut outcome = if replaceable && self.is_blocked(&transaction.transaction).await {
-            Outcome::unsent(id)
-        } else {
-            self.send(id, transaction.clone(), deadline, replaceable).await?
-        };
-        if outcome.code() == Some(ErrorCode::Expired) {
-            outcome = self.settle_expired(outcome, &transaction, deadline).await?;
-        }
-        if let Some(time) = outcome.ledger_time() {
-            self.pool.clock.observe_ledger(time);
-        }
-        if (outcome.is_final() || outcome.is_unsent())
-            && let Some(pending) = self.session.pending()
-        {
-            pending.forget(&id);
-        }
-        if outcome.code() == Some(ErrorCode::NumberOutsideWindow) {
-            // The ledger refuses numbers that are far above the session's lowest unused number. So
-            // if the client skips a number, the ledger eventually refuses all further transactions
-            // of the session. Start a new session for them.
-            tracing::info!(txid = %id, "an unused number blocks the session: the client begins a new session");
-            self.session.renew(transaction.transaction.session)?;
-        }
-        Ok(outcome)
+    ) -> BoxFuture<'_, Result<Outcome, ClientError>> {
+        Box::pin(async move {
+            if transaction.transaction.app.len() > usize::from(u16::MAX) {
+                // Check the application name first. A transaction whose application name exceeds 65,535
+                // bytes cannot be encoded, and therefore has no id.
+                check_application(&transaction.transaction.app)?;
+            }
+            let id = transaction_id(&transaction.transaction);
+            let mut outcome = if replaceable && self.is_blocked(&transaction.transaction).await {
+                Outcome::unsent(id)
+            } else {
+                self.send(id, transaction.clone(), deadline, replaceable).await?
+            };
+            if outcome.code() == Some(ErrorCode::Expired) {
+                outcome = self.settle_expired(outcome, &transaction, deadline).await?;
+            }
+            if let Some(time) = outcome.ledger_time() {
+                self.pool.clock.observe_ledger(time);
+            }
+            if (outcome.is_final() || outcome.is_unsent())
+                && let Some(pending) = self.session.pending()
+            {
+                pending.forget(&id);
+            }
+            if outcome.code() == Some(ErrorCode::NumberOutsideWindow) {
+                // The ledger refuses numbers that are far above the session's lowest unused number. So
+                // if the client skips a number, the ledger eventually refuses all further transactions
+                // of the session. Start a new session for them.
+                tracing::info!(txid = %id, "an unused number blocks the session: the client begins a new session");
+                self.session.renew(transaction.transaction.session)?;
+            }
+            Ok(outcome)
+        })
     }
 
     async fn send(

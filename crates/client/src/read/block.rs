@@ -3,6 +3,7 @@
 
 use crate::error::ClientError;
 use crate::gateways::{Api, Pool};
+use futures_util::future::BoxFuture;
 use quorate_api::{certificate_from, header_from, transaction_from, v1};
 use quorate_crypto::{MerkleTree, header_hash, transaction_id};
 use quorate_types::{
@@ -154,13 +155,16 @@ impl VerifiedBlock {
 
 /// Reads the block at `height` from the first gateway that sends a valid answer. If `height` is 0,
 /// reads the newest block.
-pub(crate) async fn read_block(pool: &Pool, height: u64) -> Result<VerifiedBlock, ClientError> {
-    read_fitting(pool, height, |_| true).await
+pub(crate) fn read_block(pool: &Pool, height: u64) -> BoxFuture<'_, Result<VerifiedBlock, ClientError>> {
+    Box::pin(async move { read_fitting(pool, height, |_| true).await })
 }
 
 /// Reads the block whose `header` is proven already.
-pub(crate) async fn read_block_with(pool: &Pool, header: &Header) -> Result<VerifiedBlock, ClientError> {
-    read_fitting(pool, header.height.get(), |found| found == header).await
+pub(crate) fn read_block_with<'a>(
+    pool: &'a Pool,
+    header: &'a Header,
+) -> BoxFuture<'a, Result<VerifiedBlock, ClientError>> {
+    Box::pin(async move { read_fitting(pool, header.height.get(), |found| found == header).await })
 }
 
 async fn read_fitting(

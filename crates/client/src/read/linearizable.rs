@@ -13,6 +13,7 @@ use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Pool, straggler_wait};
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{mark_from, v1};
 use quorate_proof::{Nonce, ReadIndex, ReadMark};
@@ -87,23 +88,26 @@ impl ReadBatcher {
         answer
     }
 
-    async fn make_round(&self) {
-        let waiting = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
-        if waiting.is_empty() {
-            return;
-        }
-        let waited_for_all = self.wait_for_all.load(Ordering::Relaxed);
-        let height = match read_index(&self.pool, waited_for_all).await {
-            Ok(height) => height,
-            Err(error) => {
-                for read in waiting {
-                    let _ = read.reply.send(Err(error.for_shared_read()));
-                }
+    fn make_round(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let waiting = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+            if waiting.is_empty() {
                 return;
             }
-        };
-        let reads = group(waiting).into_iter().map(|reads| self.read_group(reads, height, waited_for_all));
-        futures_util::future::join_all(reads).await;
+            let waited_for_all = self.wait_for_all.load(Ordering::Relaxed);
+            let height = match read_index(&self.pool, waited_for_all).await {
+                Ok(height) => height,
+                Err(error) => {
+                    for read in waiting {
+                        let _ = read.reply.send(Err(error.for_shared_read()));
+                    }
+                    return;
+                }
+            };
+            let reads =
+                group(waiting).into_iter().map(|reads| self.read_group(reads, height, waited_for_all));
+            futures_util::future::join_all(reads).await;
+        })
     }
 
     async fn read_group(&self, reads: Vec<Waiting>, height: u64, waited_for_all: bool) {
@@ -209,33 +213,35 @@ pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> Result<u64, C
 }
 
 /// Like [`read_index`], but asks each member only once. `None` if no quorum answers.
-pub(super) async fn try_read_index(pool: &Pool, wait_for_all: bool) -> Option<u64> {
-    let mut nonce = Nonce::default();
-    getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
-    let mut index = ReadIndex::new(nonce);
-    let start = Instant::now();
-    let ask = |(at, gateway)| async move { (at, ask_mark(pool, gateway, nonce).await) };
-    let mut asked: FuturesUnordered<_> = pool.gateways.iter().enumerate().map(ask).collect();
-    let (mut found, mut timeout) = (None, MARK_TIMEOUT);
-    while let Ok(Some((gateway, mark))) = tokio::time::timeout(timeout, asked.next()).await {
-        let Some(mark) = mark else { continue };
-        let trust = pool.root();
-        index.add(&trust, &mark);
-        let had_quorum = found.is_some();
-        found = index.height(&trust);
-        if found.is_some() && trust.members().is_pair() {
-            // Only the primary's mark counts (P2). Unlike the standby, it surely has the block.
-            pool.prefer(gateway);
-            break;
+pub(super) fn try_read_index(pool: &Pool, wait_for_all: bool) -> BoxFuture<'_, Option<u64>> {
+    Box::pin(async move {
+        let mut nonce = Nonce::default();
+        getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
+        let mut index = ReadIndex::new(nonce);
+        let start = Instant::now();
+        let ask = |(at, gateway)| async move { (at, ask_mark(pool, gateway, nonce).await) };
+        let mut asked: FuturesUnordered<_> = pool.gateways.iter().enumerate().map(ask).collect();
+        let (mut found, mut timeout) = (None, MARK_TIMEOUT);
+        while let Ok(Some((gateway, mark))) = tokio::time::timeout(timeout, asked.next()).await {
+            let Some(mark) = mark else { continue };
+            let trust = pool.root();
+            index.add(&trust, &mark);
+            let had_quorum = found.is_some();
+            found = index.height(&trust);
+            if found.is_some() && trust.members().is_pair() {
+                // Only the primary's mark counts (P2). Unlike the standby, it surely has the block.
+                pool.prefer(gateway);
+                break;
+            }
+            if found.is_some() && !had_quorum {
+                timeout = straggler_wait(start.elapsed());
+            }
+            if found.is_some() && !wait_for_all {
+                break;
+            }
         }
-        if found.is_some() && !had_quorum {
-            timeout = straggler_wait(start.elapsed());
-        }
-        if found.is_some() && !wait_for_all {
-            break;
-        }
-    }
-    found.map(Seq::get)
+        found.map(Seq::get)
+    })
 }
 
 async fn ask_mark(pool: &Pool, gateway: &Gateway, nonce: Nonce) -> Option<ReadMark> {

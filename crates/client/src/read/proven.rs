@@ -4,6 +4,7 @@
 use super::scan::ask_local;
 use crate::error::ClientError;
 use crate::gateways::{Api, Pool, wall_ms};
+use futures_util::future::BoxFuture;
 use quorate_api::{proven_state_from, v1};
 use quorate_proof::ProvenState;
 use quorate_types::Lease;
@@ -118,24 +119,26 @@ pub(crate) async fn read_keys(
 }
 
 /// Sends a request for proven state, and returns the first answer that verifies.
-pub(crate) async fn read_state(
-    pool: &Pool,
-    request: &v1::ProveStateRequest,
-) -> Result<ProvenRead, ClientError> {
-    let ask = |mut api: Api| {
-        let request = request.clone();
-        async move { api.prove_state(request).await }
-    };
-    let check = |wire: v1::ProvenState| {
-        if wire.asked_ms != request.asked_ms {
-            return Err(OTHER_REQUEST.to_owned());
-        }
-        let silent = Duration::from_millis(wire.silent_ms);
-        Ok((check_state(pool, wire, request)?, silent))
-    };
-    let (endpoint, (state, silent)) =
-        pool.first_valid(&pool.proven_delay, ask, |wire| wire.header.as_ref(), check).await?;
-    Ok(ProvenRead { endpoint, state, guarantee: Guarantee::Proven, silent })
+pub(crate) fn read_state<'a>(
+    pool: &'a Pool,
+    request: &'a v1::ProveStateRequest,
+) -> BoxFuture<'a, Result<ProvenRead, ClientError>> {
+    Box::pin(async move {
+        let ask = |mut api: Api| {
+            let request = request.clone();
+            async move { api.prove_state(request).await }
+        };
+        let check = |wire: v1::ProvenState| {
+            if wire.asked_ms != request.asked_ms {
+                return Err(OTHER_REQUEST.to_owned());
+            }
+            let silent = Duration::from_millis(wire.silent_ms);
+            Ok((check_state(pool, wire, request)?, silent))
+        };
+        let (endpoint, (state, silent)) =
+            pool.first_valid(&pool.proven_delay, ask, |wire| wire.header.as_ref(), check).await?;
+        Ok(ProvenRead { endpoint, state, guarantee: Guarantee::Proven, silent })
+    })
 }
 
 fn check_state(

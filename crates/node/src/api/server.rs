@@ -10,6 +10,7 @@ use crate::api::tls::TlsListener;
 use crate::api::{health, http};
 use crate::config::Origin;
 use axum::serve::ListenerExt;
+use futures_util::future::BoxFuture;
 use quorate_api::v1::ledger_server::LedgerServer;
 use quorate_network::Statistics;
 use std::io;
@@ -29,16 +30,17 @@ pub(crate) fn start(
 ) -> io::Result<JoinHandle<()>> {
     let (local, ended) = (listener.local_addr()?.ip().is_loopback(), service.shared.ended());
     let tls = service.tls.clone();
-    start_with(listener, routes(service, local, origins, network), tls, log, ended)
+    start_with(listener, routes(service, local, origins, network), tls, log, Box::pin(ended))
 }
 
-/// Spawns and returns a task that serves `app` until `ended` resolves.
+/// Spawns and returns a task that serves `app` until `ended` resolves. With a generic `ended`, each
+/// caller's crate would compile the whole HTTP server again.
 pub(crate) fn start_with(
     listener: TcpListener,
     app: axum::Router,
     tls: Option<Arc<RenewedTls>>,
     log: Option<AccessLog>,
-    ended: impl Future<Output = ()> + Send + 'static,
+    ended: BoxFuture<'static, ()>,
 ) -> io::Result<JoinHandle<()>> {
     let limit = max_connections();
     Ok(match tls {

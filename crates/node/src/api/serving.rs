@@ -1,8 +1,9 @@
 //! Serves HTTP/1 and HTTP/2 on the connections of clients, and closes connections whose client has
 //! disappeared.
 
+use crate::api::access_log::Caller;
 use crate::api::budget::{Account, Budget};
-use crate::api::connections::{Connection, Limited};
+use crate::api::connections::Limited;
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::api::{access_log, delivery};
@@ -59,22 +60,35 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
             connection = listener.accept() => connection,
         };
         let app = if connection.only_probes { &for_probes } else { &app };
-        tokio::spawn(serve_one(connection, app.clone(), Account::new(budget.clone()), stopped.clone()));
+        let (only_probes, caller) = (connection.only_probes, connection.caller.clone());
+        let account = Account::new(budget.clone());
+        tokio::spawn(serve_one(
+            Box::new(connection),
+            only_probes,
+            caller,
+            app.clone(),
+            account,
+            stopped.clone(),
+        ));
     }
     drop(stop);
 }
 
-async fn serve_one<I>(
-    connection: Connection<I>,
+/// A connection with or without TLS. As a trait object, it lets both share one copy of hyper's code.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+async fn serve_one(
+    connection: Box<dyn Stream>,
+    only_probes: bool,
+    caller: Option<Caller>,
     app: Router,
     account: Arc<Account>,
     mut stopped: watch::Receiver<()>,
-) where
-    I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let only_probes = connection.only_probes;
+) {
     let app = app.layer(middleware::from_fn_with_state(account.clone(), delivery::track));
-    let app = match connection.caller.clone() {
+    let app = match caller {
         Some(caller) => app.layer(middleware::from_fn_with_state(caller, access_log::record)),
         None => app,
     };

@@ -3,6 +3,7 @@
 
 use super::sources::{Miss, ask};
 use crate::gateways::{Api, Gateway, Pool};
+use futures_util::future::BoxFuture;
 use quorate_api::v1::{self, get_state_request::What};
 use quorate_crypto::sha256;
 use quorate_crypto::sparse::parts::{hash_of, subtree_hash};
@@ -56,31 +57,33 @@ impl Place {
         depth <= StateSlice::MAX_DEPTH && (depth..StateSlice::MAX_DEPTH).all(|at| !bit(&self.from, at))
     }
 
-    pub(super) async fn fetch(
+    pub(super) fn fetch<'a>(
         self,
-        pool: &Pool,
-        gateway: &Gateway,
-        list: &StateParts,
-    ) -> Result<Piece, Miss> {
-        let part = v1::StatePartAt { height: list.header.height.get(), index: self.index };
-        // Ask for the whole part first, because nodes of earlier versions serve no slices.
-        if self.begins_subtree(depth_of(list)) {
-            let asked = v1::GetStateRequest { what: Some(What::Leaves(part)) };
-            match ask(pool, gateway, |mut api: Api| async move { api.get_state(asked).await }).await {
-                Ok(Message::StateLeaves(whole)) => return self.verify(list, &[], whole.leaves),
-                Ok(_) => return Err(Miss::invalid()),
-                Err(Miss::TooLarge(_)) => {}
-                Err(miss) => return Err(miss),
+        pool: &'a Pool,
+        gateway: &'a Gateway,
+        list: &'a StateParts,
+    ) -> BoxFuture<'a, Result<Piece, Miss>> {
+        Box::pin(async move {
+            let part = v1::StatePartAt { height: list.header.height.get(), index: self.index };
+            // Ask for the whole part first, because nodes of earlier versions serve no slices.
+            if self.begins_subtree(depth_of(list)) {
+                let asked = v1::GetStateRequest { what: Some(What::Leaves(part)) };
+                match ask(pool, gateway, |mut api: Api| async move { api.get_state(asked).await }).await {
+                    Ok(Message::StateLeaves(whole)) => return self.verify(list, &[], whole.leaves),
+                    Ok(_) => return Err(Miss::invalid()),
+                    Err(Miss::TooLarge(_)) => {}
+                    Err(miss) => return Err(miss),
+                }
             }
-        }
-        let request = |mut api: Api| async move {
-            api.get_state_slice(v1::GetStateSliceRequest { part: Some(part), from: self.from.0.to_vec() })
-                .await
-        };
-        let Message::StateSlice(slice) = ask(pool, gateway, request).await? else {
-            return Err(Miss::invalid());
-        };
-        self.verify(list, &slice.siblings, slice.leaves)
+            let request = |mut api: Api| async move {
+                api.get_state_slice(v1::GetStateSliceRequest { part: Some(part), from: self.from.0.to_vec() })
+                    .await
+            };
+            let Message::StateSlice(slice) = ask(pool, gateway, request).await? else {
+                return Err(Miss::invalid());
+            };
+            self.verify(list, &slice.siblings, slice.leaves)
+        })
     }
 
     /// Checks that `leaves` are all leaves of a subtree that begins here. `siblings` are the hashes
