@@ -3,7 +3,5 @@
 mod console;
 mod environment;
 mod install;
-mod lifecycle;
-mod readme;
 mod release;
 mod tutorial;

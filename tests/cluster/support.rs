@@ -15,5 +15,7 @@ pub(crate) mod register;
 pub(crate) mod relay;
 pub(crate) mod scrape;
 pub(crate) mod shown;
+pub(crate) mod timing;
 pub(crate) mod turns;
 pub(crate) mod verify_ledgers;
+pub(crate) mod writes;

@@ -1,6 +1,4 @@
-//! These tests mostly wait for timeouts, so they use little CPU. Running them at the same time
-//! shortens the test run. The test runner starts several tests at once, in alphabetical order, so
-//! this module groups the tests by giving their names a common prefix.
+//! These tests mostly wait for timeouts, so they use little CPU, and many can run together.
 
 mod causes;
 mod connections;

@@ -1,5 +1,6 @@
 //! Tests the Rust client's API against four replicas.
 
+use crate::timing::within;
 use quorate::DevLedger;
 use quorate_client::{
     AccessChange, Change, Client, ClientError, Ed25519Signer, ErrorCode, Operation, Operations, RegistryMode,
@@ -104,11 +105,7 @@ async fn a_write_in_a_blocked_session_takes_effect_at_once() {
     }
     let start = Instant::now();
     client.kv().put("a", "2").await.unwrap().committed().unwrap();
-    assert!(
-        start.elapsed() < Duration::from_secs(2),
-        "the client waited for a refusal: {:?}",
-        start.elapsed()
-    );
+    within(Duration::from_secs(2), start.elapsed(), "a write that awaits no refusal");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

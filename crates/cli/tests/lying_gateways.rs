@@ -2,15 +2,12 @@
 //! requests to an honest replica and tampers with the answers. No client may accept a changed
 //! answer. If a client also knows honest gateways, its reads must succeed.
 
-#[path = "lying_gateways/commands.rs"]
 mod commands;
-#[path = "lying_gateways/lies.rs"]
 mod lies;
-#[path = "lying_gateways/roles.rs"]
 mod roles;
-#[path = "lying_gateways/writer.rs"]
 mod writer;
 
+use crate::timing::within;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -153,7 +150,7 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
 }
 
 async fn client(ledger: &DevLedger, endpoints: Vec<String>) -> Client {
-    let builder = Client::builder().endpoints(endpoints).timeout(Duration::from_secs(2));
+    let builder = Client::builder().endpoints(endpoints).timeout(LONG);
     let builder = builder.genesis_file(ledger.genesis()).unwrap().key_file(ledger.key()).unwrap();
     builder.connect().await.unwrap()
 }
@@ -167,8 +164,7 @@ async fn among_others_and_alone(ledger: &DevLedger, liar: String) -> (Client, Cl
 }
 
 const KEY: [StateKey<'static>; 1] = [StateKey::Kv(b"a")];
-/// The timeout for calls that wait for a nonexistent transaction. It is so long that all other
-/// calls in the test finish first.
+/// The timeout of the clients. It is so long that a call which gets an answer ends well before it.
 const LONG: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -181,7 +177,7 @@ async fn forged_answers_are_refused_with_every_consistency() {
     let (among, alone) = among_others_and_alone(&ledger, address).await;
 
     let lies = || liar.lies.load(Ordering::Relaxed);
-    let ordered = alone.kv().get("a").await.unwrap();
+    let ordered = alone.with_timeout(Duration::from_secs(2)).kv().get("a").await.unwrap();
     assert!(matches!(ordered, Outcome::Unknown { .. }), "{ordered:?}");
     let proven = alone.read_proven(&KEY, freshness).await.unwrap_err();
     assert!(matches!(proven, ClientError::BadAnswer { .. }), "{proven}");
@@ -227,16 +223,18 @@ async fn no_gateway_decides_which_block_is_the_newest() {
     for honest in ledger.endpoints() {
         endpoints.push(Liar::start(honest, Box::new(invent), "nothing").await.1);
     }
-    let deceived = client(&ledger, endpoints.clone()).await.with_timeout(LONG);
+    let deceived = client(&ledger, endpoints.clone()).await;
     endpoints[3] = ledger.endpoints()[3].clone();
-    let reader = client(&ledger, endpoints).await.with_timeout(LONG);
+    let reader = client(&ledger, endpoints).await;
     // On a busy machine, the quorum can be too late, or the honest gateway behind.
     let start = Instant::now();
     while !matches!(deceived.block(0).await, Err(ClientError::BadAnswer { .. })) {
         assert!(start.elapsed() < LONG, "the client believes an invented block");
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
     while !reader.block(0).await.is_ok_and(|new| new.header.height >= height && new.certificate.is_some()) {
         assert!(start.elapsed() < LONG, "the client does not find the newest block");
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -395,7 +393,7 @@ async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_
         assert_eq!(among.read_current(&KEY).await.unwrap().kv(0).unwrap().value, b"1");
     }
     assert!(liar.lies.load(Ordering::Relaxed) >= 20);
-    assert!(start.elapsed() < Duration::from_secs(8), "{:?}", start.elapsed());
+    within(Duration::from_secs(8), start.elapsed(), "the reads");
 }
 
 /// If a gateway does not answer soon, the client sends the same request to another one.
@@ -421,11 +419,7 @@ async fn a_silent_gateway_does_not_delay_reads() {
             assert_eq!(read.kv(0).unwrap().value, b"1");
         }
         if mute.lies.load(Ordering::Relaxed) == 4 {
-            assert!(
-                start.elapsed() < Duration::from_secs(4),
-                "the reads took {:?}, longer than one full timeout",
-                start.elapsed()
-            );
+            within(Duration::from_secs(4), start.elapsed(), "four reads");
             return;
         }
     }
@@ -448,7 +442,7 @@ async fn calls_that_wait_for_outcomes_do_not_hinder_others() {
         })
         .collect();
     while mute.lies.load(Ordering::Relaxed) < 100 {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let start = Instant::now();
     assert_eq!(alone.read_proven(&KEY, Freshness::default()).await.unwrap().kv(0).unwrap().value, b"1");

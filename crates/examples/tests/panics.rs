@@ -65,7 +65,7 @@ fn until_all_vote(net: &Path) {
     let start = Instant::now();
     while !run(net, &["status"]).status.success() {
         assert!(start.elapsed() < Duration::from_secs(60), "some replica does not vote");
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -1,10 +1,7 @@
 //! Runs the example applications on testnets of real replicas, as `docs/develop/applications.md` describes.
 
-#[path = "../../../tests/cluster/support/pages.rs"]
-mod pages;
-#[path = "../../../tests/cluster/support/shown.rs"]
-mod shown;
-
+use crate::pages;
+use crate::shown;
 use quorate_client::{Client, Ed25519Signer, Outcome, Session};
 use quorate_crypto::{Signer, sha256};
 use quorate_examples::balance_key;

@@ -1,10 +1,7 @@
 //! Runs the example `partners`, and checks what its roles allow through the Rust client.
 
-#[path = "../../../tests/cluster/support/pages.rs"]
-mod pages;
-#[path = "../../../tests/cluster/support/shown.rs"]
-mod shown;
-
+use crate::pages;
+use crate::shown;
 use quorate::DevLedger;
 use quorate_client::lease::Taken;
 use quorate_client::roles::{Budget, Grant, KeyRange, LedgerChange, Rights, RoleRefusal};

@@ -1,9 +1,7 @@
 //! Runs the code of `docs/develop/rust.md` and of the Rust client's README, and compares what it
 //! prints with the page. This file has its own process, because the code uses relative paths.
 
-#[path = "../../../tests/cluster/support/shown.rs"]
-mod shown;
-
+use crate::shown;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Mutex;

@@ -1,8 +1,5 @@
 //! The load generator of `quorate tx bench`: clients that write or read in a closed or an open loop,
 //! and what they measure.
-//!
-//! The profile `release` does not optimise the command line, and an `async fn` is compiled into the
-//! crate that polls it. So this crate spawns its loops itself, which keeps them optimised.
 
 mod measured;
 

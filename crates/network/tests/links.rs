@@ -1,6 +1,9 @@
 //! Tests endpoints over real sockets: which peers they accept, and whether frames arrive, including
 //! after a restart.
 
+#[path = "../../../tests/cluster/support/timing.rs"]
+mod timing;
+
 use bytes::Bytes;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_network::{Addresses, Config, Network, NetworkEvent, Stream};
@@ -245,14 +248,13 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
     // during the pause, and frames must arrive again afterwards.
     let (start, pause) = (Instant::now(), Duration::from_millis(500));
     two.pause_reading(ReplicaId::new(0), pause);
-    let late = async {
-        while start.elapsed() < pause / 2 {
-            unread.extend(at_two.try_recv());
-            tokio::task::yield_now().await;
-        }
-        unread.len()
-    };
-    assert!(late.await < 100, "only frames that were read before the pause arrive");
+    let half = start + pause / 2;
+    while let Ok(Some(event)) = tokio::time::timeout_at(half.into(), at_two.recv()).await
+        && Instant::now() < half
+    {
+        unread.push(event);
+    }
+    assert!(unread.len() < 100, "only frames that were read before the pause arrive");
     unread.clear();
     next(&mut at_two, |event| frame(event).filter(|_| start.elapsed() >= pause)).await;
     for network in [zero, one, two] {
@@ -373,7 +375,8 @@ fn a_restarted_member_is_dialled_again_at_once() {
     let again = runtime();
     let _one = again.block_on(world.honest(1));
     lower.block_on(async {
-        let dialled = tokio::time::timeout(Duration::from_secs(5), async {
+        let start = Instant::now();
+        let dialled = tokio::time::timeout(TIMEOUT, async {
             let mut sending = tokio::time::interval(Duration::from_millis(50));
             loop {
                 tokio::select! {
@@ -382,7 +385,8 @@ fn a_restarted_member_is_dialled_again_at_once() {
                 }
             }
         });
-        dialled.await.expect("member 0 must connect again before the idle timeout of 10 s");
+        dialled.await.expect("member 0 must connect again");
+        timing::within(Duration::from_secs(5), start.elapsed(), "a new connection, before the idle timeout");
     });
 }
 

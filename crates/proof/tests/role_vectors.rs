@@ -1,8 +1,7 @@
 //! Checks `docs/reference/vectors/roles.json`, the test vectors for applications, roles and budgets.
 //! After a deliberate change, run the test with QUORATE_REWRITE=1 to regenerate the file.
 
-mod kept;
-
+use crate::kept;
 use quorate_types::roles::{
     BUILT_IN, Budget, DAY_MS, Grant, KeyRange, LedgerChange, NO_CALL_OUTPUT, OVER_BUDGET_OUTPUT,
     PendingChanges, Permission, Rights, RoleKey, RoleNames, RoleRecord, RoleRefusal, Usage, Verb,

@@ -3,8 +3,7 @@
 //! mistake. After a deliberate change, run the tests with QUORATE_REWRITE=1 to regenerate the
 //! files.
 
-mod kept;
-
+use crate::kept;
 use kept::compare;
 use quorate_crypto::{
     Ed25519Signer, MerkleTree, Signer, checkpoint_proof_digest, genesis_ledger_id, header_hash, members_hash,

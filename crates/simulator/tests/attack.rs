@@ -3,9 +3,7 @@
 //! attacks that cause delays. It leaves out message floods, which slow replicas down by using up
 //! CPU time. `quorate-bench` measures floods with real processes.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use quorate_engine::Answer;
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Cluster, LinkFaults, Setup};
@@ -96,6 +94,7 @@ impl Load {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn l5_one_byzantine_replica_leaves_half_of_the_throughput() {
     let fair = Load::new(&[]).run();
     println!("all replicas honest: {fair:?}");

@@ -1,8 +1,6 @@
 //! Tests that the simulator's liveness check really detects a ledger that is stuck. The check must
 //! report a violation if all NEW-VIEWs are lost, but not if only one primary's NEW-VIEWs are lost.
 
-mod allocator;
-
 use quorate_simulator::draw::Draw;
 use quorate_simulator::run_draw;
 use quorate_types::ReplicaId;

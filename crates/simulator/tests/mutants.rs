@@ -1,32 +1,11 @@
 //! Checks that each mutant (a deliberately injected bug) is detected: either a scenario's output
 //! changes, or a seed violates a property. The unmodified code passes the same tests.
 //!
-//! `cargo test -p quorate-simulator --features mutants --test mutants`
+//! `cargo test --workspace --test simulations -- --ignored mutants::`
 
-mod allocator;
-#[path = "known_failures/censored.rs"]
-mod censored;
-#[path = "known_failures/epochs.rs"]
-mod epochs;
-#[path = "known_failures/expiry.rs"]
-mod expiry;
-#[path = "known_failures/memory.rs"]
-mod memory;
-#[path = "known_failures/removed_keys.rs"]
-mod removed_keys;
-#[path = "known_failures/reopening.rs"]
-mod reopening;
-#[path = "known_failures/short_views.rs"]
-#[allow(dead_code, reason = "only the known_failures tests use the other items")]
-mod short_views;
-#[path = "known_failures/state_store.rs"]
-mod state_store;
-#[path = "known_failures/transfer.rs"]
-mod transfer;
-#[path = "known_failures/world.rs"]
-#[allow(dead_code, reason = "only the known_failures tests use the other items")]
-mod world;
-
+use crate::known_failures::{
+    censored, epochs, expiry, memory, removed_keys, reopening, short_views, state_store, transfer, world,
+};
 use quorate_crypto::{HashedBatch, null_batch_digest};
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
@@ -361,6 +340,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
 ];
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn every_mistake_is_detected() {
     let mut survivors = Vec::new();
     for (mutant, test) in MUTANTS {
@@ -376,6 +356,7 @@ fn every_mistake_is_detected() {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_messages_that_are_not_durable() {
     assert!(seeds_hold());
     for mutant in [Mutant::SendBeforeSync, Mutant::ForgetViewChange] {
@@ -387,6 +368,7 @@ fn seeds_detect_messages_that_are_not_durable() {
 
 /// D4: the values of simulated clients pass for frames if recovery ignores the salt.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn imitated_frames_stop_a_log_without_its_salt() {
     let notices = |seed: &u64| {
         activate(Some(Mutant::IgnoreSalt));
@@ -402,6 +384,7 @@ fn imitated_frames_stop_a_log_without_its_salt() {
 /// V6: the progress check must detect a mutant whose view timeout never doubles. With that mutant,
 /// clients on a slow network get no answers.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn the_healing_phase_notices_timeouts_that_do_not_double() {
     let notices = |seed: &u64| {
         activate(Some(Mutant::ConstantTimeout));
@@ -415,6 +398,7 @@ fn the_healing_phase_notices_timeouts_that_do_not_double() {
 
 /// Section P: each mistake in a pair violates the property that stands against it.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_the_mistakes_of_a_pair() {
     let expected = [
         (Mutant::CountStandbyAttest, 0, "P3 a standby sends no statement"),
@@ -432,6 +416,7 @@ fn seeds_detect_the_mistakes_of_a_pair() {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_the_mistakes_that_have_no_script() {
     assert_seeds_detect(&[
         (Mutant::CountViewChangeMessages, 2, "S9 committed slots stay"),
@@ -478,6 +463,7 @@ fn assert_seeds_detect(expected: &[(Mutant, u64, &str)]) {
 
 /// A11 to A15, W2 to W5: the reference ledger notices each mistake in roles, budgets and contracts.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_the_mistakes_of_roles_budgets_and_contracts() {
     for mutant in OF_ROLES.into_iter().chain(OF_CONTRACTS) {
         let notices = |seed: &u64| {

@@ -1,9 +1,7 @@
 //! Runs a sample of the seeds that draw pairs and clusters of one to three members. To run more:
 //! `cargo run --release --bin quorate-sim -- --pairs --count 10000`.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use quorate_simulator::cluster::Network;
 use quorate_simulator::seed::pairs::{PairDraw, REACHED};
 use quorate_simulator::{Answer, Cluster, LinkFaults, Report, Setup, run_pair_seed};

@@ -1,9 +1,7 @@
 //! Runs a sample of the seeds that reopen a ledger. To run more:
 //! `cargo run --release --bin quorate-sim -- --reopen --count 10000`.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use quorate_simulator::seed::reopening::REACHED;
 use quorate_simulator::{Report, run_reopening_seed};
 

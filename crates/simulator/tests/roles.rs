@@ -1,9 +1,7 @@
 //! Runs samples of the seeds that change roles and budgets, and contracts. To run more:
 //! `cargo run --release --bin quorate-sim -- --roles --count 10000`, or the same with `--contracts`.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use quorate_simulator::seed::{contracts, roles};
 use quorate_simulator::{Failure, Report, run_contracts_seed, run_roles_seed};
 
@@ -21,12 +19,14 @@ fn pass_and_reach(run: fn(u64) -> Result<Report, Box<Failure>>, seeds: &[u64], r
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_pass_and_reach_every_kind_of_event() {
     // Few seeds hide the holder of a lease. The last one here does.
     pass_and_reach(run_roles_seed, &Vec::from_iter((0..40).chain([103])), &roles::REACHED);
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_with_contracts_pass_and_reach_every_kind_of_event() {
     pass_and_reach(run_contracts_seed, &Vec::from_iter(0..41), &contracts::REACHED);
 }

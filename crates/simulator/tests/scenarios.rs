@@ -1,9 +1,7 @@
 //! Runs every scenario file in `tests/scenarios`, and checks that the simulator produces the events
 //! that are recorded in that file.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use std::path::PathBuf;
 
 fn directory() -> PathBuf {

@@ -1,9 +1,7 @@
 //! Runs a sample of seeds, including those that once exposed a bug. To run more:
 //! `cargo run --release --bin quorate-sim -- --count 10000`.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use quorate_simulator::run_seed;
 
 fn must_pass(seed: u64) -> quorate_simulator::Report {
@@ -17,6 +15,7 @@ fn must_pass(seed: u64) -> quorate_simulator::Report {
 /// old bug, not the current behaviour. These seeds are only weak regression tests: after a change
 /// to the simulator, a seed may inject different faults and no longer exercise the old bug.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_with_past_defects_pass() {
     let seeds = [
         9,  // If one event compacts the log and then appends records, those records are lost.
@@ -79,6 +78,7 @@ fn seeds_with_past_defects_pass() {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_pass_and_have_enough_faults() {
     let reports: Vec<_> = (1_000..1_040).map(must_pass).collect();
     let share = |wanted: fn(&quorate_simulator::Report) -> bool| {

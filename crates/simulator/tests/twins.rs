@@ -1,9 +1,7 @@
 //! Runs Twins scenarios, in which some members run as two copies. To run more:
 //! `cargo run --release --bin quorate-sim -- --twins 10000`.
 
-mod allocator;
-mod parallel;
-
+use crate::parallel;
 use quorate_simulator::Partition;
 use quorate_simulator::twins::{Report, Scenario, Variant, Walk, run};
 use quorate_types::ReplicaId;
@@ -18,6 +16,7 @@ fn must_pass(scenario: &Scenario, place: u64) -> Report {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn some_scenarios_pass_and_have_enough_conflicts() {
     let walk = Walk::default();
     let reports: Vec<Report> =
@@ -96,6 +95,7 @@ mod mutants {
     }
 
     #[test]
+    #[ignore = "slow: `.ci/run slow` runs it"]
     fn twins_notice_mistakes() {
         for mutant in [Mutant::IgnoreVotedDigest, Mutant::VoteAfterViewChange] {
             let kill = scenarios_to_kill(mutant, 300);

@@ -1,10 +1,5 @@
 //! A mutant is a deliberate bug that at least one test must catch. Only builds with the `mutants`
-//! feature can switch a mutant on. Releases never enable the feature.
-
-// Releases are built without debug assertions. Refuse to compile such a build with the `mutants`
-// feature, so that no release can contain a mutant.
-#[cfg(all(feature = "mutants", not(debug_assertions)))]
-compile_error!("the feature `mutants` needs debug assertions: use the profile `dev` or `sim`");
+//! feature and with debug assertions can switch a mutant on. Releases have neither.
 
 macro_rules! mutants {
     ($($name:ident $id:literal $mistake:literal)*) => {
@@ -158,13 +153,14 @@ thread_local! {
 }
 
 /// Whether `mutant` is switched on for the replicas that run on the current thread.
-#[cfg(feature = "mutants")]
+#[cfg(all(feature = "mutants", debug_assertions))]
+#[inline]
 pub fn mutant(mutant: Mutant) -> bool {
     ACTIVE.get() == Some(mutant)
 }
 
-/// Returns `false`, since the `mutants` feature is disabled.
-#[cfg(not(feature = "mutants"))]
+/// Returns `false`, since this build has no mutants.
+#[cfg(not(all(feature = "mutants", debug_assertions)))]
 #[inline(always)]
 pub const fn mutant(_mutant: Mutant) -> bool {
     false
@@ -172,10 +168,14 @@ pub const fn mutant(_mutant: Mutant) -> bool {
 
 /// Switches `mutant` on for the replicas that run on the current thread. `None` switches all
 /// mutants off.
+///
+/// # Panics
+/// If this build has no debug assertions.
 #[cfg(feature = "mutants")]
 pub fn activate(mutant: Option<Mutant>) {
+    assert!(BUILT_IN || mutant.is_none(), "mutants need debug assertions: use the profile `dev` or `sim`");
     ACTIVE.set(mutant);
 }
 
 /// Whether this build can switch mutants on.
-pub const BUILT_IN: bool = cfg!(feature = "mutants");
+pub const BUILT_IN: bool = cfg!(all(feature = "mutants", debug_assertions));

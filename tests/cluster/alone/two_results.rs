@@ -3,6 +3,7 @@
 
 use crate::support::harness::{Net, Place, all_equal, until};
 use crate::support::scrape;
+use crate::support::timing::within;
 use serde_json::Value;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -76,9 +77,7 @@ fn two_results_of_one_block_are_reported_within_five_seconds() {
         let height = scrape::value(&metrics, "quorate_consensus_sequence_two_results", "");
         assert_eq!(height, (last + 1) as f64);
     }
-    let took = begin.elapsed();
-    println!("all members reported it after {took:?}");
-    assert!(took < Duration::from_secs(5), "{took:?}");
+    within(Duration::from_secs(5), begin.elapsed(), "the reports of all members");
     assert_eq!(ask(&net, "health").0, Some(7));
     let deep = net.run(&["-q", "health", "--deep"]);
     assert_eq!(deep.status.code(), Some(7));

@@ -2,7 +2,7 @@
 //! name the damaged file, and must never equivocate. The other replicas keep running.
 
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Net, Place, copy, until};
+use crate::support::harness::{Net, Place, copy, pause, until};
 use crate::support::load::Load;
 use crate::support::verify_ledgers::trust;
 use quorate_crypto::sha256;
@@ -151,6 +151,7 @@ fn fate(net: &Net<'_>) -> Fate {
             Some("learner") => return Fate::Follows,
             _ => assert!(begin.elapsed() < Duration::from_secs(60), "{status}"),
         }
+        pause(begin);
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::support::harness::{Net, Place, all_equal, until};
 use crate::support::ledgers;
 use crate::support::load::Load;
+use crate::support::timing::within;
 use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 32;
@@ -83,10 +84,10 @@ fn commits_resume_while_the_primary_is_paused_for_five_seconds() {
     let primary = net.primary();
     let start = Instant::now();
     net.succeed(&["testnet", "pause", &primary.to_string()]);
-    let pause = load.progress(4 * CLIENTS as u64);
+    load.progress(4 * CLIENTS as u64);
     let status = net.json(&["testnet", "status"]);
     assert_eq!(status["nodes"][primary]["state"], "paused", "the paused replica must not have resumed");
-    assert!(start.elapsed() < PRIMARY_PAUSE, "{} transactions took {pause:?}", 4 * CLIENTS);
+    within(PRIMARY_PAUSE, start.elapsed(), "the commits without the primary");
     std::thread::sleep(PRIMARY_PAUSE.saturating_sub(start.elapsed()));
     net.succeed(&["testnet", "resume", &primary.to_string()]);
     load.progress(CLIENTS as u64);

@@ -1,80 +1,12 @@
 //! Kills, stops and damages replicas, and checks receipts and ledgers afterwards.
 
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Net, Place, until};
+use crate::support::harness::{Place, until};
 use crate::support::scrape::{get, value};
+use crate::support::timing::within;
+use crate::support::writes::{put, verify_ledger};
 use serde_json::Value;
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
-
-/// Writes a key whose name contains `number`, and saves the receipt. Returns the height of the
-/// block.
-fn put(net: &Net<'_>, number: usize) -> u64 {
-    let receipt = net.dir().join(format!("receipt{number}.json"));
-    let key = format!("key{number}");
-    let done = net.json(&["kv", "put", &key, "value", "--receipt", receipt.to_str().unwrap()]);
-    done["height"].as_u64().unwrap()
-}
-
-/// Checks that every acknowledged write is in the ledger exactly once, and that its receipt
-/// verifies against the genesis.
-fn verify_ledger(net: &Net<'_>, acknowledged: usize) {
-    for number in 0..acknowledged {
-        let receipt = net.dir().join(format!("receipt{number}.json"));
-        let verified = net.json(&["receipt", "verify", receipt.to_str().unwrap()]);
-        assert_eq!(verified["valid"], Value::Bool(true));
-        let found = net.json(&["kv", "get", &format!("key{number}")]);
-        assert_eq!(found["value"], "value");
-    }
-    let newest = net.json(&["block", "show"])["height"].as_u64().unwrap();
-    let blocks = net.json(&["block", "list", "--from", "1", "--limit", &newest.to_string()]);
-    let mut seen = BTreeSet::new();
-    for block in blocks["blocks"].as_array().unwrap() {
-        for transaction in block["transactions"].as_array().unwrap() {
-            if transaction["result"] == "committed" {
-                assert!(seen.insert(transaction["txid"].as_str().unwrap().to_owned()), "executed twice");
-            }
-        }
-    }
-}
-
-#[test]
-fn killed_primaries_are_replaced_and_come_back() {
-    let place = Place::beside_others(10);
-    let net = place.testnet(&[]);
-    for round in 0..3 {
-        put(&net, 2 * round);
-        let primary = net.primary().to_string();
-        net.json(&["kv", "put", "warm", "up"]);
-        net.succeed(&["testnet", "kill", &primary]);
-        put(&net, 2 * round + 1);
-        net.succeed(&["testnet", "start", &primary]);
-        until("the restarted replica votes again", || net.run(&["-q", "status"]).status.success());
-    }
-    verify_ledger(&net, 6);
-}
-
-#[test]
-fn killing_all_replicas_loses_no_acknowledged_write() {
-    let place = Place::beside_others(11);
-    let net = place.testnet(&["--checkpoint-every", "4"]);
-    let mut height = 0;
-    for round in 0..4 {
-        for step in 0..3 {
-            let higher = put(&net, 3 * round + step);
-            assert!(higher > height, "the new block must follow the blocks from before the restart");
-            height = higher;
-        }
-        for node in ["0", "1", "2", "3"] {
-            net.succeed(&["testnet", "kill", node]);
-        }
-        for node in ["0", "1", "2", "3"] {
-            net.succeed(&["testnet", "start", node]);
-        }
-        until("all vote again", || net.run(&["-q", "status"]).status.success());
-    }
-    verify_ledger(&net, 12);
-}
 
 #[test]
 fn seven_members_with_two_killed_commit_and_with_three_do_not() {
@@ -135,7 +67,7 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
     let line = log.lines().find(|line| line.contains("disk_failed")).expect("the log says why");
     let failed: jiff::Timestamp = line.split_whitespace().next().unwrap().parse().unwrap();
     let took = ended.duration_since(failed);
-    assert!(took.abs() < jiff::SignedDuration::from_secs(1), "node2 ended {took} after its disk failed");
+    within(Duration::from_secs(1), took.unsigned_abs(), "the exit after the disk failed");
     // The replica logs nothing after the failure.
     assert!(log.trim_end().lines().last().unwrap().contains("disk_failed"), "{log}");
     put(&net, 1);

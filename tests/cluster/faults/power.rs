@@ -6,6 +6,7 @@ use crate::faults::endurance::{kill_all, stop_and_verify};
 use crate::support::disk_shim::DiskShim;
 use crate::support::harness::{Net, Place, until};
 use crate::support::load::Load;
+use crate::support::timing::within;
 use std::time::Duration;
 
 const CLIENTS: usize = 32;
@@ -133,7 +134,7 @@ fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
             .any(|line| line.contains("disk_failed") || line.contains("Q0202"));
         assert!(last, "{fault} {path}: {log}");
         let pause = load.progress(50);
-        assert!(pause < Duration::from_secs(20), "{fault} {path}: 50 transactions took {pause:?}");
+        within(Duration::from_secs(20), pause, "50 transactions");
         // Starting node2 on the faulty disk must fail, and must not damage its files.
         net.run(&["testnet", "start", "2"]);
         until("node2 ends again", || net.json(&["testnet", "status"])["nodes"][2]["ended"] == "exit 74");

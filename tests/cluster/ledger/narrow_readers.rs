@@ -8,6 +8,7 @@ use crate::ledger::readers::ALONE;
 use crate::ledger::web;
 use crate::support::harness::{Net, Place};
 use crate::support::scrape;
+use crate::support::timing::within;
 use quorate_api::v1;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_client::{Client, Operation, Operations, Outcome, Session, Signer, TransactionResult};
@@ -156,7 +157,7 @@ async fn a_taken_role_ends_writes_and_streams_even_after_a_rotation() {
         assert!(end.message().contains("roles lack the right to read all applications"), "{end}");
     }
     assert_eq!(Answer::of(waiting).status, 401);
-    assert!(lost.elapsed() < Duration::from_secs(1), "{:?}", lost.elapsed());
+    within(Duration::from_secs(1), lost.elapsed(), "the end of all streams");
 
     assert_eq!(ledger.get(&new, "/v1/kv/acme/k")["value"], "1");
     let outcome = ledger.get(&new, &format!("/v1/tx/{}", id_of(&before)));

@@ -22,7 +22,7 @@ fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
-fn base64(text: &str) -> String {
+pub(crate) fn base64(text: &str) -> String {
     base64::engine::general_purpose::STANDARD.encode(text)
 }
 
@@ -61,7 +61,7 @@ impl Proxy {
         Self::of(net.command(&[]), options)
     }
 
-    fn of(mut command: Command, options: &str) -> Self {
+    pub(crate) fn of(mut command: Command, options: &str) -> Self {
         command.args(words("-o json proxy --etcd 127.0.0.1:0 --consul 127.0.0.1:0 --kubernetes 127.0.0.1:0"));
         let (process, line) = start_and_read(command.args(words(options)));
         let ports: Value = serde_json::from_str(&line).unwrap();

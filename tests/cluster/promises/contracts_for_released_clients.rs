@@ -64,5 +64,6 @@ import quorate_client
 with quorate_client.Client("genesis.toml", key="keys/client.pem", timeout=60) as ledger:
     quorate_client.Receipt.from_json(pathlib.Path("call.json").read_text()).verify(ledger.trust)
     if hasattr(ledger, "proposals"):
-        assert not list(ledger.proposals())
+        # A client that knows no contracts leaves out the proposal to pause one.
+        assert len(list(ledger.proposals())) == int(hasattr(ledger, "contract"))
 "#;

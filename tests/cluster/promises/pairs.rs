@@ -1,15 +1,20 @@
-//! Checks that released programs refuse a pair, whose signatures they would count wrongly.
+//! Checks that programs before 0.2.0 refuse a pair, whose signatures they would count wrongly.
 //! `.ci/full upgrades` builds these programs and runs the test.
 
-use crate::promises::upgrades::{OLD, program};
+use crate::promises::released_clients::old_command;
+use crate::promises::upgrades::{OLD, old_is_0_2_or_later, program};
 use crate::support::harness::Place;
 use std::process::{Command, Stdio};
 
 #[test]
 #[ignore = "needs QUORATE_OLD"]
-fn released_programs_refuse_the_genesis_of_a_pair() {
+fn released_programs_use_a_pair_or_refuse_its_genesis() {
     let place = Place::beside_others(236);
     let net = place.testnet(&["--standby"]);
+    if old_is_0_2_or_later() {
+        let put = old_command(&net, &["--timeout", "60s", "kv", "put", "a", "1"]).output().unwrap();
+        return assert!(put.status.success(), "{put:?}");
+    }
     let refuses = |arguments: &[&str], code: &str| {
         let mut old = Command::new(program(OLD));
         old.args(arguments).current_dir(net.dir()).env_clear().env("HOME", place.path("old-home"));

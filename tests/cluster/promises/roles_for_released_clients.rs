@@ -3,7 +3,7 @@
 //! `.ci/full upgrades` builds these programs and runs the tests.
 
 use crate::operate::by_hand::set_up;
-use crate::promises::upgrades::{OLD, program};
+use crate::promises::upgrades::{OLD, old_is_0_2_or_later, program};
 use crate::support::harness::{Place, TIME_LIMIT, appears, signal, until};
 use crate::support::process::Process;
 use quorate_client::{Client, Outcome, Session};
@@ -162,7 +162,8 @@ fn released_clients_use_the_ledger(place: &Place, operator_key: &Path) {
     assert!(released.run("--timeout 5s -k poor.pem kv put acme/more 1", 75).contains("Q0504"));
     if released.command("operator --help").output().unwrap().status.success() {
         let listed: Value = serde_json::from_str(&released.run("-q -o json operator list", 0)).unwrap();
-        assert_eq!(listed["proposals"].as_array().unwrap().len(), 1, "{listed}");
+        let known = if old_is_0_2_or_later() { 2 } else { 1 };
+        assert_eq!(listed["proposals"].as_array().unwrap().len(), known, "{listed}");
     }
     let output = released.python(USE).arg(over_budget).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -254,7 +255,7 @@ with Client("genesis.toml", key="poor.pem") as poor:
     busy = poor.execute([Put(b"acme/more", b"1")], timeout=2)
     assert isinstance(busy, Unknown), busy
 if hasattr(ledger, "proposals"):
-    (proposal,) = ledger.proposals()
-    assert isinstance(proposal.changes[0], quorate_client.FreezeClient), proposal
+    known = [kind for kind in ("FreezeClient", "SetBudget") if hasattr(quorate_client, kind)]
+    assert sorted(type(proposal.changes[0]).__name__ for proposal in ledger.proposals()) == known
 ledger.close()
 "#;

@@ -1,8 +1,10 @@
 //! Tests upgrades, on testnets whose replicas run different versions of the program. `QUORATE_OLD`
-//! is the path of a released binary, and `QUORATE_OLD_PYTHON` the folder of its Python client.
+//! is the path of a released binary, and `QUORATE_OLD_RULES` the newest version of the rules that it
+//! knows. `QUORATE_OLD_PYTHON` and `QUORATE_OLD_JS` are the folders of its clients.
 //! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build.
 //! `.ci/full upgrades` builds these binaries, and runs the tests against each release.
 
+mod since_0_2;
 mod whole_way;
 
 use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
@@ -27,9 +29,19 @@ const THIS: &str = "this";
 pub(crate) const OLD: &str = "QUORATE_OLD";
 const NEXT: &str = "QUORATE_NEXT";
 
-/// Whether the old program knows more than version 1 of the rules.
+/// The newest version of the rules that the old program knows.
+pub(crate) fn old_rules() -> u32 {
+    std::env::var("QUORATE_OLD_RULES").expect("QUORATE_OLD_RULES is not set").parse().unwrap()
+}
+
 fn old_knows_raises() -> bool {
-    Command::new(program(OLD)).args(["rules", "--help"]).output().unwrap().status.success()
+    old_rules() > 1
+}
+
+/// Whether the old program has what version 0.2.0 brought: store format 4, pairs, reopening, roles,
+/// the proxy and contracts.
+pub(crate) fn old_is_0_2_or_later() -> bool {
+    old_rules() >= 6
 }
 
 /// A testnet without a supervisor, in which each replica can run a different version of the
@@ -89,7 +101,7 @@ impl<'p> Mixed<'p> {
     /// Replaces the program of a replica, as docs/operate/upgrading.md describes.
     fn upgrade(&mut self, node: usize, which: &str) {
         self.stop(node);
-        if which == OLD {
+        if which == OLD && !old_is_0_2_or_later() {
             assert_eq!(self.ends(node, OLD).code(), Some(9), "the old program refuses the new format");
             let (dir, format) = (format!("node{node}"), if old_knows_raises() { "3" } else { "1" });
             self.net.succeed(&["node", "downgrade", "--dir", &dir, "--store-format", format]);
@@ -294,7 +306,9 @@ fn a_ledger_that_a_value_has_stopped_starts_after_the_upgrade() {
     let mut mixed = Mixed::start(&place, [OLD; 4]);
     crate::ledger::imitations::plant(&mixed.net);
     (0..4).for_each(|node| mixed.stop(node));
-    assert_eq!(mixed.ends(1, OLD).code(), Some(74), "the old program takes the value for damage");
+    if !old_is_0_2_or_later() {
+        assert_eq!(mixed.ends(1, OLD).code(), Some(74), "the old program takes the value for damage");
+    }
     (0..4).for_each(|node| mixed.run(node, THIS));
     until("all vote", || mixed.net.status().0);
     mixed.net.succeed(&["kv", "put", "after", "1"]);

@@ -6,6 +6,7 @@ mod page;
 use crate::operate::by_hand::{Nodes, SECRET, set_up};
 use crate::operate::members::newcomer;
 use crate::support::harness::{Place, until};
+use crate::support::timing::within;
 use crate::tools::commands::check;
 use page::{Page, column, decoded};
 use quorate_api::v1;
@@ -149,7 +150,7 @@ fn a_paused_gateway_holds_no_call(page: &Page) {
     for _ in 0..20 {
         assert_eq!(page.call::<v1::Status>(3, "GetStatus", &STATUS).unwrap_err().code(), Code::Unavailable);
     }
-    assert!(start.elapsed() < Duration::from_secs(10), "calls wait for a silent gateway");
+    within(Duration::from_secs(10), start.elapsed(), "20 calls of a silent gateway");
     until("another gateway answers", || {
         page.call::<v1::Status>(1, "GetStatus", &STATUS).is_ok_and(|it| it.node == "node1")
     });

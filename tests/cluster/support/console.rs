@@ -6,11 +6,11 @@
 
 mod compare;
 
-use crate::support::harness::{Place, TIME_LIMIT};
+use crate::support::harness::{Place, TIME_LIMIT, pause};
 use crate::support::pages;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Commands that a reader may repeat without harm. Replicas need a moment to start, to catch up or
 /// to notice a failure, so these commands run until they print what the page shows.
@@ -54,17 +54,17 @@ pub(crate) struct Console<'p> {
 
 impl<'p> Console<'p> {
     /// Opens a terminal whose ledger listens on `address`, where the page has 127.0.0.1. The
-    /// program is at `target/release/quorate`, which is not on the PATH.
+    /// program is at `target/debug/quorate`, which is not on the PATH.
     pub(crate) fn new(place: &'p Place, address: &'p str) -> Self {
-        let release = place.path("target/release");
-        std::fs::create_dir_all(&release).unwrap();
-        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), release.join("quorate")).unwrap();
+        let built = place.path("target/debug");
+        std::fs::create_dir_all(&built).unwrap();
+        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), built.join("quorate")).unwrap();
         Self { place, address, setup: String::new(), hashes: BTreeMap::new() }
     }
 
     /// Puts the program on the PATH.
     pub(crate) fn installed(mut self) -> Self {
-        self.setup.push_str("export PATH=$PWD/target/release:$PATH\n");
+        self.setup.push_str("export PATH=$PWD/target/debug:$PATH\n");
         self
     }
 
@@ -80,7 +80,7 @@ impl<'p> Console<'p> {
             });
             let Some(difference) = difference else { break output };
             assert!(is_repeatable && start.elapsed() < TIME_LIMIT, "{difference}\n\n$ {command}\n{output}");
-            std::thread::sleep(Duration::from_millis(100));
+            pause(start);
         };
         for (shown, printed) in compare::hashes(&step.output).zip(compare::hashes(&output)) {
             let known = self.hashes.entry(shown.to_owned()).or_insert_with(|| printed.to_owned());

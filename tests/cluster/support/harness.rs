@@ -238,8 +238,14 @@ pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < TIME_LIMIT, "{what}: not within {TIME_LIMIT:?}");
-        std::thread::sleep(Duration::from_millis(20));
+        pause(start);
     }
+}
+
+/// Sleeps between two polls of a wait that began at `start`. Most polls start a process, so the pause
+/// grows with the wait, and a long wait leaves the cores to others.
+pub(crate) fn pause(start: Instant) {
+    std::thread::sleep((start.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_millis(500)));
 }
 
 /// Whether all replicas vote and have executed the same number of blocks.

@@ -1,7 +1,7 @@
 //! Simulated machines for tests. Each has its own address, host name, processes and files. The
 //! machines are kernel namespaces, which a test can create without privileges.
 
-use crate::support::harness::{Place, TIME_LIMIT};
+use crate::support::harness::{Place, TIME_LIMIT, pause};
 use crate::support::needs;
 use std::cell::Cell;
 use std::fs::File;
@@ -236,7 +236,7 @@ impl Machine {
                 return output;
             }
             assert!(started.elapsed() < TIME_LIMIT, "{}$ {command}\n{output}", self.name());
-            std::thread::sleep(std::time::Duration::from_millis(100));
+            pause(started);
         }
     }
 

@@ -1,6 +1,10 @@
 //! Decides which tests run at the same time.
+//!
+//! A test that awaits its turn holds one of the runner's threads. `.ci/run` therefore gives every test a
+//! thread: all then queue here, and each kind runs together.
 
 use std::sync::{Condvar, Mutex};
+use std::thread::ThreadId;
 
 /// How a test uses the machine. Only tests of the same kind run together.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,25 +17,37 @@ pub(crate) enum Kind {
     Waiting,
 }
 
+impl Kind {
+    /// How many tests of this kind may run together.
+    fn places(self) -> usize {
+        match self {
+            Self::Alone => 1,
+            Self::Busy => 5,
+            Self::Waiting => 8,
+        }
+    }
+}
+
 struct Tests {
     running: Vec<Kind>,
-    queued: Vec<Kind>,
+    /// In the order of arrival.
+    queued: Vec<(Kind, ThreadId)>,
 }
 
 impl Tests {
     /// Whether a test of `kind` may start. While tests are running, only a test of the same kind
-    /// may join them, and an `Alone` test never may. When no test is running, the queued tests
+    /// may join them, if a place is free. When no test is running, the queued tests
     /// start in order of their kind: `Alone`, then `Busy`, then `Waiting`.
     fn allow(&self, kind: Kind) -> bool {
         match self.running.first() {
-            Some(running) => *running == kind && kind != Kind::Alone,
-            None => self.queued.iter().all(|other| kind <= *other),
+            Some(running) => *running == kind && self.running.len() < kind.places(),
+            None => self.queued.iter().all(|(other, _)| kind <= *other),
         }
     }
 }
 
 static TESTS: Mutex<Tests> = Mutex::new(Tests { running: Vec::new(), queued: Vec::new() });
-static TEST_ENDED: Condvar = Condvar::new();
+static CHANGED: Condvar = Condvar::new();
 
 /// A test's permission to run. Dropping this value gives the permission back.
 pub(crate) struct Turn(());
@@ -40,11 +56,14 @@ impl Turn {
     /// Waits until a test of the given `kind` may run.
     pub(crate) fn take(kind: Kind) -> Self {
         let mut tests = TESTS.lock().unwrap();
-        tests.queued.push(kind);
-        let mut tests = TEST_ENDED.wait_while(tests, |tests| !tests.allow(kind)).unwrap();
-        let place = tests.queued.iter().position(|other| *other == kind).unwrap();
+        let own = (kind, std::thread::current().id());
+        tests.queued.push(own);
+        let is_next = |tests: &Tests| tests.queued.iter().find(|(other, _)| *other == kind) == Some(&own);
+        let mut tests = CHANGED.wait_while(tests, |tests| !(tests.allow(kind) && is_next(tests))).unwrap();
+        let place = tests.queued.iter().position(|other| *other == own).unwrap();
         tests.queued.remove(place);
         tests.running.push(kind);
+        CHANGED.notify_all();
         Self(())
     }
 }
@@ -52,6 +71,6 @@ impl Turn {
 impl Drop for Turn {
     fn drop(&mut self) {
         TESTS.lock().unwrap().running.pop();
-        TEST_ENDED.notify_all();
+        CHANGED.notify_all();
     }
 }

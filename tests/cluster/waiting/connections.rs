@@ -5,6 +5,7 @@ use crate::operate::by_hand::Nodes;
 use crate::support::harness::{Place, TIME_LIMIT, until};
 use crate::support::machines::lacks_machines;
 use crate::support::relay::{Mode, Relay};
+use crate::support::timing::within;
 use quorate_client::Client;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -142,11 +143,8 @@ fn commands_follow_a_name_to_its_new_address() {
     let (moved, lease) = (Instant::now(), place.succeed(&["lease", "show", "job"]));
     place.succeed(&["kv", "put", "k", "after"]);
     says(&place, "watch", "after");
-    until("the lease is renewed", || {
-        std::thread::sleep(Duration::from_millis(300));
-        place.succeed(&["lease", "show", "job"]) != lease
-    });
-    assert!(moved.elapsed() < RECOVERY, "{:?}", moved.elapsed());
+    until("the lease is renewed", || place.succeed(&["lease", "show", "job"]) != lease);
+    within(RECOVERY, moved.elapsed(), "the move to the new address");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use crate::faults::clocks::compile_shim;
 use crate::operate::operating::{ALL_VOTE, Blocks, NAMES, set_up};
-use crate::support::harness::Place;
+use crate::support::harness::{Place, pause};
 use crate::support::machines::{Machine, Network, lacks_machines};
 use crate::support::prometheus::{Prometheus, lacks_prometheus};
 use serde_json::Value;
@@ -182,6 +182,7 @@ impl<'m> Operator<'m> {
                 self.wrong.push(format!("{faults:?}: the page says {expected}, the tools say {said:?}"));
                 return;
             }
+            pause(started);
         }
     }
 }

@@ -2,6 +2,7 @@
 //! other systems. The rows `locks-*` of docs/internals/known-failures.md list these faults.
 
 use crate::support::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
+use crate::support::timing::within;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -85,7 +86,7 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
     // Time the command, not `quorate lock`. After the command has ended, `quorate lock` spends
     // another second trying to release the lease.
     until("all processes of the command end", || !pids.iter().any(|pid| is_alive(*pid)));
-    assert!(start.elapsed() < Duration::from_secs(4), "the command ended after {:?}", start.elapsed());
+    within(Duration::from_secs(4), start.elapsed(), "the end of the command");
     assert_eq!(holder.wait().unwrap().code(), Some(124));
 }
 

@@ -4,7 +4,6 @@
 use crate::support::harness::{Net, Place, end, is_alive, signal, until};
 use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
-use std::time::{Duration, Instant};
 
 /// A short TTL, for tests in which a lease must expire. It is just above the shortest TTL that is
 /// allowed with the testnet's `max-clock-skew`.
@@ -47,9 +46,7 @@ fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
     signal(&first, "-TERM");
     assert_eq!(first.wait().unwrap().code(), Some(143));
     assert!(!is_alive(pid));
-    let start = Instant::now();
-    assert_eq!(hold(&net, &["lock", "job", "--ttl", SHORT], "exit 0").status().unwrap().code(), Some(0));
-    assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
+    assert_eq!(hold(&net, &["lock", "job", "--no-wait"], "exit 0").status().unwrap().code(), Some(0));
 }
 
 /// A killed holder cannot release the lock. The kernel ends the holder's command, and the waiting

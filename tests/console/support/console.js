@@ -1,11 +1,12 @@
 // Runs `quorate console` or `quorate dev`, and finds the address that it prints.
-import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Proxy } from "../../../crates/client/js/test/support/proxy.js";
 import { PROGRAM, until } from "../../../crates/client/js/test/support/testnet.js";
+
+export { within } from "../../../crates/client/js/test/support/testnet.js";
 
 /** `place` has the `directory` to run in, and a `home`. */
 export async function serve(place, ...args) {
@@ -22,15 +23,6 @@ export async function serve(place, ...args) {
     await ended;
   }
   return { url, origin, secret, stop, pid: child.pid, printed: () => printed };
-}
-
-/** Fails if `work` takes longer than `limitMs`, and reports its time either way. */
-export async function within(t, limitMs, work) {
-  const start = performance.now();
-  await work();
-  const took = Math.round(performance.now() - start);
-  t.diagnostic(`took ${took} ms of ${limitMs}`);
-  assert.ok(took <= limitMs, `it took ${took} ms, and may take ${limitMs}`);
 }
 
 /** A console whose gateways are proxies, one in front of each replica. Addresses are no part of the ledger's id. */

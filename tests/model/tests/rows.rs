@@ -3,10 +3,9 @@
 //! behaviour.
 
 use quorate_model::{check, row};
-use std::time::Duration;
 
 fn explored(name: &str, unique: usize, max_silent_stimuli: usize) {
-    let outcome = check(&row(name), "", Duration::from_secs(600));
+    let outcome = check(&row(name), "", crate::TIME_LIMIT);
     assert!(outcome.discoveries.is_empty(), "{name}: {:?}", outcome.discoveries);
     assert!(outcome.complete && !outcome.figures.capped, "{name}: {outcome:?}");
     assert_eq!(

@@ -1,9 +1,7 @@
 //! Checks the rules of the repository that the compiler cannot check: dependencies between crates,
 //! banned calls, licences, and the table of known failures.
 
-#[path = "../../cluster/support/needs.rs"]
-mod needs;
-
+use crate::needs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -36,6 +34,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("simulator", "types crypto codec pbft ledger storage engine test-signer"),
     ("bench", "types crypto codec sandbox ledger storage proof client simulator"),
     ("byz", "types crypto codec proof api network node simulator"),
+    ("features", "state simulator model"),
     ("model", "types crypto pbft test-signer"),
     (
         "fuzz-targets",

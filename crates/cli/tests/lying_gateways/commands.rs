@@ -1,8 +1,8 @@
 //! Runs every command that signs something with one liar among its gateways. Each must do what the
 //! user asked for, and say so. The honest gateways tell the test what really happened.
 
-use crate::lies::{INVENTED, Plot, lies};
-use crate::{Liar, Lie, forge};
+use super::lies::{INVENTED, Plot, lies};
+use super::{Liar, Lie, forge};
 use quorate_api::v1;
 use quorate_client::{Client, Transaction, public_key_from_text};
 use quorate_types::rules::NEWEST;

@@ -1,7 +1,7 @@
 //! What the liar tells the commands. It lies in every answer that has no proof, claims to be ahead
 //! of all other gateways, and replays old proofs.
 
-use crate::{Lie, changed};
+use super::{Lie, changed};
 use prost::Message;
 use quorate_api::v1;
 use quorate_types::{AccessChange, MemberSet, NamedKey, Pending, PendingAccess, PublicKey};

@@ -1,6 +1,6 @@
 //! Gateways that lie about roles, their holders, applications and budgets.
 
-use crate::{LONG, Liar, among_others_and_alone, changed, client};
+use super::{LONG, Liar, among_others_and_alone, changed, client};
 use quorate::DevLedger;
 use quorate_api::v1;
 use quorate_client::roles::{Budget, Grant, KeyRange, LedgerChange, Rights, Role};

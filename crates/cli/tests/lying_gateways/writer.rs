@@ -1,6 +1,6 @@
 //! A writer whose only gateway passes its transactions on, but claims to refuse them.
 
-use crate::{LONG, Liar, changed, client};
+use super::{LONG, Liar, changed, client};
 use quorate::DevLedger;
 use quorate_api::v1;
 use quorate_client::{ErrorCode, WriteError};

@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { SignedTransaction, Transaction, fromUtf8, hex, op } from "../src/node.js";
 import { memorySession } from "../src/ledger/session.js";
-import { TIMEOUT_MS, Testnet, until } from "./support/testnet.js";
+import { TIMEOUT_MS, Testnet, until, within } from "./support/testnet.js";
 
 let net;
 before(async () => (net = await Testnet.start()));
@@ -116,9 +116,7 @@ test("a client recovers within 5 s from a connection that is reset or swallows e
   const impatient = () => until(() => ledger.value("link", { guarantee: "local", timeoutMs: 300 }).catch(() => null));
   for (const call of [read, impatient, () => ledger.put("link", "up")]) {
     link.drop();
-    const begun = performance.now();
-    await call();
-    assert.ok(performance.now() - begun < 5_000, String(call));
+    await within(t, 5_000, call);
   }
 });
 

@@ -23,6 +23,13 @@ from quorate_client.wire import SERVICE, message
 ROOT = Path(__file__).parents[4]
 
 
+def within(limit: float, begun: float, what: str) -> None:
+    """Prints the seconds since `begun`. With QUORATE_TIMED=1, which needs a quiet machine, they must be below `limit`."""
+    took = time.monotonic() - begun
+    print(f"{what}: {took:.2f} s")
+    assert took < limit or os.environ.get("QUORATE_TIMED") != "1", what
+
+
 class Net:
     """A running testnet."""
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, get_args
 
 import pytest
-from conftest import Net, running_net
+from conftest import Net, running_net, within
 from relay import Outage, Relay
 
 import quorate_client.endpoint
@@ -65,9 +65,7 @@ async def timed(what: str, work: Awaitable[object], limit: float = _LIMIT_S) -> 
     begun = time.monotonic()
     async with asyncio.timeout(30):
         await work
-    took = time.monotonic() - begun
-    print(f"{what}: {took:.2f} s")
-    assert took < limit, what
+    within(limit, begun, what)
 
 
 async def write(client: AsyncClient, key: str = "written") -> None:
@@ -93,10 +91,8 @@ def test_a_write_commits_although_its_connection_was_dropped(net: Net, setup: st
                 relay.drops_after = 1_000
         begun = time.monotonic()
         outcome = client.append(f"{setup}, {when}", "x" * 2_000)
-        took = time.monotonic() - begun
-        print(f"dropped, {when}, {setup}: {took:.2f} s")
+        within(_LIMIT_S, begun, f"dropped, {when}, {setup}")
         assert outcome.committed().outputs[0].index == 0, "the repeated call is executed once"
-        assert took < _LIMIT_S
         assert when == "idle" or relays[0].drops_after is None
 
 

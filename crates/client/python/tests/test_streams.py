@@ -9,7 +9,7 @@ from typing import Any
 
 import grpc
 import pytest
-from conftest import example_genesis
+from conftest import example_genesis, within
 
 from quorate_client import Block, BlocksError, Change, Delete, Expire, Header, Put, Result, SignedTransaction, Transaction, Trust
 from quorate_client.blocks import Blocks, _Expiries
@@ -162,6 +162,6 @@ def test_a_change_of_the_members_is_no_error() -> None:
         begun = time.monotonic()
         with pytest.raises(BlocksError, match="it ended the stream"):
             await anext(blocks(Gateway(), timeout=0.5))
-        assert time.monotonic() - begun < 5
+        within(5, begun, "the end of an empty stream")
 
     asyncio.run(run())

@@ -1,5 +1,8 @@
 mod failures;
 
+#[path = "../../../../tests/cluster/support/timing.rs"]
+mod timing;
+
 use super::*;
 use crate::application::{Application, Execution, TransactionContext};
 use crate::testing::{CREATED, Ledger, VALIDITY, append, batch, genesis, get, key, outputs, program_of, put};
@@ -445,5 +448,5 @@ fn two_thousand_transactions_execute_in_a_fraction_of_a_second() {
         fastest = fastest.min(start.elapsed());
         assert!(executed.results.iter().all(TransactionResult::is_outcome));
     }
-    assert!(fastest.as_millis() < 500, "{fastest:?}");
+    timing::within(std::time::Duration::from_millis(500), fastest, "the fastest block");
 }

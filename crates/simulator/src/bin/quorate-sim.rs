@@ -139,7 +139,7 @@ fn options() -> Result<Options, String> {
             std::process::exit(0);
         }
         let value = arguments.next().ok_or_else(|| format!("{name} needs a value\n{USAGE}"))?;
-        if name == "--mutant" && cfg!(feature = "mutants") {
+        if name == "--mutant" && cfg!(all(feature = "mutants", debug_assertions)) {
             let unknown = || format!("there is no mutant {value:?}; crates/types/src/mutants.rs lists them");
             options.mutant = Some(Mutant::of_id(&value).ok_or_else(unknown)?);
             continue;
@@ -169,7 +169,7 @@ fn options() -> Result<Options, String> {
             "--shrink" => options = one(Task::Shrink),
             "--twins" => (options.count, options.task) = (number, Task::Twins),
             "--twins-trace" => options = one(Task::TwinsTrace),
-            "--mutants" if cfg!(feature = "mutants") => {
+            "--mutants" if cfg!(all(feature = "mutants", debug_assertions)) => {
                 (options.count, options.task) = (number, Task::Mutants);
             }
             _ => return Err(format!("unknown option {name}\n{USAGE}")),

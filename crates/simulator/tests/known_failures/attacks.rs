@@ -1,7 +1,7 @@
 //! Measures how much one Byzantine replica reduces throughput, and sends mutated messages to honest
 //! replicas.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_codec::{Caps, decode_message, encode_message};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::{Random, run_draw};

@@ -1,6 +1,6 @@
 //! Tests that the members replace a primary that keeps ignoring one client's request.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_types::{Message, Parameters};
 
 /// V10: the request timer tracks the oldest request. Executing other requests does not reset the

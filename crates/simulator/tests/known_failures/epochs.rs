@@ -1,7 +1,7 @@
 //! Tests membership changes under load (G, L2). Running replicas keep working, absent ones catch
 //! up, and no replica equivocates.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_pbft::Phase;
 use quorate_simulator::Random;
 use quorate_simulator::cluster::InFlight;

@@ -1,7 +1,7 @@
 //! Tests that a client cannot depose a correct primary by moving its session's window faster than the
 //! primary executes.
 
-use crate::world::{World, id};
+use super::world::{World, id};
 use quorate_simulator::cluster::InFlight;
 use quorate_types::{Message, Operations, Parameters, View};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! A client submits many large transactions to a backup at once.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_codec::{Caps, encode_message};
 use quorate_engine::Answer;
 use quorate_simulator::cluster::Network;

@@ -1,7 +1,7 @@
 //! Tests that a client cannot depose a correct primary with transactions that expire on their way
 //! to it.
 
-use crate::world::{id, small};
+use super::world::{id, small};
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Cluster, LinkFaults, Setup};
 use quorate_types::{Operations, ReplicaId, View};

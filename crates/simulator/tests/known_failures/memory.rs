@@ -1,6 +1,6 @@
 //! Tests a replica with a flipped bit in its memory.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_pbft::Phase;
 use quorate_simulator::cluster::InFlight;
 use quorate_types::{Message, StatementKind};

@@ -1,7 +1,7 @@
 //! Tests recovery from restarts and from wiped disks. The tests try a restart after every message
 //! of a run.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_pbft::Phase;
 use quorate_simulator::cluster::{CrashPoint, DiskFault, StoryEvent};
 use quorate_types::{Message, ReplicaId};
@@ -106,6 +106,7 @@ fn d2_all_members_restart_at_every_step_with_two_values_under_way() {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn d2_members_restart_at_every_step_with_two_values_proposed_again() {
     let all: Vec<ReplicaId> = ReplicaId::all(4).collect();
     for victims in [&all[0..1], &all[1..2], &all[2..3], &all[..]] {

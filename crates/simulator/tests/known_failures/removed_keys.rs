@@ -1,7 +1,7 @@
 //! Tests what a client's key can still do after it has been removed or replaced (section A of
 //! docs/internals/protocol.md).
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_crypto::Signer;
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Cluster, LinkFaults, Setup};

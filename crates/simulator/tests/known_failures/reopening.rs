@@ -1,7 +1,7 @@
 //! Power cuts at the moments in which a reopening could lose a block, or claim too much (O2, O3).
 //! Each function returns the end's height and whether a loss is reported.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_pbft::Phase;
 use quorate_simulator::checkers::Violation;
 use quorate_simulator::cluster::{DiskFault, InFlight};

@@ -1,6 +1,6 @@
 //! Tests the view timeout when view changes succeed but the new views commit nothing (V6).
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_types::Message;
 use std::collections::VecDeque;
 

@@ -1,6 +1,6 @@
 //! D1, D4: the state store survives a crash at any write, and a replica repairs a damaged store.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_pbft::Phase;
 use quorate_simulator::cluster::DiskFault;
 use quorate_types::Seq;

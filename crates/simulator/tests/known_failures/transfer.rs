@@ -1,7 +1,7 @@
 //! T1 to T3: a replica returns after a long absence. Its peers have pruned the blocks that it
 //! missed, so the replica must catch up by state transfer.
 
-use crate::world::{World, id, small};
+use super::world::{World, id, small};
 use quorate_pbft::Report;
 use quorate_simulator::cluster::{DiskFault, InFlight};
 use quorate_types::{Digest, Message, Seq};
@@ -97,6 +97,7 @@ fn t2_a_transfer_survives_kills() {
 /// arrives in parts. One of the peers sends wrong parts, and the replica is killed five times.
 /// After a kill, the replica must not refetch the parts that it already had.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn t2_a_new_replica_fetches_each_part_once_despite_wrong_parts() {
     let (needed, fetched) = fresh_member();
     assert!(

@@ -1,8 +1,8 @@
 //! Tests view changes: at every checkpoint, while a replica catches up, after one replica was cut
 //! off, and in runs without faults.
 
-use crate::short_views;
-use crate::world::{World, id, small};
+use super::short_views;
+use super::world::{World, id, small};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::run_seed;
 use quorate_types::{Message, ReplicaId};
@@ -53,12 +53,14 @@ fn change_the_view_at_every_checkpoint(n: u16, changes: u64) {
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn v2_to_v9_a_view_change_at_every_checkpoint_a_thousand_times() {
     // A debug build runs fewer view changes, because a thousand would take minutes.
     change_the_view_at_every_checkpoint(4, if cfg!(debug_assertions) { 200 } else { 1_050 });
 }
 
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn v2_to_v9_a_view_change_at_every_checkpoint_with_seven_members() {
     change_the_view_at_every_checkpoint(7, 60);
 }
@@ -131,6 +133,7 @@ fn t1_v2_catching_up_during_a_view_change_with_seven_members() {
 /// Cuts off each member in turn for 3 seconds. A view change is allowed only if the isolated member
 /// is the primary.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
     for n in [4, 7] {
         let mut world = World::new(n, small(), 1);
@@ -202,6 +205,7 @@ fn v6_one_faulty_primary_keeps_the_timeout() {
 
 /// V11: seeds without faults have no view change.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn v11_calm_seeds_change_no_view() {
     let calm: Vec<u64> = (0..).filter(|seed| Draw::of(*seed).calm).take(12).collect();
     for seed in calm {

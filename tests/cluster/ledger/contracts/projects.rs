@@ -1,4 +1,4 @@
-//! Builds contracts in Rust. `.ci/contracts` provides the WebAssembly target, and runs the ignored tests.
+//! Builds contracts in Rust. `.ci/run contracts` provides the WebAssembly target, and runs the ignored tests.
 
 #[allow(dead_code, unreachable_pub, unused_imports, unused_macros, reason = "only the keys are tested here")]
 #[path = "../../../../crates/cli/contract/quorate.rs"]
@@ -82,7 +82,7 @@ fn a_build_points_out_a_changed_sdk_and_hidden_settings() {
 }
 
 #[test]
-#[ignore = "needs Rust's WebAssembly target: run .ci/contracts"]
+#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     let mut place = with_rust(264);
     let dev = place.command(&["dev", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap();
@@ -116,7 +116,7 @@ fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
 }
 
 #[test]
-#[ignore = "needs Rust's WebAssembly target: run .ci/contracts"]
+#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 fn two_organisations_approve_a_change() {
     let place = with_rust(265);
     let net = place.testnet(&ONE_MEMBER);

@@ -1,7 +1,7 @@
 //! Follows docs/operate/upgrading.md from a released ledger to every new feature, while released
 //! clients use the ledger without a pause.
 
-use super::{Mixed, OLD, THIS, old_knows_raises, program};
+use super::{Mixed, OLD, THIS, old_is_0_2_or_later, old_knows_raises, old_rules, program};
 use crate::ledger::contracts::deploy_counter;
 use crate::ledger::proxy::Proxy;
 use crate::operate::proposals::text;
@@ -62,29 +62,29 @@ impl Users {
     }
 }
 
-fn old(net: &Net<'_>, line: &str) -> String {
+pub(super) fn old(net: &Net<'_>, line: &str) -> String {
     let output = old_command(net, &Vec::from_iter(line.split(' '))).output().unwrap();
     assert!(output.status.success(), "{line}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// A running ledger that only the released program has touched, under the newest rules of that program.
-fn released_ledger(place: &Place) -> Mixed<'_> {
+pub(super) fn released_ledger(place: &Place) -> Mixed<'_> {
     let mut create = Command::new(program(OLD));
     create.args(["testnet", "new", "net", "--base-port", "0", "--address", &place.address]);
     let created = create.args(["--checkpoint-every", "16"]).current_dir(place.path("")).output().unwrap();
     assert!(created.status.success(), "{created:?}");
     let mixed = Mixed::of(Net { place }, [OLD; 4]);
-    if old_knows_raises() {
-        for version in [2, 3] {
-            old(&mixed.net, "rules raise");
-            until("all follow the new rules", || follow(&mixed.net, version));
-        }
+    // Before 0.2.0, a raise took one step.
+    let first = if old_is_0_2_or_later() { old_rules() } else { 2 };
+    for version in first..=old_rules() {
+        old(&mixed.net, "rules raise");
+        until("all follow the new rules", || follow(&mixed.net, version));
     }
     mixed
 }
 
-fn follow(net: &Net<'_>, version: u32) -> bool {
+pub(super) fn follow(net: &Net<'_>, version: u32) -> bool {
     let status = net.status().1;
     (0..4).all(|node| status["nodes"][node]["rules"][0]["active"] == version)
 }

@@ -1,4 +1,5 @@
 // A testnet of real replicas on free ports, for the tests of this package and of the console.
+import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -19,11 +20,22 @@ export const TIMEOUT_MS = 60_000;
 
 /** Waits until `condition` returns something true, and returns that. */
 export async function until(condition, what = String(condition)) {
-  for (const end = Date.now() + TIMEOUT_MS; Date.now() < end; await sleep(25)) {
+  // A poll may start a process, so the pause grows with the wait.
+  for (const start = Date.now(); Date.now() < start + TIMEOUT_MS;) {
     const found = await condition();
     if (found) return found;
+    await sleep(Math.min(25 + (Date.now() - start) / 10, 250));
   }
   throw new Error(`waited in vain for ${what}`);
+}
+
+/** Reports the time of `work`. With QUORATE_TIMED=1, which needs a quiet machine, fails if it exceeds `limitMs`. */
+export async function within(t, limitMs, work) {
+  const start = performance.now();
+  await work();
+  const took = Math.round(performance.now() - start);
+  t.diagnostic(`took ${took} ms of ${limitMs}`);
+  if (process.env.QUORATE_TIMED === "1") assert.ok(took <= limitMs, `it took ${took} ms, and may take ${limitMs}`);
 }
 
 export class Testnet {

@@ -26,25 +26,23 @@ fn batch(entries: u32) -> Arc<Batch> {
 /// make reading all entries a thousand times as slow as reading one.
 #[test]
 fn the_entries_of_one_transaction_are_read_together() {
-    let (stored, reads, mut last) = (batch(1_000), Cell::new(0), LastRead::default());
-    let mut read = |operation: u32| {
-        let batch = |_| {
-            reads.set(reads.get() + 1);
-            Ok::<_, ()>(Some(stored.clone()))
-        };
-        let (_, entry) = last.entry((Seq::new(7), 0, operation), batch).unwrap().unwrap();
-        assert_eq!(entry[..4], operation.to_be_bytes());
-    };
-    let start = Instant::now();
-    read(0);
-    let first = start.elapsed();
-    (1..1_000).for_each(&mut read);
-    assert!(
-        start.elapsed() < first * 200,
-        "all entries took {:?}, the first alone {first:?}",
+    let stored = batch(1_000);
+    let time = |entries: u32| {
+        let (start, reads, mut last) = (Instant::now(), Cell::new(0), LastRead::default());
+        for operation in 0..entries {
+            let batch = |_| {
+                reads.set(reads.get() + 1);
+                Ok::<_, ()>(Some(stored.clone()))
+            };
+            let (_, entry) = last.entry((Seq::new(7), 0, operation), batch).unwrap().unwrap();
+            assert_eq!(entry[..4], operation.to_be_bytes());
+        }
+        assert_eq!(reads.get(), 1);
         start.elapsed()
-    );
-    assert_eq!(reads.get(), 1);
+    };
+    // Other work on the machine only adds time, so the shortest of several runs counts.
+    let [one, all] = [1, 1_000].map(|entries| (0..10).map(|_| time(entries)).min().unwrap());
+    assert!(all < one * 200, "all entries took {all:?}, the first alone {one:?}");
 }
 
 /// Runs [`first_held`] on a topic of `length` entries, of which the replica has only those in the

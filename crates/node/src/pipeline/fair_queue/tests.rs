@@ -119,12 +119,13 @@ fn a_source_on_probation_shares_no_batch_until_it_has_sent_enough_valid_items() 
 #[test]
 fn only_sources_on_probation_rest() {
     let queue = FairQueue::new();
-    queue.report_invalid(CLIENT, Duration::from_millis(20));
-    let start = Instant::now();
+    queue.report_invalid(CLIENT, Duration::from_secs(20));
     fill(&queue, CLIENT, 3);
     fill(&queue, OTHER, 3);
-    assert_eq!(taken(&queue, 256), [OTHER; 3], "the other client does not rest");
-    assert!(start.elapsed() < Duration::from_millis(100));
+    assert_eq!(taken(&queue, 256), [OTHER; 3]);
+    assert!(queue.state().resting().is_some(), "the other source does not wait for the end of the rest");
+    let start = Instant::now();
+    queue.report_invalid(CLIENT, Duration::from_millis(20));
     assert_eq!(taken(&queue, 256), [CLIENT; 3]);
     assert!(
         start.elapsed() >= Duration::from_millis(20) * REST_FACTOR,

@@ -1,5 +1,6 @@
 use std::pin::pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -29,7 +30,7 @@ impl Client {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_session_is_a_lease_of_twice_its_ttl() {
     let client = Client::new().await;
     let settings = r#"{"nAmE":"n","ttl":"10.25s","lockdelay":"0.001s","behavior":"delete","checks":[]}"#;
@@ -62,7 +63,7 @@ async fn a_session_is_a_lease_of_twice_its_ttl() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_proxy_renews_a_session_without_a_ttl() {
     let client = Client::new().await;
     let (timed, kept) = (client.session(MINUTE).await, client.session("").await);
@@ -81,7 +82,7 @@ async fn the_proxy_renews_a_session_without_a_ttl() {
     assert_eq!(client.lease(&timed), timed_before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_key_has_one_holder() {
     let client = Client::new().await;
     let mut sessions = join_all((0..8).map(|_| client.session(MINUTE))).await;
@@ -104,7 +105,7 @@ async fn a_key_has_one_holder() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_end_of_a_session_frees_its_keys_after_a_delay() {
     let client = Client::new().await;
     let next = client.session(MINUTE).await;
@@ -128,7 +129,7 @@ async fn the_end_of_a_session_frees_its_keys_after_a_delay() {
 }
 
 /// Go's `Lock` releases its key and destroys its session at once. A proxy may see both together.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_release_or_deletion_has_no_delay() {
     let client = Client::new().await;
     let late = Delays::new(client.store.mirror().clone());
@@ -144,7 +145,7 @@ async fn a_release_or_deletion_has_no_delay() {
     assert_eq!(delayed, [false, false, false, true]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_query_blocks_until_a_session_ends() {
     let client = Client::new().await;
     let id = client.session(MINUTE).await;
@@ -157,7 +158,7 @@ async fn a_query_blocks_until_a_session_ends() {
     assert!(woken.json() == json!([]) && woken.index > index, "{woken:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_settings_create_nothing() {
     let client = Client::new().await;
     let name = |length| format!(r#"{{"Name":"{}"}}"#, "n".repeat(length));
@@ -183,7 +184,7 @@ async fn bad_settings_create_nothing() {
     assert_eq!(client.store.current().await.unwrap().leases().count(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn other_leases_are_no_sessions_and_a_broken_note_gives_500() {
     let client = Client::new().await;
     let grant = async |id, note: &[u8]| {
@@ -204,7 +205,7 @@ async fn other_leases_are_no_sessions_and_a_broken_note_gives_500() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broken_note_from_a_scope_without_consuls_keys_leaves_the_list_alone() {
     let client = Client::new().await;
     let id = client.session(MINUTE).await;

@@ -26,7 +26,7 @@ fn a_slow_renewal_promises_less() {
     assert_eq!(promises, [2, 2, 1, 1, 0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewed_lease_lives_and_an_unrenewed_one_ends() {
     let memory = Memory::new();
     let (store, _other) = (memory.store().await, memory.other().store().await);
@@ -43,12 +43,13 @@ async fn a_renewed_lease_lives_and_an_unrenewed_one_ends() {
     }
     assert_eq!(store.renew(2).await, Err(Error::Refused(Code::LeaseNotFound)));
     assert_eq!(store.remaining(2), None);
+    ticks.tick().await;
     assert!(store.remaining(1).unwrap() < TTL);
     eventually(|| !lives(&store, 1)).await;
     assert!(renewed.elapsed() >= TTL + Duration::from_millis(500));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewal_that_overtakes_the_revocation_saves_the_lease() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -62,7 +63,7 @@ async fn a_renewal_that_overtakes_the_revocation_saves_the_lease() {
     eventually(|| !lives(&store, 1)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewals_go_before_other_writes() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -74,7 +75,7 @@ async fn renewals_go_before_other_writes() {
     assert!(renewal.await.unwrap().after.revision() < write.await.unwrap().after.revision());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_outage_gives_leases_their_ttl_again() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -88,7 +89,7 @@ async fn an_outage_gives_leases_their_ttl_again() {
     assert!(returned.elapsed() >= TTL);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_proxy_ends_only_leases_within_its_scope() {
     let memory = Memory::new();
     memory.execute(&grant(1, KeyRange::ALL));
@@ -100,7 +101,7 @@ async fn a_proxy_ends_only_leases_within_its_scope() {
     assert!(lives(&store, 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_denied_revocation_fails_the_health_check_until_the_lease_is_gone() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -111,7 +112,7 @@ async fn a_denied_revocation_fails_the_health_check_until_the_lease_is_gone() {
     eventually(|| store.health().is_ok()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_longest_ttl_has_a_timer() {
     let store = testing::store().await;
     let (scope, ttl_s) = (KeyRange::ALL, 9_000_000_000);

@@ -7,7 +7,7 @@ use quorate_types::roles::KeyRange;
 use std::pin::pin;
 use tokio::time::timeout;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_barrier_waits_for_a_lagging_mirror() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -19,7 +19,7 @@ async fn the_barrier_waits_for_a_lagging_mirror() {
     assert_eq!(value(&read.await.unwrap(), "a").unwrap(), b"1");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_barrier_needs_no_blocks_that_leave_the_head_alone() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -29,7 +29,7 @@ async fn the_barrier_needs_no_blocks_that_leave_the_head_alone() {
     assert_eq!(metric(&store, "blocks_behind"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn readers_share_the_next_round_but_never_a_running_one() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -49,7 +49,7 @@ async fn readers_share_the_next_round_but_never_a_running_one() {
     assert!(memory.reads() < reads + 20);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_gateway_is_left() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -58,7 +58,7 @@ async fn a_slow_gateway_is_left() {
     assert_eq!(metric(&store, "gateway_changes_total"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_young_ledger_is_replayed_from_its_first_block() {
     let memory = Memory::new();
     memory.execute(&put("a", "1"));
@@ -67,7 +67,7 @@ async fn a_young_ledger_is_replayed_from_its_first_block() {
     assert_eq!((store.mirror().latest().revision(), metric(&store, "downloads_total")), (2, 0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_download_a_watch_can_start_at_the_newest_revision() {
     let memory = Memory::new();
     (0..20).for_each(|n| _ = memory.execute(&put("a", [n])));
@@ -78,7 +78,7 @@ async fn after_a_download_a_watch_can_start_at_the_newest_revision() {
     assert!(store.mirror().watch(KeyRange::ALL, 22).poll(1_000).is_ok());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pruned_blocks_lead_to_a_download_and_end_watches() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -92,7 +92,7 @@ async fn pruned_blocks_lead_to_a_download_and_end_watches() {
     store.write(put("b", "1")).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unknown_payload_stops_the_store() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -105,7 +105,7 @@ async fn an_unknown_payload_stops_the_store() {
     assert_eq!(store.write(put("a", "1")).await.err(), Some(Error::Stopped));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_tasks_end_with_the_last_clone() {
     let store = crate::testing::store().await;
     let shared = std::sync::Arc::downgrade(&store.shared);

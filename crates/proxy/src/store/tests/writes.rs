@@ -14,7 +14,7 @@ fn delete_all() -> Request {
     Op::Delete(KeyRange::ALL).into()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_is_answered_only_once_the_mirror_has_it() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -26,7 +26,7 @@ async fn a_write_is_answered_only_once_the_mirror_has_it() {
     assert_eq!(value(&store.mirror().latest(), "a").unwrap(), b"1");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_writes_share_bundles_and_get_their_own_outcomes() {
     let store = testing::store().await;
     let keys: Vec<String> = (0..2_500).map(|n| format!("key{n}")).collect();
@@ -40,7 +40,7 @@ async fn concurrent_writes_share_bundles_and_get_their_own_outcomes() {
     assert!(metric(&store, "bundles_total") < 100);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_heavy_request_is_padded_by_its_weight() {
     let store = testing::store().await;
     join_all((0..50).map(|n| store.write(put(&n.to_string(), [0; 3_000])))).await;
@@ -48,7 +48,7 @@ async fn a_heavy_request_is_padded_by_its_weight() {
     assert_eq!(metric(&store, "short_requests_total"), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_short_request_is_sent_again_with_more_padding() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -58,7 +58,7 @@ async fn a_short_request_is_sent_again_with_more_padding() {
     assert_eq!(metric(&store, "short_requests_total"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_fits_no_bundle_is_never_signed() {
     let mut memory = Memory::new();
     memory.facts.max_payload = 512;
@@ -73,7 +73,7 @@ async fn what_fits_no_bundle_is_never_signed() {
     assert_eq!(memory.signed(), signed);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_that_is_cancelled_before_it_is_signed_is_dropped() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -86,7 +86,7 @@ async fn a_request_that_is_cancelled_before_it_is_signed_is_dropped() {
     assert_eq!(value(&store.current().await.unwrap(), "cancelled"), None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_queue_refuses_writes_but_not_renewals() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -109,7 +109,7 @@ async fn a_full_queue_refuses_writes_but_not_renewals() {
     store.write(large).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_bundle_fails_its_requests() {
     let memory = Memory::new();
     let store = memory.store().await;
@@ -117,7 +117,7 @@ async fn a_failed_bundle_fails_its_requests() {
     assert_eq!(store.write(put("a", "1")).await.err(), Some(Error::OverBudget));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_store_without_a_key_only_reads() {
     let mut memory = Memory::new();
     memory.facts.has_key = false;
@@ -127,7 +127,7 @@ async fn a_store_without_a_key_only_reads() {
     assert_eq!(store.current().await.unwrap().revision(), 21);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn in_an_outage_requests_time_out_and_each_write_happens_at_most_once() {
     let memory = Memory::new();
     let store = memory.store().await;

@@ -9,7 +9,7 @@ use std::error::Error;
 use std::path::Path;
 use std::process::Child;
 
-const README: &str = include_str!("../../../README.md");
+const README: &str = include_str!("../../README.md");
 
 /// A running `quorate dev`, which gets Ctrl-C when this value is dropped.
 struct Dev(Child);
@@ -27,7 +27,7 @@ impl Drop for Dev {
 fn the_session_prints_what_the_readme_shows() {
     let (place, address) = (Place::new(204), "127.77.204.1");
     let first = pages::blocks(README)[0].split('#').next().unwrap();
-    let arguments = first.strip_prefix("cargo run --release --bin quorate -- ").unwrap();
+    let arguments = first.strip_prefix("cargo run --bin quorate -- ").unwrap();
     let mut dev = place.command(&arguments.split_whitespace().collect::<Vec<_>>());
     let log = std::fs::File::create(place.path("dev.log")).unwrap();
     dev.args(["--port", "0", "--address", address]).stdout(log.try_clone().unwrap()).stderr(log);

@@ -1,0 +1,32 @@
+# shellcheck shell=bash
+# What .ci/run and .ci/full share. A script sets PARTS, has a function for each part, and sources this file.
+
+. .ci/packages.sh
+
+# With CI=true, a test that lacks a program or user namespaces fails. Otherwise it is skipped.
+export CI=true
+python=$PWD/target/python/bin/python
+
+step() { printf '\n== %s (at %s s)\n' "$*" "$SECONDS"; }
+
+# choose [PART...] sets `chosen` to the named parts, or to all.
+choose() {
+  local part
+  for part in "$@"; do
+    if [[ $part == -h || $part == --help ]]; then
+      sed -n '2,/^[^#]/s/^# \?//p' ".ci/${0##*/}"
+      exit
+    elif ! grep -qxF -- "$part" <(printf '%s\n' "${PARTS[@]}"); then
+      echo "there is no part '$part': choose among ${PARTS[*]}" >&2
+      exit 2
+    fi
+  done
+  chosen=("$@")
+  [ $# -gt 0 ] || chosen=("${PARTS[@]}")
+}
+
+# Installs the Python client with its tools, for $python.
+python_client() {
+  python3 -m venv target/python || { apt_install python3-venv && python3 -m venv target/python; }
+  "$python" -m pip install --quiet --disable-pip-version-check -e "crates/client/python[test]"
+}

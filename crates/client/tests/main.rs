@@ -1,0 +1,4 @@
+//! Tests the client's public names.
+
+mod exports;
+mod old_names;

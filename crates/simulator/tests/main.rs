@@ -1,0 +1,18 @@
+//! Tests whole clusters in the simulator.
+
+mod attack;
+mod known_failures;
+mod liveness;
+#[cfg(feature = "mutants")]
+mod mutants;
+mod pairs;
+mod parallel;
+mod reopen;
+mod roles;
+mod scenarios;
+mod seeds;
+mod twins;
+
+/// With the system allocator, a simulation would spend a fifth of its time on allocation.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,0 +1,97 @@
+//! Upgrades a ledger that already uses what version 0.2.0 brought. The released JavaScript client and the
+//! released proxy keep running, and a contract keeps counting.
+
+use super::whole_way::{follow, old, released_ledger};
+use super::{THIS, program};
+use crate::ledger::contracts::counter;
+use crate::ledger::proxy::{Proxy, base64};
+use crate::operate::proposals::text;
+use crate::promises::released_clients::old_command;
+use crate::support::harness::{Net, Place, until};
+use crate::support::process::Process;
+use std::fs::File;
+use std::process::Command;
+
+/// Calls the contract, stores its answer under a lock, and prints it once a watch and a read agree. A lost
+/// or repeated call stops the script.
+const COUNT: &str = r#"
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+const { connect, fromUtf8, op, readKey } = await import(`${process.argv[1]}/src/node.js`);
+
+const genesis = await readFile("genesis.toml", "utf8");
+const ledger = await connect({ genesis, key: await readKey("keys/client.pem"), timeoutMs: 60_000 });
+const changes = ledger.watch("count", { from: 1n })[Symbol.asyncIterator]();
+for (let count = 1; count < 100_000; count++) {
+  assert.equal((await ledger.contract("count").call("a")).value, count);
+  const store = (guard) => ledger.execute([guard.operation, op.put("count", `${count}`)]);
+  await ledger.lock("job", store, { lastsMs: 30_000 });
+  assert.equal(fromUtf8((await changes.next()).value.value), `${count}`);
+  assert.equal(fromUtf8(await ledger.value("count")), `${count}`);
+  console.log(count);
+}
+"#;
+
+struct Users {
+    script: Process,
+    proxy: Proxy,
+    revision: i64,
+}
+
+impl Users {
+    fn start(net: &Net<'_>) -> Self {
+        let [out, err] = ["count.out", "count.err"].map(|name| File::create(net.place.path(name)).unwrap());
+        let mut node = Command::new("node");
+        node.args(["--input-type=module", "-e", COUNT]).arg(program("QUORATE_OLD_JS")).current_dir(net.dir());
+        let script = Process(node.stdout(out).stderr(err).spawn().unwrap());
+        Self { script, proxy: Proxy::of(old_command(net, &[]), ""), revision: 1 }
+    }
+
+    fn go_on(&mut self, net: &Net<'_>, after: &str) {
+        let read = |name: &str| std::fs::read_to_string(net.place.path(name)).unwrap();
+        let before = read("count.out").lines().count();
+        until(&format!("the released JavaScript client works after {after}"), || {
+            assert!(self.script.0.try_wait().unwrap().is_none(), "{after}: {}", read("count.err"));
+            read("count.out").lines().count() > before + 5
+        });
+        self.revision += 1;
+        assert_eq!(self.proxy.put("step", after), self.revision);
+        assert_eq!(self.proxy.get("step")["kvs"][0]["value"], base64(after));
+    }
+}
+
+#[test]
+#[ignore = "needs the program and the JavaScript client of an older version: see the top of upgrades.rs"]
+fn the_released_proxy_javascript_client_and_a_contract_outlive_an_upgrade() {
+    let place = Place::new(281);
+    let mut mixed = released_ledger(&place);
+    std::fs::write(mixed.net.dir().join("count.wasm"), counter(1)).unwrap();
+    for line in [
+        "app add coord",
+        "contract deploy count --wasm count.wasm",
+        "contract call count a --receipt first.json",
+    ] {
+        old(&mixed.net, &format!("--timeout 60s --key keys/operator.pem {line}"));
+    }
+    let mut users = Users::start(&mixed.net);
+    users.go_on(&mixed.net, "the start");
+    for node in 0..4 {
+        mixed.upgrade(node, THIS);
+        users.go_on(&mixed.net, &format!("the upgrade of node{node}"));
+    }
+    let net = &mixed.net;
+    text(net, 1, "rules raise");
+    until("all follow the newest rules", || follow(net, quorate_types::rules::NEWEST));
+    users.go_on(net, "the raise");
+
+    // Each version reads what the other has written.
+    let proxy = Proxy::start(net, "");
+    assert_eq!(proxy.get("step")["kvs"], users.proxy.get("step")["kvs"]);
+    assert_eq!(proxy.put("step", "new"), users.revision + 1);
+    assert_eq!(users.proxy.get("step")["kvs"][0]["value"], base64("new"));
+    net.succeed(&["receipt", "verify", "first.json"]);
+    assert_eq!(text(net, 1, "contract call count a --receipt second.json").trim(), "2");
+    old(net, "receipt verify second.json");
+    drop((users, proxy));
+    mixed.verify_ledger();
+}

@@ -1,0 +1,12 @@
+//! Checks the rules of the repository.
+
+mod architecture;
+mod assurance;
+mod builds;
+mod circles;
+mod links;
+#[path = "../../cluster/support/needs.rs"]
+mod needs;
+mod packages;
+mod skipping;
+mod tidy;
