@@ -1,6 +1,6 @@
 //! Tests that `quorate dev` starts a ledger, and leaves no processes or files behind.
 
-use crate::support::harness::{Place, appears, children, is_alive, signal, until};
+use crate::support::harness::{Place, appears, is_alive, signal, until};
 use std::process::{Child, Stdio};
 
 fn dev(place: &Place, address: &str) -> Child {
@@ -57,4 +57,11 @@ fn dev_runs_a_command_and_returns_its_exit_code() {
     assert!(put.status.success(), "{}", String::from_utf8_lossy(&put.stderr));
     let missing = place.run(&[&arguments[..], &[quorate, "kv", "get", "missing"]].concat());
     assert_eq!(missing.status.code(), Some(3));
+}
+
+/// The process ids of the children of `parent`.
+fn children(parent: u32) -> Vec<u64> {
+    let path = format!("/proc/{parent}/task/{parent}/children");
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    text.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
 }

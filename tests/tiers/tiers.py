@@ -16,7 +16,7 @@ from pathlib import Path
 
 # The runners of other languages find tests by file name. Each row has those names, and the command of a part.
 RUNNERS = [
-    (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && python_checks"),
+    (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && apart"),
     (r"crates/client/python/tests/test_\w+\.py \[long\]", "pytest -m long"),
     (r"tests/tiers/test_\w+\.py", "cd tests/tiers && python_checks"),
     (r"tests/deploy/test_\w+\.py", ".ci/deploy quick"),

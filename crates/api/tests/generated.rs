@@ -20,7 +20,7 @@ fn the_generated_code_matches_the_proto_file() {
         }
         assert!(
             std::fs::read(fresh).unwrap() == std::fs::read(kept).unwrap(),
-            "generated/{name} is out of date: run QUORATE_REWRITE=1 cargo test -p quorate-api --test generated"
+            "generated/{name} is out of date: run QUORATE_REWRITE=1 cargo test --workspace --test generated"
         );
     }
 }

@@ -389,9 +389,13 @@ async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_
     for read in futures_util::future::join_all((0..100).map(|_| among.read_current(&KEY))).await {
         assert_eq!(read.unwrap().kv(0).unwrap().value, b"1");
     }
+    let mut fastest = Duration::MAX;
     for _ in 0..20 {
+        let asked = Instant::now();
         assert_eq!(among.read_current(&KEY).await.unwrap().kv(0).unwrap().value, b"1");
+        fastest = fastest.min(asked.elapsed());
     }
+    assert!(fastest < Duration::from_millis(400), "the liar has delayed every read by {fastest:?}");
     assert!(liar.lies.load(Ordering::Relaxed) >= 20);
     within(Duration::from_secs(8), start.elapsed(), "the reads");
 }
@@ -419,6 +423,7 @@ async fn a_silent_gateway_does_not_delay_reads() {
             assert_eq!(read.kv(0).unwrap().value, b"1");
         }
         if mute.lies.load(Ordering::Relaxed) == 4 {
+            assert!(start.elapsed() < 4 * Duration::from_secs(5), "every read has waited for its timeout");
             within(Duration::from_secs(4), start.elapsed(), "four reads");
             return;
         }

@@ -1,5 +1,6 @@
 //! Runs the example applications and the guides that use them, on real replicas.
 
+#[allow(dead_code, reason = "the page shows a `main`")]
 mod page;
 #[path = "../../../tests/cluster/support/pages.rs"]
 mod pages;

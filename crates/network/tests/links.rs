@@ -386,7 +386,8 @@ fn a_restarted_member_is_dialled_again_at_once() {
             }
         });
         dialled.await.expect("member 0 must connect again");
-        timing::within(Duration::from_secs(5), start.elapsed(), "a new connection, before the idle timeout");
+        assert!(start.elapsed() < Duration::from_secs(9), "member 0 has waited for the idle timeout");
+        timing::within(Duration::from_secs(5), start.elapsed(), "a new connection");
     });
 }
 

@@ -7,6 +7,7 @@ use crate::support::ledgers::verify_all;
 use crate::support::load::Load;
 use crate::support::pair::{ask, assert_stopped, in_step, until_says};
 use crate::support::scrape::{get, total};
+use crate::support::timing::within;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::Duration;
@@ -56,7 +57,7 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     net.succeed(&["testnet", "kill", "1"]);
     // Each client may get one more receipt for a block that the standby has stored.
     let pause = load.progress(3);
-    assert!(pause < 2 * VIEW_TIMEOUT, "{pause:?}");
+    within(2 * VIEW_TIMEOUT, pause, "the pause without the standby");
     let mut receipts = load.stop();
     assert_eq!(net.run(&["kv", "get", "a"]).stdout.trim_ascii(), b"1");
     assert!(is_ok(&net, 0, current) && is_ok(&net, 0, "/readyz"));

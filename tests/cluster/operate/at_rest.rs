@@ -17,7 +17,8 @@ fn sixty_idle_seconds_make_no_block() {
     std::thread::sleep(Duration::from_secs(60));
     assert_eq!(total("quorate_blocks_total"), before);
     let cpu = total("quorate_process_cpu_seconds") - cpu;
-    // Each of the four may use 2 % of a core.
+    assert!(cpu < 24.0, "idle replicas must not spin, but used {cpu} s");
+    // On a quiet machine, each of the four may use 2 % of a core.
     within(Duration::from_secs(60) * 4 / 50, Duration::from_secs_f64(cpu), "the CPU time of idle replicas");
     net.json(&["kv", "put", "a", "c"]);
     assert!(total("quorate_blocks_total") > before);

@@ -147,9 +147,12 @@ fn a_paused_gateway_holds_no_call(page: &Page) {
         "the subscription must end with an error"
     );
     let start = Instant::now();
-    for _ in 0..20 {
+    let times = (0..20).map(|_| {
+        let asked = Instant::now();
         assert_eq!(page.call::<v1::Status>(3, "GetStatus", &STATUS).unwrap_err().code(), Code::Unavailable);
-    }
+        asked.elapsed()
+    });
+    assert!(times.min().unwrap() < Duration::from_millis(500), "every call has waited for the gateway");
     within(Duration::from_secs(10), start.elapsed(), "20 calls of a silent gateway");
     until("another gateway answers", || {
         page.call::<v1::Status>(1, "GetStatus", &STATUS).is_ok_and(|it| it.node == "node1")

@@ -268,13 +268,6 @@ pub(crate) fn is_alive(pid: u64) -> bool {
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with('Z'))
 }
 
-/// The process ids of the children of `parent`.
-pub(crate) fn children(parent: u32) -> Vec<u64> {
-    let path = format!("/proc/{parent}/task/{parent}/children");
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    text.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
-}
-
 /// Sends a signal to a process. `name` is an option of the command `kill`, such as `-TERM`.
 pub(crate) fn signal(process: &Child, name: &str) {
     let signal: Signal = name.replacen('-', "SIG", 1).parse().unwrap();

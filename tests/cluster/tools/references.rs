@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// People write a page up to this line, and a test writes the rest.
 const MARK: &str = "<!-- A test writes the rest of this page. To update it: \
-                    QUORATE_REWRITE=1 cargo test -p quorate --test cluster references:: -->\n";
+                    QUORATE_REWRITE=1 cargo test --workspace --test cluster references:: -->\n";
 
 fn assert_current(name: &str, generated: &str) {
     let path = format!("{}/../../docs/reference/{name}", env!("CARGO_MANIFEST_DIR"));

@@ -87,7 +87,9 @@ fn writes_a_watch_and_a_lease_outlive_lost_connections_and_an_outage() {
                 lease.changed().await;
             }
         };
-        runtime.block_on(async { tokio::time::timeout(RECOVERY, all).await }).expect(from);
+        let start = Instant::now();
+        runtime.block_on(async { tokio::time::timeout(TIME_LIMIT, all).await }).expect(from);
+        within(RECOVERY, start.elapsed(), &format!("the recovery from {from}"));
     };
     recovers("nothing");
     relay.cut(Mode::Forward);

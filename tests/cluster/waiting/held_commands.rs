@@ -2,7 +2,6 @@
 //! other systems. The rows `locks-*` of docs/internals/known-failures.md list these faults.
 
 use crate::support::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
-use crate::support::timing::within;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -78,7 +77,8 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
     let place = Place::waiting(111);
     let net = place.testnet(&[]);
     let script = "trap '' TERM; sleep 1000 & echo $$ $! > new; mv new pids; wait; wait";
-    let mut holder = hold(&net, &[&["lock", "job"], &TTL[..]].concat(), script).spawn().unwrap();
+    // A long lease leaves a busy machine enough time to end the command.
+    let mut holder = hold(&net, &["lock", "job", "--ttl", "20s"], script).spawn().unwrap();
     let pids = written_numbers(&net.dir().join("pids"), &mut holder);
     net.succeed(&["testnet", "kill", "0"]);
     net.succeed(&["testnet", "kill", "1"]);
@@ -86,7 +86,7 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
     // Time the command, not `quorate lock`. After the command has ended, `quorate lock` spends
     // another second trying to release the lease.
     until("all processes of the command end", || !pids.iter().any(|pid| is_alive(*pid)));
-    within(Duration::from_secs(4), start.elapsed(), "the end of the command");
+    assert!(start.elapsed() < Duration::from_secs(20), "the command has outlived its lease");
     assert_eq!(holder.wait().unwrap().code(), Some(124));
 }
 

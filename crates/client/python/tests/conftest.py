@@ -53,7 +53,7 @@ def running_net(
     """
     builds = [ROOT / "target" / profile / "quorate" for profile in ("debug", "release")]
     found = [Path(os.environ["QUORATE"])] if "QUORATE" in os.environ else [path for path in builds if path.exists()]
-    assert found, "quorate is not built: cargo build -p quorate, or set QUORATE"
+    assert found, "quorate is not built: cargo build --bin quorate, or set QUORATE"
     program = max(found, key=lambda path: path.stat().st_mtime)
     net = Net(home, program)
     net.run("testnet", "new", "net", "--base-port", "0", registry, *options)

@@ -37,7 +37,7 @@ fn documentation() -> String {
                     codes. Each entry says what went wrong, with the command line's exit code in brackets, then\n\
                     why, and in italics what to do. `quorate explain CODE` prints the same.\n\n\
                     <!-- A test writes this page from crates/types/src/error_code.rs. To update it: \
-                    QUORATE_REWRITE=1 cargo test -p quorate-types --lib errors_md -->\n"
+                    QUORATE_REWRITE=1 cargo test --workspace --lib errors_md -->\n"
         .to_owned();
     for (prefix, heading) in SECTIONS {
         text += &format!("\n## {heading}\n");

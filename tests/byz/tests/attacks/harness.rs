@@ -40,7 +40,7 @@ fn quorate() -> PathBuf {
     let path = Path::new(env!("CARGO_BIN_EXE_quorate-byz")).with_file_name("quorate");
     assert!(
         path.exists(),
-        "{} is not built: `cargo test --workspace` builds it, or `cargo build -p quorate` in the same profile",
+        "{} is not built: `cargo test --workspace` builds it, or `cargo build --bin quorate` in the same profile",
         path.display()
     );
     path

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// People write the page up to this line, and the test writes the rest.
 const MARK: &str = "<!-- A test writes the rest of this page. To update it: \
-                    QUORATE_REWRITE=1 cargo test -p quorate-node --lib metrics::page -->\n";
+                    QUORATE_REWRITE=1 cargo test --workspace --lib metrics::page -->\n";
 
 /// Metrics of a node to which everything has happened once. A metric with labels appears only
 /// after its first sample.
