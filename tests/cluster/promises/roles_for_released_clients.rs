@@ -159,7 +159,10 @@ fn released_clients_use_the_ledger(place: &Place, operator_key: &Path) {
         let nodes = status["nodes"].as_array().unwrap();
         nodes.iter().all(|node| node["executed"].is_u64() && node["executed"] == nodes[0]["executed"])
     });
-    assert!(released.run("--timeout 5s -k poor.pem kv put acme/more 1", 75).contains("Q0504"));
+    // A client that knows no budgets takes the gateways for busy, until its timeout.
+    let code = if old_is_0_2_or_later() { "Q0502" } else { "Q0504" };
+    let refused = released.run("--timeout 5s -k poor.pem kv put acme/more 1", 75);
+    assert!(refused.contains(code), "{refused}");
     if released.command("operator --help").output().unwrap().status.success() {
         let listed: Value = serde_json::from_str(&released.run("-q -o json operator list", 0)).unwrap();
         let known = if old_is_0_2_or_later() { 2 } else { 1 };
@@ -253,7 +256,7 @@ with ledger.lock("acme/python"):
     pass
 with Client("genesis.toml", key="poor.pem") as poor:
     busy = poor.execute([Put(b"acme/more", b"1")], timeout=2)
-    assert isinstance(busy, Unknown), busy
+    assert busy.over_budget if hasattr(quorate_client, "OverBudgetError") else isinstance(busy, Unknown), busy
 if hasattr(ledger, "proposals"):
     known = [kind for kind in ("FreezeClient", "SetBudget") if hasattr(quorate_client, kind)]
     assert sorted(type(proposal.changes[0]).__name__ for proposal in ledger.proposals()) == known

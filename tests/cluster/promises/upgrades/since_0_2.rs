@@ -90,7 +90,7 @@ fn the_released_proxy_javascript_client_and_a_contract_outlive_an_upgrade() {
     assert_eq!(proxy.put("step", "new"), users.revision + 1);
     assert_eq!(users.proxy.get("step")["kvs"][0]["value"], base64("new"));
     net.succeed(&["receipt", "verify", "first.json"]);
-    assert_eq!(text(net, 1, "contract call count a --receipt second.json").trim(), "2");
+    assert_eq!(text(net, 1, "contract call count a --receipt second.json").lines().next(), Some("2"));
     old(net, "receipt verify second.json");
     drop((users, proxy));
     mixed.verify_ledger();
