@@ -389,14 +389,15 @@ async fn x1_a_member_that_claims_future_blocks_does_not_delay_current_reads_for_
     for read in futures_util::future::join_all((0..100).map(|_| among.read_current(&KEY))).await {
         assert_eq!(read.unwrap().kv(0).unwrap().value, b"1");
     }
-    let mut fastest = Duration::MAX;
-    for _ in 0..20 {
-        let asked = Instant::now();
+    // A read cancels its call to the slowest member, so the liar does not get to answer each one.
+    let (lies, mut times) = (|| liar.lies.load(Ordering::Relaxed), Vec::new());
+    while times.len() < 20 {
+        assert!(start.elapsed() < LONG, "the liar has answered only {} reads", times.len());
+        let (asked, before) = (Instant::now(), lies());
         assert_eq!(among.read_current(&KEY).await.unwrap().kv(0).unwrap().value, b"1");
-        fastest = fastest.min(asked.elapsed());
+        times.extend((lies() > before).then(|| asked.elapsed()));
     }
-    assert!(fastest < Duration::from_millis(400), "the liar has delayed every read by {fastest:?}");
-    assert!(liar.lies.load(Ordering::Relaxed) >= 20);
+    assert!(times.iter().any(|time| time.as_millis() < 400), "the liar has delayed every read: {times:?}");
     within(Duration::from_secs(8), start.elapsed(), "the reads");
 }
 
