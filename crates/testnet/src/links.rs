@@ -6,121 +6,27 @@
 //! socket per pair is enough, because two replicas share a single connection. The replica with the
 //! lower index opens that connection.
 
+mod rules;
+
 use crate::layout::Testnet;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use serde::{Deserialize, Serialize};
+pub use rules::{Counts, LinkState, Rule};
+use rules::{Fate, PACKET_BYTES, Table};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::UdpSocket;
+use tokio::sync::mpsc;
 
-/// Size of the largest UDP packet.
-const PACKET_BYTES: usize = 65_536;
+/// The receive buffer to ask for. A burst must not overflow it, or the link would lose packets without a rule.
+const SOCKET_BYTES: usize = 4 << 20;
 /// How many source addresses a link remembers. A link sees more than one address, because the
 /// connecting replica uses a new one each time it starts.
 const DIALLER_LIMIT: usize = 8;
-/// How long a packet may queue behind earlier packets on a slow link. The link drops a packet that
-/// would wait longer, like a router whose buffer is full.
-const QUEUE_LIMIT: Duration = Duration::from_millis(500);
 /// How often a forwarding task checks whether its idle socket is still needed.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The simulated network faults that apply to the packets from one replica to another.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Rule {
-    /// The delay of each packet.
-    pub delay_ms: u64,
-    /// The maximum extra delay. Each packet gets a random extra delay, so packets can overtake each
-    /// other.
-    pub jitter_ms: u64,
-    /// The share of packets to drop, from 0 to 100.
-    pub loss_percent: f64,
-    /// The share of packets to send twice, from 0 to 100.
-    pub duplicate_percent: f64,
-    /// The rate limit in bytes per second, or 0 for no limit.
-    pub rate: u64,
-    /// Whether all packets are lost.
-    pub cut: bool,
-}
-
-/// How many packets a link has forwarded, dropped, delayed and duplicated in one direction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts {
-    /// Forwarded packets, including delayed and duplicated ones.
-    pub passed: u64,
-    /// Dropped packets.
-    pub lost: u64,
-    /// Delayed packets.
-    pub held: u64,
-    /// Packets that were sent twice.
-    pub doubled: u64,
-}
-
-/// One direction of a link, for `testnet status`.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct LinkState {
-    /// The index of the replica that sends.
-    pub from: usize,
-    /// The index of the replica that receives.
-    pub to: usize,
-    /// The faults in force.
-    pub rule: Rule,
-    /// What has happened to packets since the testnet started.
-    pub counts: Counts,
-}
-
-#[derive(Default)]
-struct Direction {
-    rule: Rule,
-    counts: Counts,
-    /// When the link will finish sending its queued packets. `None` until a packet is sent under a
-    /// rate limit.
-    busy_until: Option<Instant>,
-}
-
-/// What happens to a packet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
-    Lost,
-    /// The link delays the packet by `after`, and duplicates it if `twice` is true.
-    Passes {
-        after: Duration,
-        twice: bool,
-    },
-}
-
-impl Direction {
-    fn decide(&mut self, now: Instant, bytes: usize, random: &mut fastrand::Rng) -> Fate {
-        let chance = |random: &mut fastrand::Rng, percent: f64| random.f64() * 100.0 < percent;
-        let queued = self.busy_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
-        if self.rule.cut || chance(random, self.rule.loss_percent) || queued > QUEUE_LIMIT {
-            self.counts.lost += 1;
-            return Fate::Lost;
-        }
-        let mut after = Duration::from_millis(self.rule.delay_ms);
-        if self.rule.jitter_ms > 0 {
-            after += Duration::from_micros(random.u64(0..=self.rule.jitter_ms * 1_000));
-        }
-        if self.rule.rate > 0 {
-            let takes = Duration::from_secs_f64(bytes as f64 / self.rule.rate as f64);
-            self.busy_until = Some(now + queued + takes);
-            after += queued + takes;
-        }
-        let twice = chance(random, self.rule.duplicate_percent);
-        self.counts.passed += 1;
-        self.counts.held += u64::from(!after.is_zero());
-        self.counts.doubled += u64::from(twice);
-        Fate::Passes { after, twice }
-    }
-}
-
-struct Table {
-    directions: BTreeMap<(usize, usize), Direction>,
-    random: fastrand::Rng,
-}
 
 /// The links of a running testnet.
 #[derive(Clone)]
@@ -139,11 +45,9 @@ impl Links {
         let _ = setrlimit(Resource::RLIMIT_NOFILE, most, most);
         let places = &testnet.node;
         let all = || 0..places.len();
-        let directions = all().flat_map(|from| {
-            all().filter(move |to| *to != from).map(move |to| ((from, to), Direction::default()))
-        });
-        let table = Table { directions: directions.collect(), random: fastrand::Rng::new() };
-        let table = Arc::new(Mutex::new(table));
+        let table = Arc::new(Mutex::new(Table::new(places.len(), fastrand::Rng::new())));
+        let (delayed, arrivals) = mpsc::unbounded_channel();
+        tokio::spawn(deliver_in_order(arrivals));
         let replica_ports: Arc<[u16]> = places.iter().map(|place| place.peer.port()).collect();
         let mut addresses = BTreeMap::new();
         for first in all() {
@@ -153,6 +57,7 @@ impl Links {
                 addresses.insert((first, second), socket.local_addr()?);
                 let line = Line {
                     table: table.clone(),
+                    delayed: delayed.clone(),
                     first,
                     second,
                     target: places[second].peer,
@@ -180,36 +85,16 @@ impl Links {
 
     /// Applies `rule` to each (sender, receiver) pair in `directions`.
     pub(crate) fn set(&self, directions: &[(usize, usize)], rule: Rule) -> Result<(), String> {
-        let mut table = self.lock();
-        if let Some((from, to)) = directions.iter().find(|pair| !table.directions.contains_key(pair)) {
-            return Err(format!("there is no link from {from} to {to}"));
-        }
-        for pair in directions {
-            if let Some(direction) = table.directions.get_mut(pair) {
-                direction.rule = rule;
-                direction.busy_until = None;
-            }
-        }
-        Ok(())
+        self.lock().set(directions, rule)
     }
 
     /// Removes all rules.
     pub(crate) fn heal(&self) {
-        for direction in self.lock().directions.values_mut() {
-            direction.rule = Rule::default();
-            direction.busy_until = None;
-        }
+        self.lock().heal();
     }
 
     pub(crate) fn states(&self) -> Vec<LinkState> {
-        let table = self.lock();
-        let state = |((from, to), direction): (&(usize, usize), &Direction)| LinkState {
-            from: *from,
-            to: *to,
-            rule: direction.rule,
-            counts: direction.counts,
-        };
-        table.directions.iter().map(state).collect()
+        self.lock().states()
     }
 }
 
@@ -222,6 +107,7 @@ async fn bind_except(ip: IpAddr, replica_ports: &[u16]) -> io::Result<UdpSocket>
     loop {
         let socket = UdpSocket::bind((ip, 0)).await?;
         if !replica_ports.contains(&socket.local_addr()?.port()) {
+            let _ = socket2::SockRef::from(&socket).set_recv_buffer_size(SOCKET_BYTES);
             return Ok(socket);
         }
         rejected.push(socket);
@@ -237,6 +123,7 @@ fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
 #[derive(Clone)]
 struct Line {
     table: Arc<Mutex<Table>>,
+    delayed: mpsc::UnboundedSender<(Instant, Packet)>,
     first: usize,
     second: usize,
     target: SocketAddr,
@@ -249,7 +136,7 @@ impl Line {
     async fn carry(self, socket: Arc<UdpSocket>) {
         let mut diallers: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
         let mut order = Vec::new();
-        let mut buffer = vec![0; PACKET_BYTES];
+        let mut buffer = vec![0; PACKET_BYTES + 1];
         loop {
             let Ok((bytes, source)) = socket.recv_from(&mut buffer).await else { continue };
             let onward = match diallers.get(&source) {
@@ -279,7 +166,7 @@ impl Line {
     /// Forwards replies to the connecting replica at address `dialler`. Stops once `carry` has
     /// forgotten that address to make room for a newer one.
     async fn carry_back(self, onward: Arc<UdpSocket>, socket: Arc<UdpSocket>, dialler: SocketAddr) {
-        let mut buffer = vec![0; PACKET_BYTES];
+        let mut buffer = vec![0; PACKET_BYTES + 1];
         // `carry` holds a clone of `onward` for as long as it remembers `dialler`. When `carry`
         // drops the clone, the reference count falls to 1 and this loop ends.
         while Arc::strong_count(&onward) > 1 {
@@ -294,33 +181,59 @@ impl Line {
     async fn pass(
         &self,
         pair: (usize, usize),
-        packet: Vec<u8>,
+        bytes: Vec<u8>,
         socket: Arc<UdpSocket>,
         to: Option<SocketAddr>,
     ) {
-        let fate = {
-            let mut guard = lock(&self.table);
-            let Table { directions, random } = &mut *guard;
-            let Some(direction) = directions.get_mut(&pair) else { return };
-            direction.decide(Instant::now(), packet.len(), random)
-        };
-        let Fate::Passes { after, twice } = fate else { return };
-        let send = async move {
-            for _ in 0..=usize::from(twice) {
-                // Ignore a failed send, as on a closed socket: it is just another lost packet.
-                let _ = match to {
-                    None => socket.send(&packet).await,
-                    Some(to) => socket.send_to(&packet, to).await,
-                };
-            }
-        };
+        let now = Instant::now();
+        let Fate::Passes { after, twice } = lock(&self.table).decide(pair, now, bytes.len()) else { return };
+        let packet = Packet { bytes, socket, to, twice };
         if after.is_zero() {
-            return send.await;
+            packet.send().await;
+        } else {
+            let _ = self.delayed.send((now + after, packet));
         }
-        tokio::spawn(async move {
-            tokio::time::sleep(after).await;
-            send.await;
-        });
+    }
+}
+
+struct Packet {
+    bytes: Vec<u8>,
+    socket: Arc<UdpSocket>,
+    /// `None` if the socket is connected.
+    to: Option<SocketAddr>,
+    twice: bool,
+}
+
+impl Packet {
+    async fn send(self) {
+        for _ in 0..=usize::from(self.twice) {
+            // Ignore a failed send, as on a closed socket: it is just another lost packet.
+            let _ = match self.to {
+                None => self.socket.send(&self.bytes).await,
+                Some(to) => self.socket.send_to(&self.bytes, to).await,
+            };
+        }
+    }
+}
+
+/// Sends each packet at its time. With a timer for each, packets would overtake each other, and QUIC
+/// would take that for loss.
+async fn deliver_in_order(mut arrivals: mpsc::UnboundedReceiver<(Instant, Packet)>) {
+    let (mut waiting, mut arrived, mut count) = (BTreeMap::<(Instant, u64), Packet>::new(), Vec::new(), 0);
+    loop {
+        let next =
+            waiting.keys().next().map_or_else(|| Instant::now() + IDLE_CHECK_INTERVAL, |(due, _)| *due);
+        if tokio::time::timeout_at(next.into(), arrivals.recv_many(&mut arrived, usize::MAX)).await == Ok(0) {
+            return;
+        }
+        for (due, packet) in arrived.drain(..) {
+            count += 1;
+            waiting.insert((due, count), packet);
+        }
+        let now = Instant::now();
+        while let Some(first) = waiting.first_entry().filter(|first| first.key().0 <= now) {
+            first.remove().send().await;
+        }
     }
 }
 

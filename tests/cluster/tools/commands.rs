@@ -136,7 +136,7 @@ fn every_command_runs_against_a_live_testnet() {
         ("version", ""),
         ("testnet status", ""),
         ("testnet logs", "0 -l 1"),
-        ("testnet net", "1 --to 0 --delay 5ms --jitter 5ms --loss 1% --duplicate 1% --rate 1000000"),
+        ("testnet net", "1 --to 0 --delay 5ms --jitter 5ms --loss 1% --duplicate 1% --rate 1000000 --uplink"),
         ("testnet partition", "0>3 --for 100ms"),
         ("testnet heal", ""),
         ("testnet chaos", "--for 1s --load 20 --seed 1"),

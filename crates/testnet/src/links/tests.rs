@@ -1,11 +1,22 @@
 use super::*;
 
 fn decide(rule: Rule, packets: usize, bytes: usize) -> (Vec<Fate>, Counts) {
-    let mut direction = Direction { rule, ..Direction::default() };
-    let mut random = fastrand::Rng::with_seed(7);
-    let now = Instant::now();
-    let fates = (0..packets).map(|_| direction.decide(now, bytes, &mut random)).collect();
-    (fates, direction.counts)
+    let (mut table, now) = (Table::new(2, fastrand::Rng::with_seed(7)), Instant::now());
+    table.set(&[(0, 1)], rule).unwrap();
+    let fates = (0..packets).map(|_| table.decide((0, 1), now, bytes)).collect();
+    (fates, table.states()[0].counts)
+}
+
+#[test]
+fn the_links_of_an_uplink_share_its_rate() {
+    for (uplink, millis) in [(false, [100, 100, 100]), (true, [100, 200, 100])] {
+        let (mut table, now, pairs) =
+            (Table::new(3, fastrand::Rng::new()), Instant::now(), [(0, 1), (0, 2), (1, 0)]);
+        table.set(&pairs, Rule { rate: 10_000, uplink, ..Rule::default() }).unwrap();
+        let expected =
+            millis.map(|millis| Fate::Passes { after: Duration::from_millis(millis), twice: false });
+        assert_eq!(pairs.map(|pair| table.decide(pair, now, 1_000)), expected);
+    }
 }
 
 #[test]
@@ -53,8 +64,7 @@ fn a_slow_link_queues_and_then_loses() {
     assert_eq!((counts.passed, counts.lost), (3, 7));
 }
 
-#[tokio::test]
-async fn each_direction_of_a_link_has_its_own_rule() {
+async fn two_replicas() -> (UdpSocket, UdpSocket, Links) {
     let (dialler, dialled) =
         (UdpSocket::bind("127.0.0.1:0").await.unwrap(), UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let place = |socket: &UdpSocket, name: &str| crate::layout::NodeAddress {
@@ -68,7 +78,24 @@ async fn each_direction_of_a_link_has_its_own_rule() {
         ledger: String::new(),
         node: vec![place(&dialler, "node0"), place(&dialled, "node1")],
     };
-    let links = Links::start(&testnet).await.unwrap();
+    (dialler, dialled, Links::start(&testnet).await.unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn delayed_packets_keep_their_order_and_ethernet_limits_their_size() {
+    let (dialler, dialled, links) = two_replicas().await;
+    links.set(&[(0, 1)], Rule { delay_ms: 20, ..Rule::default() }).unwrap();
+    for size in [9_000, 1_473, 1_472].into_iter().chain(1..100) {
+        dialler.send_to(&vec![0; size], links.addresses[&(0, 1)]).await.unwrap();
+    }
+    for size in [1_472].into_iter().chain(1..100) {
+        assert_eq!(dialled.recv(&mut [0; 9_000]).await.unwrap(), size);
+    }
+}
+
+#[tokio::test]
+async fn each_direction_of_a_link_has_its_own_rule() {
+    let (dialler, dialled, links) = two_replicas().await;
     let (name, value) = links.environment(0);
     assert_eq!(name, "QUORATE_PEER__ADDRESSES");
     let through = links.addresses[&(0, 1)];

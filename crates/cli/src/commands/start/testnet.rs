@@ -92,6 +92,9 @@ pub(crate) enum Command {
         /// Largest number of bytes per second; 0 means no limit
         #[arg(long, default_value_t = 0, value_name = "BYTES")]
         rate: u64,
+        /// Let the links share --rate, as they would share the replica's one uplink
+        #[arg(long, requires = "rate")]
+        uplink: bool,
         #[command(flatten)]
         dir: Directory,
     },
@@ -221,13 +224,14 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
         Command::Resume(OneNode { node, dir }) => {
             act(context, dir.path(), &Request::Signal { node, signal: "CONT".to_owned() })
         }
-        Command::Net { node, to, delay, jitter, loss, duplicate, rate, dir } => {
+        Command::Net { node, to, delay, jitter, loss, duplicate, rate, uplink, dir } => {
             let rule = Rule {
                 delay_ms: millis(delay),
                 jitter_ms: millis(jitter),
                 loss_percent: loss,
                 duplicate_percent: duplicate,
                 rate,
+                uplink,
                 cut: false,
             };
             net::set_rule(context, &resolve(dir.path()), node, to, rule)

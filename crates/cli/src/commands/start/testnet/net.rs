@@ -104,7 +104,7 @@ pub(super) fn between(text: &str, count: usize) -> Result<Directions, String> {
 
 /// Describes the rule and the counters of `link` in one line.
 pub(super) fn describe(link: &LinkState) -> String {
-    let Rule { delay_ms, jitter_ms, loss_percent, duplicate_percent, rate, cut } = link.rule;
+    let Rule { delay_ms, jitter_ms, loss_percent, duplicate_percent, rate, uplink, cut } = link.rule;
     let mut effects = Vec::new();
     if cut {
         effects.push("cut".to_owned());
@@ -119,7 +119,7 @@ pub(super) fn describe(link: &LinkState) -> String {
         effects.push(format!("{duplicate_percent} % sent twice"));
     }
     if rate > 0 {
-        effects.push(format!("{rate} bytes per second"));
+        effects.push(format!("{rate} bytes per second{}", if uplink { " on a shared uplink" } else { "" }));
     }
     let effects = if effects.is_empty() { "undisturbed".to_owned() } else { effects.join(", ") };
     let counts = link.counts;
@@ -131,7 +131,8 @@ pub(super) fn document(link: &LinkState) -> Value {
     json!({
         "from": from, "to": to, "delay_ms": rule.delay_ms, "jitter_ms": rule.jitter_ms,
         "loss_percent": rule.loss_percent, "duplicate_percent": rule.duplicate_percent, "rate": rule.rate,
-        "cut": rule.cut, "passed": counts.passed, "lost": counts.lost, "held": counts.held, "doubled": counts.doubled,
+        "uplink": rule.uplink, "cut": rule.cut,
+        "passed": counts.passed, "lost": counts.lost, "held": counts.held, "doubled": counts.doubled,
     })
 }
 
