@@ -127,6 +127,9 @@ enum Command {
     /// Compare write performance with etcd and CometBFT under the same load, with and without
     /// joined writes, or `quorate proxy` with etcd. `tests/bench/install-peers` builds their programs
     Peers(peers::Plan),
+    /// Measure writes between members with a round trip of 80 ms, on thin and lossy links, beside etcd and
+    /// CometBFT. Fail if a view changes, a write fails, or four members use too little of their links
+    Wide(peers::wide::Plan),
     /// Fill ledgers with keys, and measure the costs that may grow with the number of keys: memory,
     /// startup, membership changes, checkpoints, backups, key listings and state transfer
     Size(size::Plan),
@@ -237,6 +240,11 @@ fn measure(options: &Options) -> Result<(), String> {
             let report = peers::run(&program(options)?, plan)?;
             broken = report.broken;
             (plan.section(), report.text)
+        }
+        Command::Wide(plan) => {
+            let text;
+            (text, broken) = peers::wide::run(&program(options)?, plan)?;
+            ("wide", text)
         }
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),

@@ -11,10 +11,12 @@ mod etcd;
 mod joining;
 mod programs;
 mod proxy;
+mod relay;
 mod results;
 mod rpc;
 mod single_client;
 mod systems;
+pub(crate) mod wide;
 
 use crate::{Runs, at_least_one};
 use clap::Args;

@@ -50,8 +50,22 @@ pub(crate) async fn load<F>(
 where
     F: Future<Output = Result<(), String>> + Send + 'static,
 {
+    load_after(WARM_UP, clients, duration, nodes, write).await
+}
+
+/// Like [`load`], with another time before the measurement begins.
+pub(crate) async fn load_after<F>(
+    warm_up: Duration,
+    clients: usize,
+    duration: Duration,
+    nodes: &[u32],
+    write: impl Fn(usize, u64) -> F + Send + Sync + 'static,
+) -> Result<Sample, String>
+where
+    F: Future<Output = Result<(), String>> + Send + 'static,
+{
     let cpu = || nodes.iter().map(|pid| cpu_seconds(*pid)).sum::<Result<f64, String>>();
-    let from = Instant::now() + WARM_UP;
+    let from = Instant::now() + warm_up;
     let until = from + duration;
     let (write, mut tasks) = (Arc::new(write), JoinSet::new());
     for client in 0..clients {

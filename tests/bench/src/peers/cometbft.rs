@@ -5,6 +5,7 @@
 //! and one task follows the blocks and wakes each client whose transaction has been executed.
 
 use super::programs::{free_addresses, output, spawn};
+use super::relay;
 use super::rpc::{self, Answers, Requests};
 use crate::processes::{Guard, Running};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -86,23 +87,35 @@ indexer = "null"
 impl Cometbft {
     /// Starts the nodes, without waiting until they accept writes.
     pub(super) fn start(program: &Path, gossip_sleep: usize) -> Result<Self, String> {
+        Self::start_apart(program, gossip_sleep, VALIDATORS, relay::Path::default())
+    }
+
+    /// Like [`Self::start`], for `count` validators that reach each other by `path`.
+    pub(super) fn start_apart(
+        program: &Path,
+        gossip_sleep: usize,
+        count: usize,
+        path: relay::Path,
+    ) -> Result<Self, String> {
         let place = tempfile::tempdir().map_err(|why| why.to_string())?;
         let guard = Guard::of(place.path(), &["true".as_ref()])?;
         let home = |number: usize| place.path().join(format!("node{number}"));
         output(program, |command| {
-            command.args(["testnet", "--populate-persistent-peers=false", "--v", &VALIDATORS.to_string()]);
+            command.args(["testnet", "--populate-persistent-peers=false", "--v", &count.to_string()]);
             command.arg("--o").arg(place.path()).arg("--home").arg(place.path().join("unused"));
         })?;
         let id = |number| {
             output(program, |command| _ = command.args(["show-node-id", "--home"]).arg(home(number)))
         };
-        let ids = (0..VALIDATORS).map(id).collect::<Result<Vec<_>, _>>()?;
-        let mut apis = free_addresses(2 * VALIDATORS)?;
-        let p2p = apis.split_off(VALIDATORS);
+        let ids = (0..count).map(id).collect::<Result<Vec<_>, _>>()?;
+        let mut apis = free_addresses(2 * count)?;
+        let p2p = apis.split_off(count);
+        let public = p2p.iter().map(|peer| path.to(*peer)).collect::<Result<Vec<_>, _>>()?;
         let start = |number: usize| {
             // Only one node of each pair dials. If both did at once, each could drop the other's
             // connection as a duplicate.
-            let peers: Vec<String> = (0..number).map(|peer| format!("{}@{}", ids[peer], p2p[peer])).collect();
+            let peers: Vec<String> =
+                (0..number).map(|peer| format!("{}@{}", ids[peer], public[peer])).collect();
             let settings =
                 configuration(apis[number], p2p[number], &peers.join(","), number == 0, gossip_sleep);
             std::fs::write(home(number).join("config/config.toml"), settings)
@@ -111,7 +124,7 @@ impl Cometbft {
                 _ = command.args(["start", "--home"]).arg(home(number))
             })
         };
-        let nodes = (0..VALIDATORS).map(start).collect::<Result<_, _>>()?;
+        let nodes = (0..count).map(start).collect::<Result<_, _>>()?;
         Ok(Self { nodes, apis, _guard: guard, place })
     }
 
@@ -123,7 +136,7 @@ impl Cometbft {
     pub(super) async fn connect(&self) -> Result<Store, String> {
         let start = Instant::now();
         for (number, api) in self.apis.iter().enumerate() {
-            while let Err(why) = is_ready(*api).await {
+            while let Err(why) = is_ready(*api, self.apis.len()).await {
                 if start.elapsed() > START_LIMIT {
                     let log = std::fs::read_to_string(self.place.path().join(format!("node{number}/log")));
                     let last = log.as_deref().unwrap_or_default().lines().next_back().unwrap_or_default();
@@ -168,10 +181,10 @@ async fn ask(api: SocketAddr, method: &str, params: &str) -> io::Result<Value> {
     answers.next().await
 }
 
-async fn is_ready(api: SocketAddr) -> io::Result<()> {
+async fn is_ready(api: SocketAddr, validators: usize) -> io::Result<()> {
     let peers = ask(api, "net_info", "").await?["peers"].as_array().map_or(0, Vec::len);
     let sync = ask(api, "status", "").await?["sync_info"].take();
-    if peers == VALIDATORS - 1 && sync["catching_up"] == false && sync["latest_block_height"] != "0" {
+    if peers == validators - 1 && sync["catching_up"] == false && sync["latest_block_height"] != "0" {
         return Ok(());
     }
     Err(io::Error::other(format!("it has {peers} peers and is at block {}", sync["latest_block_height"])))

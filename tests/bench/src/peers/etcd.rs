@@ -1,6 +1,7 @@
 //! Runs a cluster of etcd nodes on loopback, and calls it, or anything that speaks its protocol, over gRPC.
 
 use super::programs::{free_addresses, spawn};
+use super::relay;
 use crate::processes::{Guard, Running};
 use prost::Message;
 use std::net::SocketAddr;
@@ -101,18 +102,26 @@ pub(super) struct Etcd {
 impl Etcd {
     /// Starts the nodes, without waiting until they accept writes.
     pub(super) fn start(program: &Path) -> Result<Self, String> {
+        Self::start_apart(program, NODES, relay::Path::default())
+    }
+
+    /// Like [`Self::start`], for `count` nodes that reach each other by `path`.
+    pub(super) fn start_apart(program: &Path, count: usize, path: relay::Path) -> Result<Self, String> {
         let place = tempfile::tempdir().map_err(|why| why.to_string())?;
         let guard = Guard::of(place.path(), &["true".as_ref()])?;
-        let addresses = free_addresses(2 * NODES)?;
+        let addresses = free_addresses(2 * count)?;
         let url = |address: &SocketAddr| format!("http://{address}");
-        let urls: Vec<String> = addresses.iter().take(NODES).map(url).collect();
-        let peers: Vec<String> = addresses.iter().skip(NODES).map(url).collect();
+        let urls: Vec<String> = addresses.iter().take(count).map(url).collect();
+        let peers: Vec<String> = addresses.iter().skip(count).map(url).collect();
+        let public = addresses.iter().skip(count).map(|peer| path.to(*peer).map(|relay| url(&relay)));
+        let public = public.collect::<Result<Vec<_>, _>>()?;
         let cluster: Vec<String> =
-            peers.iter().enumerate().map(|(number, peer)| format!("n{number}={peer}")).collect();
+            public.iter().enumerate().map(|(number, peer)| format!("n{number}={peer}")).collect();
         let cluster = cluster.join(",");
-        let start =
-            |number: usize| node(program, place.path(), number, (&urls[number], &peers[number]), &cluster);
-        let nodes = (0..NODES).map(start).collect::<Result<_, _>>()?;
+        let start = |number: usize| {
+            node(program, place.path(), number, (&urls[number], &peers[number], &public[number]), &cluster)
+        };
+        let nodes = (0..count).map(start).collect::<Result<_, _>>()?;
         Ok(Self { nodes, urls, _guard: guard, _place: place })
     }
 
@@ -120,7 +129,7 @@ impl Etcd {
     /// evenly over the nodes. The first one goes to the leader, which answers soonest.
     pub(super) async fn connect(&self, clients: usize) -> Result<Vec<Channel>, String> {
         let mut channels = connect(&self.urls, clients).await?;
-        for number in 0..NODES {
+        for number in 0..self.nodes.len() {
             let status: StatusResponse =
                 call(channels[number].clone(), "/etcdserverpb.Maintenance/Status", Empty {}).await?;
             if status.header.is_some_and(|header| header.member_id == status.leader) {
@@ -185,13 +194,13 @@ fn node(
     program: &Path,
     place: &Path,
     number: usize,
-    (client, peer): (&str, &str),
+    (client, peer, public): (&str, &str, &str),
     cluster: &str,
 ) -> Result<Running, String> {
     spawn(program, &place.join(format!("n{number}.log")), |command| {
         command.args(["--name", &format!("n{number}"), "--data-dir"]).arg(place.join(format!("n{number}")));
         command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
-        command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
+        command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", public]);
         command.args(["--initial-cluster", cluster, "--initial-cluster-state", "new"]);
         command.args(["--max-txn-ops", &MAX_TXN_OPS.to_string(), "--log-level", "error"]);
         command.args(["--quota-backend-bytes", &QUOTA_BYTES.to_string()]);

@@ -62,7 +62,7 @@ pub(super) struct System {
     pub(super) settings: Vec<usize>,
 }
 
-fn key(client: usize, number: u64) -> Vec<u8> {
+pub(super) fn key(client: usize, number: u64) -> Vec<u8> {
     format!("bench/{client}/{}", number % 64).into_bytes()
 }
 
