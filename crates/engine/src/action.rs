@@ -4,21 +4,7 @@
 use crate::recent_blocks::CertifiedOutcome;
 use quorate_ledger::{StateProof, TransferRecord};
 use quorate_pbft::Effect;
-use quorate_types::{ErrorCode, Message};
-
-/// Which of a connection's streams carries a message. Votes have a stream of their own, so that a
-/// large proposal does not delay them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Class {
-    /// Votes, notices, certificates and evidence. These messages are small. If a vote or
-    /// certificate is lost, the receiver's next STATUS shows the gap, and the sender sends the
-    /// message again.
-    Votes,
-    /// Proposals and forwarded requests.
-    Proposals,
-    /// VIEW-CHANGEs, NEW-VIEWs, batches, blocks and parts of a state.
-    Bulk,
-}
+use quorate_types::ErrorCode;
 
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
@@ -64,26 +50,5 @@ impl Refusal {
     /// A refusal that has nothing to do with budgets.
     pub fn new(code: ErrorCode, retry_after_ms: u32) -> Self {
         Self { code, retry_after_ms, over_budget: false }
-    }
-}
-
-impl Class {
-    /// The stream on which `message` is sent.
-    pub fn of(message: &Message) -> Self {
-        match message {
-            Message::Vote(_)
-            | Message::Notice(_)
-            | Message::CommitCertificate(_)
-            | Message::BlockCertificate(_)
-            | Message::Evidence(_) => Self::Votes,
-            Message::Proposal(_) | Message::Forward(_) => Self::Proposals,
-            Message::ViewChange(_)
-            | Message::NewView(_)
-            | Message::Batch(_)
-            | Message::Block(_)
-            | Message::StateParts(_)
-            | Message::StateLeaves(_)
-            | Message::StateSlice(_) => Self::Bulk,
-        }
     }
 }

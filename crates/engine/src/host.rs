@@ -8,20 +8,20 @@ mod state_transfer;
 
 use crate::action::Action;
 use crate::budgets::PooledBytes;
+use crate::handed_over::HandedOver;
 use crate::peer_health::PeerHealth;
 use crate::recent_blocks::{CertifiedOutcome, RecentBlocks};
 use crate::transfer::{Taken, Transfer};
 use crate::waiting_clients::WaitingClients;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
-use quorate_ledger::{Admission, AdmissionControl, ExecutedBlock, StateProof};
+use quorate_ledger::{AdmissionControl, ExecutedBlock, StateProof};
 use quorate_pbft::{
-    Config, Effect, Ignored, Input, Installed, Outbox, Recovered, Replica, ReplicaStatus, Verdict, Waits,
+    Config, Copies, Effect, Ignored, Input, Installed, Outbox, Recovered, Replica, ReplicaStatus, Signal,
+    Verdict, Waits,
 };
 use quorate_types::{
-    BlockCertificate, CertifiedBlock, Message, Monotonic, Notice, Now, ReplicaId, Seq, StoreId,
-    TransactionId, TransactionNonce, View,
+    BlockCertificate, CertifiedBlock, Message, Monotonic, Notice, Now, ReplicaId, Seq, StoreId, TransactionId,
 };
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +42,8 @@ pub enum Event {
         message: Verified<CheckedMessage>,
     },
     PeerUp(ReplicaId),
+    /// What the transport measures of the path to a peer.
+    PathRoundTrip(ReplicaId, Option<std::time::Duration>),
     PeerDown(ReplicaId),
     /// Clients submit transactions, each with a token. The [`Action::Answer`] for a transaction has
     /// the same token.
@@ -130,10 +132,9 @@ pub struct Host<S> {
     replica: Replica<S>,
     /// The replica's status after its last input.
     status: ReplicaStatus,
-    /// The values of `status.view` and `status.active` when `forget_proposed` last ran. That method
-    /// compares them with the current values to detect that a view change has completed. It then
-    /// drops the requests of unregistered senders from the request pool.
-    checked_view: (View, bool),
+    /// The stored blocks that are on their way to peers (R3).
+    supplied: Copies,
+    handed_over: HandedOver,
     admission: AdmissionControl,
     pooled: PooledBytes,
     recent: RecentBlocks,
@@ -157,7 +158,8 @@ impl<S: Signer> Host<S> {
         let host = Self {
             recorder: None,
             status: replica.status(),
-            checked_view: (View::ZERO, true),
+            supplied: Copies::default(),
+            handed_over: HandedOver::default(),
             replica,
             admission: config.admission,
             pooled: PooledBytes::default(),
@@ -181,8 +183,10 @@ impl<S: Signer> Host<S> {
         let mut output = Output::default();
         match event {
             Event::Message { from, message } => self.on_message(now, from, message, &mut output),
+            Event::PathRoundTrip(peer, time) => self.peers.path_round_trip(peer, time),
             Event::PeerUp(peer) => {
                 self.transfer.reconnected(peer);
+                self.supplied.reconnected(peer);
                 self.peers.connected(peer, true, now.monotonic);
                 self.input(now, Input::PeerConnected { peer }, &mut output);
             }
@@ -199,8 +203,10 @@ impl<S: Signer> Host<S> {
             }
             Event::Certified(certificate) => self.on_certified(certificate, &mut output),
             Event::BlocksRead { to, blocks } => {
-                for block in blocks {
-                    send(to, Message::Block(block), &mut output);
+                for block in blocks.into_iter().map(Message::Block) {
+                    if self.supplied.admits(to, &block, now.monotonic, &mut output.outbox) {
+                        send(to, block, &mut output);
+                    }
                 }
             }
             Event::InstallState { seq } => {
@@ -219,7 +225,6 @@ impl<S: Signer> Host<S> {
             }
             Event::Deadline => self.input(now, Input::Deadline, &mut output),
         }
-        self.forget_proposed(now, &mut output);
         self.follow_timeouts(now, &mut output);
         self.look_ahead(now, &mut output);
         self.watch_primary(now, &mut output);
@@ -247,6 +252,7 @@ impl<S: Signer> Host<S> {
             }
         };
         self.status = self.replica.status();
+        self.answer_dropped(now, output);
         verdict
     }
 
@@ -263,7 +269,14 @@ impl<S: Signer> Host<S> {
                 send(from, Message::Notice(Notice::Pong { number: *number }), output);
             }
             CheckedMessage::Notice(Notice::Pong { number }) => {
+                if let Some(signal) = Signal::of(*number) {
+                    self.supplied.answered(from, signal, now.monotonic);
+                    return self.input(now, Input::Message { from, message }, output);
+                }
                 self.peers.pong(from, *number, now.monotonic);
+                if let Some(round_trip) = self.peers.changed_round_trip() {
+                    let _ = self.core(now, Input::RoundTrip(round_trip), output);
+                }
             }
             CheckedMessage::StateParts(_)
             | CheckedMessage::StateLeaves(_)
@@ -283,11 +296,7 @@ impl<S: Signer> Host<S> {
                     Taken::Lie => Verdict::Ignored(Ignored::Invalid),
                 });
             }
-            CheckedMessage::Forward(_) => {
-                let mut early = BTreeSet::new();
-                let useful = message.retain_transactions(|one| self.is_worth_ordering(now, one, &mut early));
-                self.input(now, Input::Message { from, message: useful }, output);
-            }
+            CheckedMessage::Forward(_) => self.on_forward(now, from, message, output),
             _ => self.input(now, Input::Message { from, message }, output),
         }
     }
@@ -298,42 +307,6 @@ impl<S: Signer> Host<S> {
         let timeouts = self.admission.view_timeouts();
         if timeouts != self.replica.parameters().view_timeouts() {
             let _ = self.core(now, Input::ViewTimeouts(timeouts), output);
-        }
-    }
-
-    /// Whether a forwarded transaction passes the admission rules. The rules keep out transactions
-    /// that would be void in a block, for example because the number is already used or the sender
-    /// is unregistered. `early` has the nonces above their window that the same message has brought.
-    fn is_worth_ordering(
-        &self,
-        now: Now,
-        transaction: &HashedTransaction,
-        early: &mut BTreeSet<TransactionNonce>,
-    ) -> bool {
-        // `NextSessionLater` means that the sender is opening sessions too quickly, so the
-        // transaction will be void in its block. Accept it anyway, because every replica removes
-        // the transaction from its pool once a block includes it. If the primary dropped the
-        // transaction, the peer that forwarded it would keep waiting and would suspect the primary.
-        let transaction = &transaction.signed().transaction;
-        match self.admission.check(transaction, now.wall) {
-            Admission::Ok | Admission::NextSessionLater => true,
-            // `check` also returns `Unregistered` if the sender's key has expired according to this
-            // replica's clock. Accept the transaction if the key is still valid according to ledger
-            // time. If the primary dropped the transaction, the peer that forwarded it could keep
-            // waiting and suspect the primary.
-            Admission::Unregistered => self.admission.may_send(&transaction.sender),
-            // The same holds for a transaction that has expired on the way. Its block makes ledger
-            // time pass the expiry, and every replica then drops it.
-            Admission::Expired => transaction.valid_until >= self.admission.time(),
-            // The peer may have executed more blocks, and seen the session's window move. A backup
-            // still drops the transaction: it would suspect a primary of an older release, which does too.
-            // One transaction for each nonce is enough. If they were void, each would take a block of
-            // its own, and hold up the sender's other requests.
-            Admission::AboveWindow => {
-                let nonce = transaction.nonce();
-                self.status.primary == self.status.me && !self.replica.has_nonce(nonce) && early.insert(nonce)
-            }
-            _ => false,
         }
     }
 

@@ -9,6 +9,7 @@
 
 mod action;
 mod budgets;
+mod handed_over;
 mod host;
 mod peer_health;
 mod prefilter;
@@ -16,7 +17,8 @@ mod recent_blocks;
 mod transfer;
 mod waiting_clients;
 
-pub use action::{Action, Answer, Class, Refusal};
+pub use action::{Action, Answer, Refusal};
 pub use host::{Event, Host, HostConfig, Output, Recorder};
 pub use prefilter::is_useful;
+pub use quorate_pbft::Class;
 pub use recent_blocks::{CertifiedOutcome, receipt};

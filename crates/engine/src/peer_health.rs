@@ -39,6 +39,9 @@ const WATCH_AFTER_WORK: Duration = Duration::from_secs(1);
 /// sample replaces it. Once an unanswered PING is this old, the replica forgets it.
 const SAMPLE_LIFETIME: Duration = Duration::from_secs(10);
 
+/// The same for the shortest round trip, which must soon follow a new route.
+const LEAST_LIFETIME: Duration = Duration::from_secs(3);
+
 #[derive(Clone, Debug, Default)]
 struct Link {
     connected: bool,
@@ -50,6 +53,11 @@ struct Link {
     smoothed: Option<Duration>,
     worst: Duration,
     worst_at: Monotonic,
+    /// The shortest recent round trip, and when it was measured.
+    least: Option<(Duration, Monotonic)>,
+    /// The transport's round trip. A PONG also waits for verification and for the core, so on its own it would
+    /// make a busy node take its queues for distance, and lengthen them.
+    path: Option<Duration>,
     /// When the last PING was sent.
     pinged: Option<Monotonic>,
     /// The send time of each unanswered PING, keyed by the PING's number.
@@ -76,6 +84,8 @@ pub(crate) struct PeerHealth {
     others: usize,
     /// The last time at which requests were waiting for the primary.
     waited: Option<Monotonic>,
+    /// The last result of [`Self::changed_round_trip`].
+    round_trip: Duration,
 }
 
 impl PeerHealth {
@@ -150,6 +160,27 @@ impl PeerHealth {
         if sample >= link.worst || now.since(link.worst_at) > SAMPLE_LIFETIME {
             (link.worst, link.worst_at) = (sample, now);
         }
+        if link.least.is_none_or(|(least, at)| sample <= least || now.since(at) > LEAST_LIFETIME) {
+            link.least = Some((sample, now));
+        }
+    }
+
+    pub(crate) fn path_round_trip(&mut self, peer: ReplicaId, time: Option<Duration>) {
+        self.peers.entry(peer).and_modify(|link| link.path = time);
+    }
+
+    /// C6: the shortest recent round trip to the median peer, if it has changed by much. Faulty members are
+    /// too few to move the median.
+    pub(crate) fn changed_round_trip(&mut self) -> Option<Duration> {
+        let least = |link: &Link| link.least.unwrap_or_default().0.min(link.path.unwrap_or(Duration::MAX));
+        let mut all = Vec::from_iter(self.peers.values().map(least));
+        all.sort_unstable();
+        let median = *all.get(all.len().saturating_sub(1) / 2)?;
+        let has_changed = median.abs_diff(self.round_trip) > self.round_trip / 4 + Duration::from_millis(1);
+        has_changed.then(|| {
+            self.round_trip = median;
+            median
+        })
     }
 
     /// Returns the PINGs to send now. `watched` is the primary's id if this replica is watching the

@@ -21,7 +21,7 @@ const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
     Used,
-    /// The replica did not ask for this answer, or the answer came too late.
+    /// The replica did not ask for this answer, or has the part already.
     Unasked,
     /// The answer contradicts the certified header. The replica sends no further requests to the
     /// peer that answered.
@@ -55,6 +55,8 @@ pub(crate) struct Transfer {
     /// assignment. The assignment ends after one answer timeout, even if the peer keeps answering.
     /// A peer therefore cannot stall a part by trickling out tiny slices.
     turns: BTreeMap<usize, (ReplicaId, Monotonic)>,
+    /// The requests that have timed out. Their answers still count, since they have crossed the link.
+    late: BTreeSet<(usize, ReplicaId)>,
     /// Peers that are known to support sending a part in slices. Other peers may reject a slice
     /// request as invalid.
     slicing: BTreeSet<ReplicaId>,
@@ -188,6 +190,8 @@ impl Transfer {
         }
         let overdue = self.leaves_asked.values().filter(|(_, asked)| late(*asked)).map(|(peer, _)| *peer);
         self.silent.extend(overdue);
+        let overdue = self.leaves_asked.iter().filter(|(_, (_, asked))| late(*asked));
+        self.late.extend(overdue.map(|(index, (peer, _))| (*index, *peer)));
         self.leaves_asked.retain(|_, (_, asked)| !late(*asked));
     }
 
@@ -238,7 +242,7 @@ impl Transfer {
             return Taken::Used;
         }
         match assembly.accept(index, &leaves.leaves) {
-            Ok(()) => self.keep(index, Message::StateLeaves(Box::new(leaves))),
+            Ok(()) => self.keep(from, index, Message::StateLeaves(Box::new(leaves))),
             Err(_) => self.reject(from),
         }
     }
@@ -257,21 +261,26 @@ impl Transfer {
             return self.reject(from);
         }
         hit("a part of a state comes in slices");
-        self.keep(index, Message::StateSlice(Box::new(slice)))
+        self.keep(from, index, Message::StateSlice(Box::new(slice)))
     }
 
     /// Checks that an answer is expected: this replica must be fetching the state at `height`, and
     /// must have asked the peer `from` for part `index`. If so, returns the partly assembled state.
     fn awaiting(&mut self, from: ReplicaId, height: Seq, index: usize) -> Option<&mut Assembly> {
-        let (asked, _) = self.leaves_asked.get(&index)?;
+        let is_asked = self.leaves_asked.get(&index).is_some_and(|(asked, _)| *asked == from);
+        let is_late = self.late.remove(&(index, from)) && !self.liars.contains(&from);
         let assembly = &mut self.target.as_mut()?.assembly;
-        (*asked == from && assembly.height() == height).then_some(assembly)
+        let is_open = || assembly.missing().any(|(other, _)| other == index);
+        ((is_asked || (is_late && is_open())) && assembly.height() == height).then_some(assembly)
     }
 
     /// Records a verified answer for part `index`.
-    fn keep(&mut self, index: usize, answer: Message) -> Taken {
-        self.leaves_asked.remove(&index);
-        self.overdue = self.overdue.saturating_sub(1);
+    fn keep(&mut self, from: ReplicaId, index: usize, answer: Message) -> Taken {
+        // A late answer shows a slow link, so the timeout stays long, and the peer is not silent.
+        if self.leaves_asked.remove(&index).is_some_and(|(asked, _)| asked == from) {
+            self.overdue = self.overdue.saturating_sub(1);
+        }
+        self.silent.remove(&from);
         self.records.push(TransferRecord::Add(answer));
         Taken::Used
     }

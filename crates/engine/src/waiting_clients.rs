@@ -1,6 +1,6 @@
 //! The clients that wait at this gateway for an outcome (C2, C3).
 
-use quorate_types::{Number, PublicKey, SessionId, TransactionId, TransactionNonce};
+use quorate_types::{TransactionId, TransactionNonce};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many client API calls may wait for an outcome at once. Each call is identified by a token.
@@ -62,14 +62,6 @@ impl WaitingClients {
     /// Finds the transactions that clients are waiting for and that have the given nonce.
     pub(crate) fn waiting_for_nonce(&self, number: &TransactionNonce) -> Vec<TransactionId> {
         self.by_nonce.get(number).into_iter().flatten().copied().collect()
-    }
-
-    /// Finds the transactions that clients are waiting for and that `sender` signed. Returns the
-    /// nonce and id of each.
-    pub(crate) fn waiting_for_sender(&self, sender: &PublicKey) -> Vec<(TransactionNonce, TransactionId)> {
-        let first = TransactionNonce { sender: *sender, session: SessionId::new(0), number: Number::new(0) };
-        let own = self.by_nonce.range(first..).take_while(|(nonce, _)| nonce.sender == *sender);
-        own.flat_map(|(nonce, ids)| ids.iter().map(|id| (*nonce, *id))).collect()
     }
 
     /// Removes all waiting clients, and returns the tokens that identify them.

@@ -167,6 +167,18 @@ impl AdmissionControl {
         }
     }
 
+    /// Whether a correct member may be waiting for `transaction`, although it has executed the same blocks
+    /// or more. Its clock may differ from `now` by twice the allowed skew.
+    pub fn may_still_execute(&self, transaction: &Transaction, now: Wall) -> bool {
+        let parameters = &self.config.parameters;
+        let latest = self.time.max(LedgerTime(now.0)).plus_millis(2 * parameters.max_clock_skew_ms);
+        let session = sessions::session(&self.leaves, transaction.sender, transaction.session);
+        let number = sessions::check_number(session.as_ref(), transaction.number, parameters);
+        self.may_send(&transaction.sender)
+            && (self.time..=latest.plus_millis(parameters.max_validity_ms)).contains(&transaction.valid_until)
+            && !matches!(number, Err(VoidReason::NumberUsed | VoidReason::NumberBelowWindow))
+    }
+
     /// The budget of `sender` and its use, drained until `now` (A15). `None` if there is no limit.
     pub fn allowance(&self, sender: &PublicKey, account: Account, now: Wall) -> Option<Allowance> {
         let limits = Limits::of(&self.leaves, &self.config, self.active())?;

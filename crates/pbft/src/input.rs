@@ -24,6 +24,8 @@ pub enum Input {
     PrimaryHeard,
     /// A peer connected. The replica sends its STATUS to the peer.
     PeerConnected { peer: ReplicaId },
+    /// The round trip to the median peer, without queues, has changed (C6).
+    RoundTrip(std::time::Duration),
     /// The result of [`crate::Effect::Execute`].
     Executed(ExecutedSlot),
     /// The last executed block revoked the listed senders' right to send transactions (protocol

@@ -19,7 +19,8 @@
 //!
 //! 1. Upon receiving a transaction: the host checks the transaction against the executed state and
 //!    admits it. [`on_requests`](Replica::on_requests) adds it to the
-//!    [`RequestPool`](normal::request_pool::RequestPool) and forwards it to the primary.
+//!    [`RequestPool`](normal::request_pool::RequestPool). At its turn,
+//!    [`hand_over`](Replica::hand_over) forwards it to the primary.
 //! 2. When enough requests wait at the primary: [`propose`](Replica::propose) cuts a batch and
 //!    broadcasts it with a PRE-PREPARE.
 //! 3. Upon receiving a PRE-PREPARE: [`on_proposal`](Replica::on_proposal) checks the batch, records
@@ -100,6 +101,8 @@ pub use diagnostics::two_results::TwoResults;
 pub use diagnostics::why::{SlotStep, SlotWait, ViewChangeWait, WaitTimer, Waits};
 pub use input::{ExecutedSlot, Input, Recovered};
 pub use outbox::{Effect, Log, Outbox, Released, Report, ViewChangeReason, release};
+pub use recovery::copies::Copies;
+pub use recovery::signal::{Class, Signal};
 pub use recovery::transfer::Installed;
 pub use replica::Replica;
 pub use verdict::{Evidence, Ignored, Verdict};

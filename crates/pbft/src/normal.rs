@@ -1,6 +1,7 @@
 //! The normal case: how a request becomes a certified block while the view lasts.
 //!
-//! 1. [`requests`] takes a request in and forwards it. It waits in the [`request_pool`].
+//! 1. [`requests`] takes a request in. It waits in the [`request_pool`] until there is [`credit`] for its
+//!    [`weight`], and [`lane`] hands it over to the primary.
 //! 2. [`batching`] lets the primary cut a batch and propose it. [`batches`] keeps each batch, and
 //!    fetches those that are missing.
 //! 3. [`agreement`] exchanges PRE-PREPARE, PREPARE and COMMIT, and collects them in a [`slot`].
@@ -15,7 +16,11 @@ mod batches;
 pub(crate) mod batching;
 pub(crate) mod checkpoint;
 mod commit;
+mod credit;
 mod execution;
+pub(crate) mod lane;
 pub(crate) mod request_pool;
 mod requests;
+mod senders;
 pub(crate) mod slot;
+pub(crate) mod weight;

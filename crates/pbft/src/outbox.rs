@@ -5,13 +5,14 @@
 //! may be sent before its own record is durable.
 
 use crate::diagnostics::two_results::TwoResults;
+use crate::recovery::copies::Copies;
 use crate::verdict::Evidence;
 use quorate_crypto::HashedBatch;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    BlockCertificate, Digest, Epoch, Fetch, Message, Record, ReplicaId, Reservation, Seq, SignedStatement,
-    Suspicion, View,
+    BlockCertificate, Digest, Epoch, Fetch, Message, Monotonic, Record, ReplicaId, Reservation, Seq,
+    SignedStatement, Suspicion, View,
 };
 use std::sync::Arc;
 
@@ -103,6 +104,10 @@ pub enum Effect {
 /// An event for log messages and metrics. The replica itself writes no log messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Report {
+    /// `member` has handed over a request that no correct gateway admits (C2).
+    VoidHandover {
+        member: ReplicaId,
+    },
     ViewChangeStarted {
         view: View,
         reason: ViewChangeReason,
@@ -391,7 +396,17 @@ impl Outbox {
         self.effects.push(Effect::Broadcast(message));
     }
 
-    pub(crate) fn report(&mut self, report: Report) {
+    /// R3: adds the effects of `answers`, which has no records, but not the messages that `copies` holds back.
+    pub(crate) fn answer(&mut self, answers: Self, copies: &mut Copies, now: Monotonic) {
+        debug_assert!(answers.records.is_empty() && answers.early.is_empty());
+        for effect in answers.effects {
+            if !matches!(&effect, Effect::Send { to, message } if !copies.admits(*to, message, now, self)) {
+                self.effects.push(effect);
+            }
+        }
+    }
+
+    pub fn report(&mut self, report: Report) {
         self.effects.push(Effect::Report(report));
     }
 }

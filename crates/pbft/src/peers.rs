@@ -41,21 +41,22 @@ pub(crate) struct Peers {
     pub(crate) fetch: BlockFetch,
 }
 
-/// Tracks which peer this replica asks for blocks, and whether any blocks have arrived. At most one
-/// request for blocks is in flight (T1).
+/// Tracks which peer this replica asks for blocks, and whether any blocks have arrived. One peer
+/// supplies them at a time (T1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct BlockFetch {
     /// The peer to ask next.
     pub(crate) next_peer: u16,
-    /// Whether the input that the replica is currently processing has delivered a block.
-    pub(crate) progressed: bool,
+    /// The size of the block that the current input has delivered.
+    pub(crate) brought: Option<usize>,
     /// A peer that is so far ahead that this replica must fetch blocks. The gap is too large for
     /// the peer to close by resending the messages of individual slots.
     pub(crate) hint: Option<ReplicaId>,
     /// The peer that was asked last.
     pub(crate) asked: Option<ReplicaId>,
-    /// Whether a block has arrived since the request to the peer in `asked`.
-    pub(crate) brought: bool,
+    /// The turn of the peer in `asked`.
+    pub(crate) since: Monotonic,
+    pub(crate) until: Monotonic,
 }
 
 impl Peers {

@@ -6,21 +6,23 @@ use crate::input::{Input, Recovered};
 use crate::normal::attestation::Attestations;
 use crate::normal::batching::BatchTimer;
 use crate::normal::checkpoint::Checkpoints;
+use crate::normal::lane::Lane;
 use crate::normal::request_pool::RequestPool;
 use crate::normal::slot::Slot;
 use crate::outbox::{Outbox, Report};
 use crate::pair::Role;
 use crate::peers::Peers;
 use crate::progress::Progress;
+use crate::recovery::arrivals::Arrivals;
+use crate::recovery::copies::Copies;
 use crate::recovery::handshake::StartupHandshake;
 use crate::safety_rules::SafetyRules;
 use crate::timers::{Timer, Timers};
 use crate::verdict::{Evidence, Ignored, Verdict};
 use crate::view::left_behind::LeftBehind;
-use crate::view::suspicion::Remainder;
 use crate::view::turnaround::Turnaround;
 use crate::view::view_state::ViewState;
-use quorate_crypto::{CheckedMessage, Signer};
+use quorate_crypto::{CheckedMessage, Signer, Verified};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     CheckpointProof, Digest, Epoch, LedgerTime, Monotonic, Now, Parameters, PublicKey, Quorums, ReplicaId,
@@ -56,8 +58,9 @@ pub struct Replica<S> {
     pub(crate) evidence: BTreeMap<ReplicaId, Evidence>,
     pub(crate) timers: Timers,
     pub(crate) turnaround: Turnaround,
-    /// What is left of a paused request timer (V10).
-    pub(crate) remainder: Remainder,
+    pub(crate) lane: Lane,
+    pub(crate) copies: Copies,
+    pub(crate) arrivals: Arrivals,
     pub(crate) left_behind: LeftBehind,
     /// The time at which this replica last accepted an empty batch. A backup uses this time to
     /// detect a primary that proposes empty batches too often (K6).
@@ -123,7 +126,7 @@ impl<S: Signer> Replica<S> {
         &self.config.parameters
     }
 
-    /// The senders that have requests in this replica's pool.
+    /// The sender of each request in this replica's pool, in order.
     pub fn senders(&self) -> impl Iterator<Item = &PublicKey> {
         self.pool.senders()
     }
@@ -141,13 +144,15 @@ impl<S: Signer> Replica<S> {
             closes: None,
             next_proposal: Seq::new(1),
             batch_timer: BatchTimer::default(),
-            pool: RequestPool::default(),
+            pool: RequestPool::new(&config.parameters),
             attestations: Attestations::default(),
             checkpoints: Checkpoints::default(),
             evidence: BTreeMap::new(),
             timers: Timers::default(),
             turnaround: Turnaround::default(),
-            remainder: Remainder::default(),
+            lane: Lane::default(),
+            copies: Copies::default(),
+            arrivals: Arrivals::default(),
             left_behind: LeftBehind::default(),
             last_empty: None,
             peers: Peers::default(),
@@ -168,15 +173,22 @@ impl<S: Signer> Replica<S> {
     /// Handles `input`. The caller may pass any input, whatever state the replica is in. Adds
     /// records and effects to `out`. The returned verdict says what the replica did with the input.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) -> Verdict {
+        self.pool.flow.dropped.clear();
         let verdict = match input {
-            Input::Requests(requests) => self.on_requests(now, requests, out),
+            Input::Requests(requests) => {
+                self.on_requests(now, None, requests.into_iter().map(Verified::into_inner))
+            }
             Input::Message { from, message } => self.on_message(now, from, message.into_inner(), out),
             Input::Deadline => self.on_deadline(now, out),
-            Input::PrimarySilent => self.on_primary_silent(now, out),
+            Input::PrimarySilent => self.on_primary_silent(out),
             Input::PrimaryHeard => self.on_primary_heard(out),
-            Input::PeerConnected { peer } => self.on_peer_connected(peer, out),
+            Input::PeerConnected { peer } => self.on_peer_connected(now, peer, out),
+            Input::RoundTrip(round_trip) => {
+                self.lane.round_trip = round_trip;
+                Verdict::Accepted
+            }
             Input::Executed(execution) => self.on_executed(now, execution, out),
-            Input::SendersRemoved(senders) => self.on_senders_removed(&senders, out),
+            Input::SendersRemoved(senders) => self.on_senders_removed(&senders),
             Input::ViewTimeouts(timeouts) => self.on_view_timeouts(timeouts),
             Input::StaysPrimary => self.on_stays_primary(),
             Input::CheckpointDurable { seq } => self.on_checkpoint_durable(seq, out),
@@ -227,7 +239,7 @@ impl<S: Signer> Replica<S> {
             CheckedMessage::BlockCertificate(certificate) => self.on_block_certificate(certificate, out),
             CheckedMessage::Batch(batch) => self.on_batch(now, &batch, out),
             CheckedMessage::Block(block) => self.on_block(&block, out),
-            CheckedMessage::Forward(transactions) => self.on_forward(now, from, transactions, out),
+            CheckedMessage::Forward(transactions) => self.on_requests(now, Some(from), transactions),
             CheckedMessage::Evidence(pair) => self.on_evidence(*pair, out),
             CheckedMessage::Notice(notice) => self.on_notice(now, from, notice, out),
             // The core ignores the pieces of a state transfer. The host assembles them, and tells
@@ -242,7 +254,7 @@ impl<S: Signer> Replica<S> {
         while let Some(timer) = self.timers.take_due(now.monotonic) {
             match timer {
                 Timer::Request => {
-                    let _ = self.on_request_timeout(now, out);
+                    let _ = self.on_request_timeout(out);
                 }
                 Timer::NewView => self.on_new_view_timeout(now, out),
                 Timer::Status => self.on_status_timer(now, out),
@@ -252,11 +264,8 @@ impl<S: Signer> Replica<S> {
                 Timer::Tick => self.on_tick(now, out),
                 Timer::Fetch => self.on_fetch_timer(now, out),
                 Timer::Gather => self.on_gather_timer(now),
-                // `settle_pair` compares the deadlines of a pair with the time after every input.
-                Timer::Pair => {}
-                Timer::Order => {
-                    let _ = self.on_order_timeout(now, out);
-                }
+                // `settle` compares these deadlines with the time after every input.
+                Timer::Pair | Timer::Order => {}
             }
         }
         Verdict::Accepted
@@ -277,12 +286,18 @@ impl<S: Signer> Replica<S> {
             self.forget_settled(out);
         }
         self.reserve(out);
+        self.drop_expired(now);
+        self.hand_over(now, out);
         self.propose(now, out);
         self.execute_committed(out);
         self.catch_up(now, out);
-        self.drop_expired(now);
-        self.update_request_timer(now);
+        self.watch_arrivals(now.monotonic);
         self.update_order_timer(now, out);
+        if self.turnaround.overdue.is_some() {
+            self.consider_view_change(now, out);
+        }
+        self.update_request_timer(now);
+        self.plead_in_doubt(now, out);
         self.update_periodic_timers(now);
     }
 

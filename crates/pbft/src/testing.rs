@@ -43,6 +43,11 @@ pub(crate) fn parameters() -> Parameters {
 }
 
 pub(crate) fn transaction(client: u8, number: u64) -> SignedTransaction {
+    sized(client, number, 1)
+}
+
+/// A transaction with a payload of `bytes`. From four bytes on, it claims no operations.
+pub(crate) fn sized(client: u8, number: u64, bytes: usize) -> SignedTransaction {
     let sender = PublicKey([client; 32]);
     let transaction = Transaction {
         ledger: LedgerId([7; 32]),
@@ -51,7 +56,7 @@ pub(crate) fn transaction(client: u8, number: u64) -> SignedTransaction {
         number: Number::new(number),
         valid_until: LedgerTime(u64::MAX),
         app: "kv".into(),
-        payload: vec![client],
+        payload: vec![if bytes < 4 { client } else { 0 }; bytes],
     };
     let signature = TestSigner(sender).sign(&transaction.signed_bytes());
     SignedTransaction { transaction, signature }

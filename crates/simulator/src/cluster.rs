@@ -7,6 +7,7 @@ mod epochs;
 mod faults;
 mod instances;
 mod pair_checks;
+pub(crate) mod pipes;
 mod reopening;
 mod seats;
 mod setup;
@@ -72,6 +73,8 @@ impl Sent {
 #[derive(Clone, Debug)]
 enum ScheduledEvent {
     Deliver(InFlight),
+    /// A path with a rate is free for more bytes.
+    Pump(pipes::Path),
     /// The receiver has finished decoding and verifying the message (see [`Costs`]).
     Handle(InFlight),
     /// The execution thread hands a result to the core.
@@ -100,6 +103,7 @@ impl ScheduledEvent {
     fn member(&self) -> ReplicaId {
         match self {
             Self::Deliver(in_flight) | Self::Handle(in_flight) => in_flight.to,
+            Self::Pump((from, _)) => *from,
             Self::Sync { member, .. }
             | Self::Deadline { member, .. }
             | Self::OpenEpoch { member, .. }
@@ -140,6 +144,10 @@ pub struct Cluster {
     /// imitates a Byzantine member by running two replicas with the same key.
     pub(crate) script: Option<Script>,
     pub network: Network,
+    /// If set, these links carry all messages, instead of `network`.
+    pub(crate) pipes: Option<pipes::Pipes>,
+    /// How long each member takes to execute a transaction, if that matters.
+    pub(crate) transaction_micros: BTreeMap<ReplicaId, u64>,
     pub random: Random,
     /// The random stream for sampling. It picks the messages that get expensive checks. It also
     /// picks the processes to kill while they install a fetched state. This stream is separate from
@@ -206,6 +214,8 @@ impl Cluster {
             caps,
             members,
             network,
+            pipes: None,
+            transaction_micros: BTreeMap::new(),
             random: Random::new(seed),
             samples: Random::new(seed ^ 0x5A3B),
             now: 1_000_000,
@@ -500,6 +510,7 @@ impl Cluster {
         }
         match happening {
             ScheduledEvent::Deliver(in_flight) => self.arrive(in_flight),
+            ScheduledEvent::Pump(path) => self.pump(path),
             ScheduledEvent::Handle(in_flight) => self.deliver(&in_flight),
             ScheduledEvent::Done { member, incarnation, event } => {
                 let node = &mut self.nodes[member.index()];

@@ -9,6 +9,7 @@
 //! - [`seed::reopening`] cuts all power, and opens a new ledger from the disks that survive.
 //! - [`seed::roles`] changes roles and budgets under faults.
 //! - [`seed::contracts`] deploys, upgrades, pauses and calls contracts under faults.
+//! - [`seed::greedy`] overloads slow links and slow execution, and checks fairness.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
@@ -49,6 +50,7 @@ pub use partitions::Partition;
 pub use quorate_engine::Answer;
 pub use random::Random;
 pub use seed::contracts::run_contracts_seed;
+pub use seed::greedy::run_greedy_seed;
 pub use seed::pairs::run_pair_seed;
 pub use seed::reopening::run_reopening_seed;
 pub use seed::roles::run_roles_seed;

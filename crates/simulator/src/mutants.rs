@@ -2,7 +2,9 @@
 //! it takes to detect each.
 
 use crate::seed::{Failure, Report};
-use crate::{run_contracts_seed, run_pair_seed, run_reopening_seed, run_roles_seed, run_seed};
+use crate::{
+    run_contracts_seed, run_greedy_seed, run_pair_seed, run_reopening_seed, run_roles_seed, run_seed,
+};
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,6 +64,10 @@ pub const OF_ROLES: [Mutant; 6] = [
 pub const OF_CONTRACTS: [Mutant; 3] =
     [Mutant::IgnoreFuelDebt, Mutant::RunPausedContract, Mutant::ReplaceAnyModule];
 
+/// The mutants that show only under overload.
+pub const OF_GREED: [Mutant; 4] =
+    [Mutant::ResendAtOnce, Mutant::OneQueueForAllKeys, Mutant::HandOverEverything, Mutant::DropInSilence];
+
 /// Runs `seed` as the kind of run that can detect `mutant`.
 ///
 /// # Errors
@@ -75,6 +81,8 @@ pub fn run_against(mutant: Mutant, seed: u64) -> Result<Report, Box<Failure>> {
         run_roles_seed(seed)
     } else if OF_CONTRACTS.contains(&mutant) {
         run_contracts_seed(seed)
+    } else if OF_GREED.contains(&mutant) {
+        run_greedy_seed(seed)
     } else {
         run_seed(seed)
     }

@@ -2,6 +2,7 @@
 //! then without (the healing phase). The checkers look for violations in both phases.
 
 pub mod contracts;
+pub mod greedy;
 pub mod pairs;
 pub mod reopening;
 mod report;

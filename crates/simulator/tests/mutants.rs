@@ -6,7 +6,9 @@
 use crate::known_failures::{
     censored, epochs, expiry, memory, removed_keys, reopening, short_views, state_store, transfer, world,
 };
-use quorate_crypto::{HashedBatch, null_batch_digest};
+use quorate_crypto::{
+    Cache, Claim, Ed25519Signer, Ed25519Verifier, HashedBatch, Rule, Signer, null_batch_digest,
+};
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_simulator::draw::Draw;
@@ -150,7 +152,9 @@ fn restarts_serve_no_old_reads() -> bool {
 /// D4: at startup, a replica syncs the data that it reads from its files, because the previous
 /// process may have died before syncing that data.
 fn starts_make_durable_what_they_read() -> bool {
-    [1, 8, 10, 20, 25, 39, 63].iter().all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
+    [1, 8, 10, 20, 25, 39, 44, 63]
+        .iter()
+        .all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
 
 /// A6: the removal of a client revokes all its keys.
@@ -265,6 +269,16 @@ fn early_votes_stay_within_their_limit() -> bool {
     world.cluster.checkers.violations.iter().all(|violation| violation.property != "M1 memory")
 }
 
+/// Seeds seldom forge a statement whose true signature the receiver has verified, but no longer holds.
+fn the_cache_vouches_for_no_other_signature() -> bool {
+    let (cache, key) = (Cache::new(8), Ed25519Signer::from_seed(&[1; 32]));
+    let verifies = |signed: &[u8; 4]| {
+        let claim = Claim::new(key.public_key(), b"vote".to_vec(), key.sign(signed), Rule::Strict);
+        cache.verify(&Ed25519Verifier, vec![claim])[0]
+    };
+    [b"vote", b"else"].map(verifies) == [true, false]
+}
+
 type Test = fn() -> bool;
 
 /// Pairs each mutant with the test that detects it. `NullBatchIsEmptyBatch` does not change how a
@@ -323,6 +337,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::KeepOtherKeys, removed_clients_stay_out),
     (Mutant::KeepRemovedRequests, removals_change_no_view),
     (Mutant::EndKeysWithoutBlock, replaced_keys_end),
+    (Mutant::CacheWithoutSignature, the_cache_vouches_for_no_other_signature),
     (Mutant::TrustPages, damaged_pages_give_no_values),
     (Mutant::ForgetOldPages, crashes_damage_no_state),
     (Mutant::CommitUnsyncedPages, crashes_damage_no_state),
@@ -405,7 +420,7 @@ fn seeds_detect_the_mistakes_of_a_pair() {
         (Mutant::CountStandbyMark, 0, "X1 current reads"),
         (Mutant::ReserveInPair, 0, "L1 progress"),
         (Mutant::AbdicateInPair, 0, "P2 one view"),
-        (Mutant::AwaitStandbyHello, 15, "L5 the primary commits alone"),
+        (Mutant::AwaitStandbyHello, 19, "L5 the primary commits alone"),
         (Mutant::RotatePairPrimary, 0, "P3 a standby sends no statement"),
         (Mutant::AttestBeforeStored, 0, "P4 on both disks"),
         (Mutant::IgnoreOwnCheckpoint, 304, "P5 no false alarm"),
@@ -419,35 +434,46 @@ fn seeds_detect_the_mistakes_of_a_pair() {
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_the_mistakes_that_have_no_script() {
     assert_seeds_detect(&[
-        (Mutant::CountViewChangeMessages, 2, "S9 committed slots stay"),
+        (Mutant::CountViewChangeMessages, 7, "S9 committed slots stay"),
         (Mutant::BlameForNewestRequest, 174, "L3 no needless view change"),
         (Mutant::RebuildViewChange, 0, "S6 one vote"),
         (Mutant::IgnoreFailedSync, 15, "D durable before sent"),
-        (Mutant::AcceptDamagedLog, 527, "D4 damage is no torn tail"),
+        (Mutant::AcceptDamagedLog, 805, "D4 damage is no torn tail"),
         (Mutant::SessionsOutsideState, 0, "L1 progress"),
         (Mutant::RememberLastNumberOnly, 0, "S11 reference ledger"),
         (Mutant::RollBackInNewView, 0, "S2 order"),
-        (Mutant::SkipFirstSlot, 7, "L4 changes take effect"),
+        (Mutant::SkipFirstSlot, 36, "L4 changes take effect"),
         (Mutant::AcceptPartialReproposals, 194, "S9 committed slots stay"),
         (Mutant::LocalCheckpointBeforeExecution, 10, "S12 local checkpoint is executed"),
-        (Mutant::AcceptUncertifiedBlock, 3, "S5 certificate"),
-        (Mutant::InstallBlocksFirst, 74, "D4 stored data is readable"),
+        (Mutant::AcceptUncertifiedBlock, 31, "S5 certificate"),
+        (Mutant::InstallBlocksFirst, 105, "D4 stored data is readable"),
         (Mutant::UnsignedEpoch, 0, "S18 one domain"),
         (Mutant::UnsignedLedger, 0, "S18 one domain"),
-        (Mutant::VoteAfterLostDisk, 57, "S16 silent after lost votes"),
-        (Mutant::UnlimitedRepair, 11, "M5 repair within its budget"),
-        (Mutant::CheckClockOfReproposals, 6, "L1 progress"),
+        (Mutant::VoteAfterLostDisk, 111, "S16 silent after lost votes"),
+        (Mutant::UnlimitedRepair, 354, "M5 repair within its budget"),
+        (Mutant::CheckClockOfReproposals, 15, "L1 progress"),
         (Mutant::AttestBeforeDurable, 0, "D durable before sent"),
-        (Mutant::ShowVoidAsOutcome, 13, "S14 outcome"),
+        (Mutant::ShowVoidAsOutcome, 27, "S14 outcome"),
         (Mutant::NewViewWithoutBatch, 6, "D durable before sent"),
-        (Mutant::SuspectOldVotes, 72, "L1 progress"),
-        (Mutant::CacheWithoutSignature, 48, "D durable before sent"),
+        (Mutant::SuspectOldVotes, 387, "L1 progress"),
+    ]);
+}
+
+#[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
+fn greedy_seeds_detect_a_mistake_for_each_of_their_properties() {
+    assert_seeds_detect(&[
+        (Mutant::DropInSilence, 0, "L6 quiet end"),
+        (Mutant::OneQueueForAllKeys, 8, "L7 bounded wait"),
+        (Mutant::HandOverEverything, 8, "L7 bounded wait"),
+        (Mutant::ResendAtOnce, 45, "L8 no false suspicion"),
     ]);
 }
 
 /// Each row has a mutant, a seed that once showed its violation, and the property. Later seeds stand in
 /// for that one if a change to the simulator makes it draw something else.
 fn assert_seeds_detect(expected: &[(Mutant, u64, &str)]) {
+    let mut survivors = Vec::new();
     for &(mutant, first, property) in expected {
         let notices = |seed: &u64| {
             activate(Some(mutant));
@@ -456,9 +482,14 @@ fn assert_seeds_detect(expected: &[(Mutant, u64, &str)]) {
             activate(None);
             failed.is_ok_and(|failed| failed == Some(property))
         };
-        let seed = (first..first + 500).find(notices).unwrap_or_else(|| panic!("{mutant:?} goes unnoticed"));
+        let Some(seed) = (first..first + 500).find(notices) else {
+            survivors.push(mutant);
+            continue;
+        };
+        println!("seed {seed} detects {mutant:?}");
         assert!(run_against(mutant, seed).is_ok(), "the unmodified code passes seed {seed}");
     }
+    assert!(survivors.is_empty(), "unnoticed: {survivors:?}");
 }
 
 /// A11 to A15, W2 to W5: the reference ledger notices each mistake in roles, budgets and contracts.

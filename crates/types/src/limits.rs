@@ -75,12 +75,10 @@ pub const MAX_NAME_BYTES: usize = 64;
 /// The upper bound for the genesis parameter `session_window`. The limit keeps sessions small: each
 /// session stores one bit for every transaction number in its window.
 pub const MAX_SESSION_WINDOW: u32 = 1_024;
-/// The maximum number of requests from one sender in the request pool. The limit keeps a single
-/// client from filling the pool (C2). While several clients are sending, each gets a quarter of
-/// this limit. Forwarded requests may take four times the whole limit.
+/// The maximum number of one sender's requests in a gateway's waiting room (C2).
 pub const POOL_REQUESTS_PER_SENDER: usize = 1_024;
-/// The maximum total size of one sender's requests in the request pool (C2). While several clients
-/// are sending, each gets a quarter of this limit. Forwarded requests may take four times as much.
+/// The maximum total size of one sender's requests in a gateway's waiting room. The limit falls as the
+/// room fills (C2).
 pub const POOL_BYTES_PER_SENDER: usize = 4 * 1024 * 1024;
 /// The maximum total size of all requests in the request pool (C2).
 pub const POOL_BYTES: usize = 64 * 1024 * 1024;

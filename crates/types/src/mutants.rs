@@ -44,7 +44,7 @@ mutants! {
     TimeNewViewWithoutQuorum "m10" "the new-view timer starts without a quorum of VIEW-CHANGEs"
     ConstantTimeout "m11" "the view timeout does not double"
     AnyExecutionRestartsTimer "m12" "the execution of any request restarts the request timer"
-    BlameForNewestRequest "m13" "the request timer does not restart when another request becomes the oldest"
+    BlameForNewestRequest "m13" "the request timer does not restart when a slot commits"
     VoteAfterViewChange "m14" "a replica votes in a view that it has already left"
     RebuildViewChange "m15" "a replica sends two different VIEW-CHANGEs for one view"
     SendBeforeSync "m16" "a message is sent before its record is durable"
@@ -145,6 +145,10 @@ mutants! {
     IgnoreFuelDebt "m109" "a call gets the whole limit of fuel although a reserve is in debt"
     RunPausedContract "m110" "a paused contract runs"
     ReplaceAnyModule "m111" "a deployment replaces another module than it names"
+    ResendAtOnce "m112" "a replica resends a large message that is still on its way"
+    OneQueueForAllKeys "m113" "a gateway hands requests over in the order of their arrival"
+    HandOverEverything "m114" "a gateway hands over all requests at once, and times them"
+    DropInSilence "m115" "a request that expires while it waits gets no answer"
 }
 
 #[cfg(feature = "mutants")]

@@ -19,7 +19,7 @@ pub const ALL: &[&str] = &[
     "a vote leaves before it is durable",
     "a timeout is eight times the first",
     "a timeout is at its cap",
-    "a timeout doubles after views that ordered nothing",
+    "a timeout doubles after a second slow view",
     "a suspicion is withdrawn",
     "a primary orders too slowly",
     "the window is full",

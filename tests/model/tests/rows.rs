@@ -22,7 +22,7 @@ fn one_view() {
 
 #[test]
 fn a_pair_with_two_slots_and_a_crash_of_each() {
-    explored("pair, 2 slots, a crash of each", 2_415, 3);
+    explored("pair, 2 slots, a crash of each", 2_659, 3);
 }
 
 #[test]
@@ -42,5 +42,5 @@ fn one_view_and_a_lying_primary() {
 
 #[test]
 fn one_view_a_lying_primary_and_a_crash() {
-    explored("1 view, liar 0, crash 1, no decisions", 5_486, 4);
+    explored("1 view, liar 0, crash 1, no decisions", 6_246, 4);
 }

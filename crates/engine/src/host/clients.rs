@@ -3,14 +3,15 @@
 
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
-use quorate_crypto::{HashedTransaction, Signer, Verified};
-use quorate_ledger::{Account, AdmissionControl, ExecutedBlock};
-use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
+use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
+use quorate_ledger::{Account, Admission, AdmissionControl, ExecutedBlock};
+use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Report, Verdict};
+use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    BlockCertificate, ErrorCode, Now, PublicKey, Seq, TransactionId, TransactionResult, VoidReason, limits,
+    BlockCertificate, ErrorCode, Now, PublicKey, ReplicaId, Seq, TransactionId, TransactionNonce,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How many milliseconds a client should wait before it tries again to open a session.
@@ -18,6 +19,11 @@ const NEXT_SESSION_MS: u32 = 1_000;
 /// The longest wait that a client without budget is told, in milliseconds. Operators may raise the
 /// budget at any time.
 const NEXT_BUDGET_MS: u32 = 1_000;
+
+/// The refusal for a code of admission, which is `Busy` if the sender opens sessions too quickly.
+fn refusal_of(code: ErrorCode) -> Refusal {
+    Refusal::new(code, if code == ErrorCode::Busy { NEXT_SESSION_MS } else { 0 })
+}
 
 impl<S: Signer> Host<S> {
     pub(super) fn on_submits(
@@ -35,14 +41,14 @@ impl<S: Signer> Host<S> {
                 output.actions.push(Action::Answer { token, answer });
                 continue;
             }
-            self.waiting.wait(token, id, Some(transaction.signed().transaction.nonce()));
-            match self.recent.by_id(&id) {
-                None => requests.push(transaction),
-                Some(None) => {}
-                Some(Some(outcome)) => self.answer(&id, &Answer::Outcome(outcome), output),
+            let nonce = transaction.signed().transaction.nonce();
+            self.waiting.wait(token, id, Some(nonce));
+            // If a block has used the nonce, its certificate brings the answer.
+            if !self.awaits_certificate(&nonce) {
+                requests.push(transaction);
             }
         }
-        self.request(now, requests, output);
+        self.offer(now, requests, output);
         for (id, (payer, bytes)) in counted {
             if !self.replica.has_request(&id) {
                 self.pooled.refund(payer, bytes);
@@ -73,37 +79,78 @@ impl<S: Signer> Host<S> {
         Some(Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms, over_budget: true }))
     }
 
-    /// C5: passes `requests` to the core. They go in as a single input if the pool has plenty of
-    /// room, and one by one otherwise.
-    fn request(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
-        let roomy = self.status.pool_bytes < limits::POOL_BYTES / 2
-            && self.status.pool_requests + requests.len() < limits::POOL_REQUESTS_PER_SENDER;
-        if !roomy {
-            requests.into_iter().for_each(|request| self.offer(now, vec![request], output));
-        } else if !requests.is_empty() {
-            self.offer(now, requests, output);
-        }
+    fn awaits_certificate(&self, nonce: &TransactionNonce) -> bool {
+        matches!(self.recent.by_nonce(nonce), Some(None))
     }
 
-    /// Passes `requests` to the core as one input. If a request exceeds a quota of the pool, the
-    /// request's client gets `Busy`, and tries again later.
+    /// Whether submitting `transaction` would add work for the ledger. Anyone can repeat a transaction, so
+    /// only such a one may count against its sender.
+    pub fn is_new(&self, now: Now, transaction: &HashedTransaction) -> bool {
+        self.admission.check(&transaction.signed().transaction, now.wall) == Admission::Ok
+            && !self.replica.has_request(&transaction.id())
+    }
+
+    /// C2: takes the transactions that a peer has forwarded. A backup will time them, so it applies the same
+    /// rules as for a client.
+    pub(super) fn on_forward(
+        &mut self,
+        now: Now,
+        from: ReplicaId,
+        message: Verified<CheckedMessage>,
+        output: &mut Output,
+    ) {
+        let (leads, mut doubtful) = (self.status.active && self.status.primary == self.status.me, Vec::new());
+        let message = message.retain_transactions(|one| {
+            match self.handed_over.takes(from, one, &self.admission, now.wall) {
+                Some(Admission::Ok) => return true,
+                // A copy that another member sent first may end void through no fault of this one.
+                Some(_) if leads => {
+                    doubtful.extend(Some(one.id()).filter(|id| !self.replica.has_request(id)))
+                }
+                _ => return false,
+            }
+            true
+        });
+        self.input(now, Input::Message { from, message }, output);
+        self.handed_over.doubt(from, doubtful.into_iter().filter(|id| self.replica.has_request(id)));
+    }
+
+    /// C5: passes `requests` to the core. The client of one that finds no room gets `Busy`.
     fn offer(&mut self, now: Now, requests: Vec<Verified<HashedTransaction>>, output: &mut Output) {
-        let ids: Vec<TransactionId> = requests.iter().map(|request| request.id()).collect();
+        if requests.is_empty() {
+            return;
+        }
+        let offered = Vec::from_iter(requests.iter().map(|one| (one.id(), one.signed().transaction.nonce())));
         self.input(now, Input::Requests(requests), output);
         if output.verdict == Some(Verdict::Accepted) {
             return;
         }
-        for id in ids {
-            if !self.replica.has_request(&id) {
-                let refusal = Refusal::new(ErrorCode::Busy, 100);
-                self.answer(&id, &Answer::Refused(refusal), output);
+        for (id, nonce) in offered {
+            if !self.replica.has_nonce(nonce) {
+                self.answer(&id, &Answer::Refused(Refusal::new(ErrorCode::Busy, 100)), output);
             }
         }
     }
 
+    /// C5: answers the clients of the requests that have left the pool without an outcome, and those that
+    /// waited behind them with the same nonce.
+    pub(super) fn answer_dropped(&mut self, now: Now, output: &mut Output) {
+        let mut refusals = Vec::new();
+        for dropped in self.replica.dropped().iter().filter(|_| !mutant(Mutant::DropInSilence)) {
+            let asked = &dropped.signed().transaction;
+            let code = self.admission.check(asked, now.wall).error_code();
+            for id in self.waiting.waiting_for_nonce(&asked.nonce()) {
+                let own = code.filter(|_| id == dropped.id());
+                refusals.push((id, own.map_or(Refusal::new(ErrorCode::Busy, 100), refusal_of)));
+            }
+        }
+        for (id, refusal) in refusals {
+            self.answer(&id, &Answer::Refused(refusal), output);
+        }
+    }
+
     /// Returns an answer for `transaction` if the gateway can give one at once: either a refusal,
-    /// or an outcome that is already known. Returns `None` if the core should order the
-    /// transaction.
+    /// or an outcome that is already known. Returns `None` if the client must wait.
     fn refuse(&self, now: Now, transaction: &HashedTransaction) -> Option<Answer> {
         let refused = |code, retry_after_ms| Some(Answer::Refused(Refusal::new(code, retry_after_ms)));
         match self.status.phase {
@@ -133,7 +180,7 @@ impl<S: Signer> Host<S> {
                 None => None,
             };
         }
-        refused(code, if code == ErrorCode::Busy { NEXT_SESSION_MS } else { 0 })
+        Some(Answer::Refused(refusal_of(code)))
     }
 
     pub(super) fn on_await(&mut self, token: u64, id: TransactionId, output: &mut Output) {
@@ -154,14 +201,6 @@ impl<S: Signer> Host<S> {
         if AdmissionControl::changes_mode(&block) {
             removed = self.unregistered();
         }
-        for (id, _, result) in block.transactions() {
-            // `TooManySessions` means that the sender has opened too many sessions in a short time.
-            // The same transaction may succeed later, so answer `Busy` to make the client retry.
-            if *result == (TransactionResult::Void { reason: VoidReason::TooManySessions }) {
-                let refusal = Refusal::new(ErrorCode::Busy, NEXT_SESSION_MS);
-                self.answer(&id, &Answer::Refused(refusal), output);
-            }
-        }
         let execution = ExecutedSlot {
             seq: block.header.height,
             header_hash: block.header_hash,
@@ -171,49 +210,19 @@ impl<S: Signer> Host<S> {
         };
         self.recent.add(block.sealed.clone());
         self.input(now, Input::Executed(execution), output);
-        self.drop_requests(now, removed, output);
+        for member in self.handed_over.judge(&block, |id| self.replica.has_request(id)) {
+            output.outbox.report(Report::VoidHandover { member });
+        }
+        if !removed.is_empty() {
+            let _ = self.core(now, Input::SendersRemoved(removed), output);
+        }
     }
 
     /// The senders that are not allowed to send transactions but still have requests in this
     /// replica's pool.
     fn unregistered(&self) -> Vec<PublicKey> {
-        self.replica.senders().filter(|sender| !self.admission.may_send(sender)).copied().collect()
-    }
-
-    /// Removes the requests of `senders` from the pool, because these senders are not allowed to
-    /// send transactions (A2). Sends a refusal to each client that waits for one of the removed
-    /// requests.
-    fn drop_requests(&mut self, now: Now, senders: Vec<PublicKey>, output: &mut Output) {
-        if !senders.is_empty() {
-            self.refuse_waiting(&senders, output);
-            let _ = self.core(now, Input::SendersRemoved(senders), output);
-        }
-    }
-
-    /// After a view change, removes from the pool all requests whose senders may not use the
-    /// ledger. The pool can contain such requests if the old primary proposed them. A correct new
-    /// primary will never propose them. If this replica kept waiting for them, it would time out
-    /// and wrongly suspect the new primary.
-    pub(super) fn forget_proposed(&mut self, now: Now, output: &mut Output) {
-        let view = (self.status.view, self.status.active);
-        if std::mem::replace(&mut self.checked_view, view) != view && self.status.active {
-            let senders = self.unregistered();
-            self.drop_requests(now, senders, output);
-        }
-    }
-
-    /// Refuses the pending transactions of `senders`, because these clients are not allowed to send
-    /// transactions. Skips any transaction that the ledger has already executed, so that its client
-    /// still receives the real outcome.
-    fn refuse_waiting(&mut self, senders: &[PublicKey], output: &mut Output) {
-        let refusal = Refusal::new(ErrorCode::Unregistered, 0);
-        let waiting: Vec<_> =
-            senders.iter().flat_map(|sender| self.waiting.waiting_for_sender(sender)).collect();
-        for (nonce, id) in waiting {
-            if self.recent.by_nonce(&nonce).is_none() {
-                self.answer(&id, &Answer::Refused(refusal), output);
-            }
-        }
+        let senders = BTreeSet::from_iter(self.replica.senders().copied());
+        senders.into_iter().filter(|sender| !self.admission.may_send(sender)).collect()
     }
 
     /// Answers the clients whose transactions are in the newly certified block. Also answers the

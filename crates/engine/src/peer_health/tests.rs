@@ -215,3 +215,15 @@ fn late_answers_of_distant_members_are_no_silence() {
     let noticed = noticed.expect("a dead primary is noticed");
     assert!((150 + answer_timeout..150 + answer_timeout + 250).contains(&noticed), "after {noticed} ms");
 }
+
+#[test]
+fn c6_the_queues_of_a_busy_node_do_not_count_as_distance() {
+    let (mut health, peer, start) = (PeerHealth::default(), ReplicaId::new(1), Monotonic::default());
+    let [short, long] = [2, 200].map(Duration::from_millis);
+    health.connected(peer, true, start);
+    health.pings(start, None);
+    health.pong(peer, 0, start.plus(long));
+    assert_eq!(health.changed_round_trip(), Some(long));
+    health.path_round_trip(peer, Some(short));
+    assert_eq!(health.changed_round_trip(), Some(short));
+}

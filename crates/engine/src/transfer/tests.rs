@@ -102,6 +102,20 @@ fn leaves_in(record: &TransferRecord) -> usize {
 }
 
 #[test]
+fn t2_a_part_that_comes_after_its_timeout_counts() {
+    let (source, mut transfer, peers) = (Source::of(9, 0), Transfer::default(), [id(1), id(2), id(3)]);
+    let (peer, list) = transfer.ask(at(0), EXECUTED, (&peers, 2)).remove(0);
+    take(&mut transfer, peer, source.answer(&list).unwrap());
+    let asked = transfer.ask(at(0), EXECUTED, (&peers, 2));
+    transfer.ask(at(1_700), EXECUTED, (&peers, 2));
+    for (peer, part) in &asked {
+        let twice = [(); 2].map(|()| take(&mut transfer, *peer, source.answer(part).unwrap()));
+        assert_eq!(twice, [Taken::Used, Taken::Unasked]);
+    }
+    assert_eq!(transfer.progress().unwrap().1, MAX_PARALLEL_PARTS);
+}
+
+#[test]
 fn t2_a_state_comes_from_several_peers_each_part_once() {
     let source = Source::of(9, 0);
     let all = source.parts.parts.len();

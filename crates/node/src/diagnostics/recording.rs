@@ -65,6 +65,7 @@ const INSTALLED: u8 = 9;
 const SENDERS_REMOVED: u8 = 10;
 const VIEW_TIMEOUTS: u8 = 11;
 const STAYS_PRIMARY: u8 = 12;
+const ROUND_TRIP: u8 = 13;
 
 /// Wraps a signer. While the node is recording the core's inputs for a later replay, the wrapper
 /// also saves a copy of each signature in the field `made`.
@@ -203,6 +204,7 @@ fn input_frame(now: Now, input: &Input) -> InputFrame {
         }
         Input::SendersRemoved(senders) => (SENDERS_REMOVED, encode(senders)),
         Input::ViewTimeouts(timeouts) => (VIEW_TIMEOUTS, timeouts.to_bytes()),
+        Input::RoundTrip(time) => (ROUND_TRIP, encode(time)),
         Input::StaysPrimary => (STAYS_PRIMARY, Vec::new()),
         Input::CheckpointDurable { seq } => (CHECKPOINT_DURABLE, encode(seq)),
         Input::StateFetched { seq } => (STATE_FETCHED, encode(seq)),
@@ -438,6 +440,7 @@ impl Replayer {
                 )
             }
             SENDERS_REMOVED => ("removed senders", Input::SendersRemoved(decode(payload).map_err(text)?)),
+            ROUND_TRIP => ("a round trip", Input::RoundTrip(decode(payload).map_err(text)?)),
             STAYS_PRIMARY => ("stays primary", Input::StaysPrimary),
             VIEW_TIMEOUTS => {
                 let timeouts = ViewTimeouts::from_bytes(payload).map_err(|error| error.to_string())?;

@@ -161,7 +161,11 @@ impl<S: Signer> CoreThread<S> {
         submits: &mut Vec<(u64, Verified<HashedTransaction>)>,
     ) {
         let sender = &transaction.signed().transaction.sender;
-        match self.quota.as_ref().and_then(|quota| quota.exceeded(sender)) {
+        let is_new = || {
+            self.host.is_new(self.clocks.now(), &transaction)
+                && submits.iter().all(|(_, other)| other.id() != transaction.id())
+        };
+        match self.quota.as_ref().filter(|_| is_new()).and_then(|quota| quota.exceeded(sender)) {
             None => submits.push((token, transaction)),
             Some(retry_after_ms) => self.refuse(token, ErrorCode::Busy, retry_after_ms),
         }

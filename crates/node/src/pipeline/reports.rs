@@ -81,6 +81,15 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
         Report::StateInstalled { seq } => {
             tracing::info!(event = "state_installed", %seq, "installed the state after block {seq}");
         }
+        Report::VoidHandover { member } => {
+            let name = shared.member_name(*member);
+            shared.metrics.bad_message(name);
+            tracing::warn!(
+                event = "void_handover",
+                peer = name,
+                "{name} has handed over a transaction that no correct node admits: ask its operator to check that node"
+            );
+        }
         Report::CaughtUp { at } => tracing::info!(event = "caught_up", %at, "caught up at block {at}"),
         Report::EvidenceFound(evidence) => {
             let name = shared.member_name(evidence.offender());

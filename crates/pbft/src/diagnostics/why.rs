@@ -98,7 +98,7 @@ pub enum WaitTimer {
 impl<S: Signer> Replica<S> {
     /// What this replica waits for at the time `now`.
     pub fn waits(&self, now: Monotonic) -> Waits {
-        let since = self.pool.oldest_ready().map(|(_, since)| now.since(since));
+        let since = self.pool.oldest_ready().map(|since| now.since(since));
         Waits {
             quorum: self.quorums().strong(),
             requests: self.pool.len(),

@@ -1,6 +1,7 @@
 //! The normal case: PRE-PREPARE, PREPARE and COMMIT (N2 – N6).
 
 use crate::normal::slot::{PrePrepare, Tallied, Vote, tally};
+use crate::normal::weight::crossing_time;
 use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
@@ -52,6 +53,9 @@ impl<S: Signer> Replica<S> {
             return verdict;
         }
         self.check_primary_clock(now, seq, batch.batch().time, out);
+        if from == self.primary() {
+            self.note_delivery(seq, batch.batch().size(), now.monotonic);
+        }
         let verdict = self.check_batch(now, seq, from, &batch, out);
         self.hold_batch(seq, batch);
         if verdict == Verdict::Accepted {
@@ -124,7 +128,12 @@ impl<S: Signer> Replica<S> {
         // A replica checks held proposals again until it has executed them, with itself as `from`.
         let first_hand =
             from == self.primary() && from != self.me() && seq > self.highest_other_proposal(seq);
-        if first_hand && batch.time.0.saturating_add(self.allowed_lag_ms()) < now.wall.0 {
+        // The quorum sets the pace, so proposals queue on a slower link. The backups that were first judge them.
+        let is_judged = seq <= self.progress.committed().max(self.attestations.agreed);
+        if first_hand
+            && !is_judged
+            && batch.time.0.saturating_add(self.allowed_lag_ms(batch.size())) < now.wall.0
+        {
             self.suspect(Suspicion::BadTime, out);
         }
         Verdict::Accepted
@@ -133,9 +142,11 @@ impl<S: Signer> Replica<S> {
     /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
     /// clock. The limit is twice the allowed skew plus one view timeout (V6). The skew counts twice
     /// because the primary's clock may be slow while this replica's clock is fast. The view timeout
-    /// covers how long a correct proposal may take to reach a busy replica and be handled there.
-    fn allowed_lag_ms(&self) -> u64 {
-        let timeout = u64::try_from(self.view.timeout().as_millis()).unwrap_or(u64::MAX);
+    /// covers how long a correct proposal may take to reach a busy replica and be handled there. Its
+    /// `bytes` add their time on the link.
+    fn allowed_lag_ms(&self, bytes: usize) -> u64 {
+        let timeout = self.view.timeout() + crossing_time(bytes, self.view.timeout());
+        let timeout = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
     }
 
@@ -164,12 +175,10 @@ impl<S: Signer> Replica<S> {
         let Some(batch) = self.slots.get(&seq).and_then(|slot| slot.batches.get(&digest)).cloned() else {
             return;
         };
-        if seq > self.progress.executed() {
-            for transaction in batch.hashed_transactions() {
-                self.pool.insert_proposed(transaction, seq, now.monotonic);
-            }
+        if seq > self.progress.committed() {
+            self.pool.assign(seq, &batch);
         }
-        self.time_commit(seq, batch.batch().transactions.len(), now);
+        self.time_commit(seq, now);
         if self.safety.abstains(self.view.number(), seq) {
             hit("a restarted replica abstains");
             return;

@@ -28,6 +28,8 @@ pub(crate) struct Attestations {
     /// either the block's own certificate or the certificate of a later block. A certificate also
     /// proves all earlier blocks.
     certified: Seq,
+    /// The highest block that a quorum has attested. This replica may not have executed it.
+    pub(crate) agreed: Seq,
     /// When members compute different results for a block, this replica reports the disagreement.
     /// This field is the height of the lowest reported block. That block may have been certified
     /// since the report: see [`Replica::two_results_at`].
@@ -205,6 +207,7 @@ impl<S: Signer> Replica<S> {
         let strong = self.quorums().strong();
         let Some(tally) = self.attestations.tallies.get(&seq) else { return };
         let Some((header, signatures)) = agreeing(tally, strong) else { return };
+        self.attestations.agreed = self.attestations.agreed.max(seq);
         let Some(own) = self.headers.get(&seq).copied() else { return };
         if own != header {
             self.halt(Report::Diverged { seq, own, certified: header }, out);

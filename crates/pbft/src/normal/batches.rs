@@ -5,8 +5,11 @@ use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{HashedBatch, Signer};
-use quorate_types::{Digest, Message, Now, Record, Seq};
+use quorate_types::{Digest, Fetch, Message, Notice, Now, Record, ReplicaId, Seq};
 use std::sync::Arc;
+
+/// After this many STATUSes without the batch, a replica asks all its peers.
+const LOOKS_UNTIL_ALL: u32 = 16;
 
 impl<S: Signer> Replica<S> {
     /// Keeps a batch in memory, if its slot is in the window.
@@ -62,17 +65,34 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// V9: if this replica lacks the batch that slot `seq` needs, asks all members for the batch.
-    /// To limit the rate of requests, the replica does not ask again until it has sent its next
-    /// STATUS.
+    /// V9, R4: asks for the batch that slot `seq` lacks, at most once between two STATUSes.
     pub(crate) fn fetch_missing_batch(&mut self, seq: Seq, out: &mut Outbox) {
         let (view, strong) = (self.view.number(), self.quorums().strong());
-        let Some(digest) = self.slots.get(&seq).and_then(|slot| slot.missing_batch(view, strong)) else {
+        let Some(slot) = self.slots.get(&seq) else { return };
+        let Some(digest) = slot.missing_batch(view, strong).filter(|_| !self.is_coming(seq)) else { return };
+        if self.peers.requested_batches.insert(seq, digest) == Some(digest) {
             return;
-        };
-        if self.peers.requested_batches.insert(seq, digest) != Some(digest) {
-            let fetch = quorate_types::Fetch::Batch { seq, digest };
-            out.broadcast(Message::Notice(quorate_types::Notice::Fetch(fetch)));
         }
+        let fetch = Message::Notice(Notice::Fetch(Fetch::Batch { seq, digest }));
+        if self.is_reproposed(seq) {
+            return out.broadcast(fetch);
+        }
+        // A replica that is behind fetches the certified blocks from one peer (T1), and needs no second source.
+        let ahead = Vec::from_iter(self.peers.status.iter().filter(|(_, status)| status.certified >= seq));
+        if ahead.len() >= self.peers.status.len().clamp(1, self.quorums().weak()) {
+            self.peers.fetch.hint.get_or_insert(*ahead[0].0);
+            return;
+        }
+        // Ask the primary first, which knows what it has sent. Each doubling of the wait adds a peer, and
+        // those that have voted for the batch come before the others.
+        let has_voted = |peer| {
+            slot.prepares.get(&peer).or(slot.commits.get(&peer)).is_some_and(|vote| vote.digest == digest)
+        };
+        let mut peers = Vec::from_iter(ReplicaId::all(self.n()).filter(|peer| *peer != self.me()));
+        peers.sort_by_key(|peer| (*peer != self.primary(), !has_voted(*peer)));
+        let looks = self.arrivals.looks.entry(seq).or_default();
+        *looks = looks.saturating_add(1);
+        let count = if *looks < LOOKS_UNTIL_ALL { looks.ilog2() as usize + 1 } else { peers.len() };
+        peers.into_iter().take(count).for_each(|peer| out.send(peer, fetch.clone()));
     }
 }

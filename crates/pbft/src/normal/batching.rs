@@ -1,10 +1,13 @@
 //! How a primary collects requests into batches and proposes them (N1, K6).
 
 use crate::normal::slot::PrePrepare;
+use crate::normal::weight::Weight;
 use crate::outbox::Outbox;
+use crate::recovery::copies::LARGE_BYTES;
+use crate::recovery::signal::Signal;
 use crate::replica::Replica;
 use crate::timers::Timer;
-use quorate_crypto::{HashedBatch, Signer};
+use quorate_crypto::{HashedBatch, HashedTransaction, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{LedgerTime, Message, Monotonic, Now, Proposal, Seq, Statement};
@@ -21,6 +24,8 @@ const LARGE_BATCH_BYTES: usize = 64 * 1024;
 /// If fewer than `expected / STRAGGLER_DIVISOR` requests are waiting, the primary treats them as
 /// stragglers: late arrivals that are too few to justify a block of their own.
 const STRAGGLER_DIVISOR: usize = 8;
+/// From this round trip on, a block spends more time on the way than its fixed cost takes.
+const LONG_LINK: Duration = Duration::from_millis(20);
 
 /// The data from which a primary decides how long to wait for more requests before it proposes
 /// (N1).
@@ -36,17 +41,17 @@ pub(crate) struct BatchTimer {
     was_large: bool,
     /// When the primary made its last proposal.
     last_at: Monotonic,
-    /// Whether some waiting requests did not fit into the last proposal. Requests that exceed their
-    /// sender's fair share (C5) do not count.
+    /// Whether some waiting requests did not fit into the last proposal.
     was_full: bool,
     /// The size of the request pool at the execution of each of the last four blocks, oldest first.
-    /// Requests of senders that have used up their fair share (C5) do not count.
+    /// The waiting room does not count.
     pool_sizes: [usize; 4],
     /// Whether a block was executed since the last check of the pool.
     executed: bool,
     /// The slot whose commit latency is being measured, and when it was proposed.
     timed: Option<(Seq, Monotonic)>,
-    /// The smoothed time from proposal to commit.
+    /// The smoothed time from proposal to commit, without the travel of its three messages. Larger blocks
+    /// save work, but no distance.
     commit_time: Duration,
 }
 
@@ -76,9 +81,9 @@ impl BatchTimer {
 
     /// Notes that all slots up to `seq` have committed. If they include the slot whose latency is
     /// being measured (`self.timed`), updates the average in `self.commit_time`.
-    fn note_committed(&mut self, seq: Seq, now: Monotonic) {
+    fn note_committed(&mut self, seq: Seq, round_trip: Duration, now: Monotonic) {
         if let Some((_, at)) = self.timed.take_if(|(timed, _)| *timed <= seq) {
-            self.commit_time = (self.commit_time * 3 + now.since(at)) / 4;
+            self.commit_time = (self.commit_time * 3 + now.since(at).saturating_sub(round_trip * 3 / 2)) / 4;
         }
     }
 }
@@ -91,7 +96,7 @@ impl<S: Signer> Replica<S> {
     /// request. A busy primary therefore waits to collect requests, whereas an idle primary
     /// proposes even a single request at once.
     pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
-        self.batch_timer.note_committed(self.progress.committed(), now.monotonic);
+        self.batch_timer.note_committed(self.progress.committed(), self.lane.round_trip, now.monotonic);
         // Skip the slots that are already committed. Such slots exist if the other members have
         // moved to a later view without this replica noticing, and it has received certified blocks
         // from that view.
@@ -106,21 +111,19 @@ impl<S: Signer> Replica<S> {
         self.fill_closing_epoch(now, out);
         while self.may_propose() && self.has_more_to_propose() && self.has_enough_for_a_block() {
             let seq = self.next_proposal;
-            let parameters = &self.config.parameters;
-            let most = parameters.block_max_transactions as usize;
-            let transactions = self.pool.cut_batch(seq, most, parameters.block_max_bytes as usize);
+            let transactions = self.cut_batch();
             if transactions.is_empty() {
                 return;
             }
             self.batch_timer.proposed(seq, transactions.len(), now.monotonic);
             let bytes: usize = transactions.iter().map(|hashed| hashed.signed().size()).sum();
             self.batch_timer.was_large = bytes >= LARGE_BATCH_BYTES;
-            self.batch_timer.was_full = self.pool.count_within_share() > 0;
-            self.propose_batch(HashedBatch::of(LedgerTime(now.wall.0), transactions), out);
+            self.batch_timer.was_full = self.pool.count_ready() > 0;
+            self.propose_batch(now, transactions, out);
             self.timers.cancel(Timer::Gather);
         }
         if self.may_propose() && self.has_more_to_propose() && !self.timers.is_set(Timer::Gather) {
-            self.batch_timer.since = Some((now.monotonic, self.pool.count_within_share()));
+            self.batch_timer.since = Some((now.monotonic, self.pool.count_ready()));
             self.batch_timer.executed = false;
             self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
         }
@@ -131,20 +134,32 @@ impl<S: Signer> Replica<S> {
     /// fail before it takes over.
     fn fill_closing_epoch(&mut self, now: Now, out: &mut Outbox) {
         while self.role.is_pair() && self.closes.is_some() && self.may_propose() {
-            let parameters = &self.config.parameters;
-            let (most, bytes) =
-                (parameters.block_max_transactions as usize, parameters.block_max_bytes as usize);
-            let transactions = self.pool.cut_batch(self.next_proposal, most, bytes);
-            self.propose_batch(HashedBatch::of(LedgerTime(now.wall.0), transactions), out);
+            let transactions = self.cut_batch();
+            self.propose_batch(now, transactions, out);
         }
     }
 
-    /// Whether the primary may propose some of the waiting requests now. Each sender is entitled to
-    /// a fair share of a batch. If only senders that have used up their share have requests
-    /// waiting, the primary first lets its earlier proposals commit. This rule keeps one busy
-    /// sender from delaying other senders (C5).
+    fn cut_batch(&mut self) -> Vec<HashedTransaction> {
+        let parameters = &self.config.parameters;
+        let most = (parameters.block_max_transactions as usize, parameters.block_max_bytes as usize);
+        self.pool.cut_batch(self.next_proposal, self.full_batch(), most)
+    }
+
+    /// N1: half of the pace, so that one batch crosses the links while the members vote on the other. On
+    /// long links it is a twelfth, so that the members work on some batches while others travel.
+    fn full_batch(&self) -> Weight {
+        let percent = if self.lane.round_trip < LONG_LINK { 50 } else { 8 };
+        let pace = &self.pool.flow.pace;
+        let part = pace.limit().percent(percent);
+        let mut full = part.above((pace.under_way() + part).above(pace.limit())).bounded();
+        full.bytes = full.bytes.min(self.config.parameters.block_max_bytes as usize);
+        full
+    }
+
+    /// N1: whether requests wait, and the links and the execution keep up with the earlier proposals.
     fn has_more_to_propose(&self) -> bool {
-        self.pool.count_within_share() > 0 || (self.pool.has_ready() && self.uncommitted_proposals() == 0)
+        let pace = &self.pool.flow.pace;
+        self.pool.has_ready() && pace.under_way().is_below(pace.limit())
     }
 
     /// Whether enough requests are waiting to justify a new block. The threshold depends on how
@@ -164,7 +179,9 @@ impl<S: Signer> Replica<S> {
             }
         };
         let most = self.config.parameters.block_max_transactions as usize;
-        self.batch_timer.over || self.pool.count_within_share() >= wanted.min(most)
+        self.batch_timer.over
+            || !self.pool.ready_weight().is_below(self.full_batch())
+            || self.pool.count_ready() >= wanted.min(most)
     }
 
     fn expects_many(&self) -> bool {
@@ -183,7 +200,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn on_gather_timer(&mut self, now: Now) {
         let longest = self.batch_timer.commit_time * 2;
         let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);
-        let waiting = self.pool.count_within_share();
+        let waiting = self.pool.count_ready();
         let is_answering = std::mem::take(&mut self.batch_timer.executed)
             || self.progress.executed().next() < self.next_proposal;
         let may_await_clients = self.may_await_clients(now);
@@ -205,19 +222,17 @@ impl<S: Signer> Replica<S> {
     /// requests. A delay is not allowed once a request has been in the pool for a long time,
     /// because the backups would then suspect the primary of ignoring that request (V12).
     fn may_await_clients(&self, now: Now) -> bool {
-        let is_recent = |(_, since)| now.monotonic.since(since) < self.config.tuning.gather_most * 2;
+        let is_recent = |since| now.monotonic.since(since) < self.config.tuning.gather_most * 2;
         self.expects_many() && !self.batch_timer.was_full && self.pool.oldest_ready().is_some_and(is_recent)
     }
 
     /// Whether to save the waiting requests for the next large block, instead of spending a small
-    /// block on them. This applies in two cases. Either far fewer requests are waiting than
-    /// expected while earlier blocks are still in progress, or all waiting requests exceed their
-    /// senders' fair shares (C5).
+    /// block on them. This applies if far fewer requests are waiting than expected while earlier blocks
+    /// are still in progress.
     fn holds_back(&self, now: Now, is_answering: bool) -> bool {
-        let waiting = self.pool.count_within_share();
+        let waiting = self.pool.count_ready();
         let are_stragglers = is_answering && waiting * STRAGGLER_DIVISOR < self.batch_timer.expected();
-        (are_stragglers || waiting == 0)
-            && now.monotonic.since(self.batch_timer.last_at) < self.config.tuning.gather_most
+        are_stragglers && now.monotonic.since(self.batch_timer.last_at) < self.config.tuning.gather_most
     }
 
     /// If no request arrives for this long, the primary stops collecting and proposes.
@@ -249,7 +264,8 @@ impl<S: Signer> Replica<S> {
 
     /// N1: proposes a batch. The PRE-PREPARE is the primary's vote, so the primary sends no
     /// PREPARE.
-    fn propose_batch(&mut self, batch: HashedBatch, out: &mut Outbox) {
+    fn propose_batch(&mut self, now: Now, transactions: Vec<HashedTransaction>, out: &mut Outbox) {
+        let batch = HashedBatch::of(LedgerTime(now.wall.0), transactions);
         let (seq, view, digest) = (self.next_proposal, self.view.number(), batch.digest());
         let batch = Arc::new(batch);
         self.next_proposal = seq.next();
@@ -259,7 +275,13 @@ impl<S: Signer> Replica<S> {
         slot.pre_prepares = vec![PrePrepare { view, digest, signature }];
         slot.batches.insert(digest, batch.clone());
         self.record_proposal(seq, digest, &batch, out);
-        out.broadcast_early(Message::Proposal(Proposal { pre_prepare, batch: batch.batch().clone() }));
+        self.pool.assign(seq, &batch);
+        if let bytes @ LARGE_BYTES.. = batch.batch().size() {
+            out.broadcast(Signal::Coming { view: Signal::lowest_byte(view), seq, bytes }.message());
+        }
+        let proposal = Message::Proposal(Proposal { pre_prepare, batch: batch.batch().clone() });
+        self.copies.note_broadcast(self.n(), &proposal, now.monotonic);
+        out.broadcast_early(proposal);
         self.advance(seq, out);
     }
 
@@ -269,7 +291,7 @@ impl<S: Signer> Replica<S> {
         let due = self.obligation.is_some_and(|time| self.is_due(time, now));
         let idle = self.next_proposal == self.progress.executed().next();
         if due && idle && self.may_propose() && !self.pool.has_ready() {
-            self.propose_batch(HashedBatch::of(LedgerTime(now.wall.0), Vec::new()), out);
+            self.propose_batch(now, Vec::new(), out);
         }
     }
 

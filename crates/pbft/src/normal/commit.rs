@@ -8,7 +8,7 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{Signer, null_batch_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
-use quorate_types::{CommitCertificate, Digest, Record, Seq, View};
+use quorate_types::{CommitCertificate, Digest, Record, Seq, Suspicion, View};
 
 impl<S: Signer> Replica<S> {
     /// N7, N8: commits the slot if this replica has the batch, and either q COMMITs or a commit
@@ -138,6 +138,15 @@ impl<S: Signer> Replica<S> {
                 None if digest == null_batch_digest() => None,
                 None => return,
             };
+            let in_this_view = self.view_of_commit(seq) == Some(self.view.number());
+            let displaced = match &batch {
+                Some(batch) => self.pool.assign(seq, batch),
+                None => self.pool.unassign(seq),
+            };
+            // The primary has equivocated, and so stopped the timers of this replica's requests.
+            if displaced && in_this_view && !self.is_primary() {
+                self.suspect(Suspicion::Misbehaviour, out);
+            }
             self.progress.commit(seq);
             self.safety.bind_executed(seq, digest);
             out.push(Effect::Execute { seq, batch });

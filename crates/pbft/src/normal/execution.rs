@@ -8,7 +8,7 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{CheckedBlock, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
-use quorate_types::{Now, PublicKey, Seq, ViewTimeouts, limits};
+use quorate_types::{Now, PublicKey, Seq, Suspicion, ViewTimeouts, limits};
 
 impl<S: Signer> Replica<S> {
     /// Attests the block that the host has just executed, and removes the block's requests from the
@@ -18,17 +18,21 @@ impl<S: Signer> Replica<S> {
     /// If the block does not directly follow the previously executed block (N9).
     pub(crate) fn on_executed(&mut self, now: Now, execution: ExecutedSlot, out: &mut Outbox) -> Verdict {
         let ExecutedSlot { seq, header_hash, time, consumed, pending_work } = execution;
-        let oldest = self.pool.oldest().map(|(id, _)| id);
+        let waiting = self.pool.len();
         self.progress.execute(seq, time);
         self.headers.insert(seq, header_hash);
         self.apply_pending_work(pending_work, out);
-        self.batch_timer.note_executed(self.pool.len_without_greedy());
-        self.release_requests(now, seq, &consumed);
-        if oldest.is_some() && self.pool.oldest().map(|(id, _)| id) != oldest {
-            self.oldest_was_executed(out);
+        self.batch_timer.note_executed(self.pool.count_under_way());
+        if let Some(batch) = self.pool.batch_of(seq) {
+            let until = now.monotonic.plus(self.horizon());
+            self.lane.senders.note_executed(batch.batch(), self.on_the_links(), now.monotonic, until);
+        }
+        self.pool.release(seq, &consumed);
+        if self.pool.len() < waiting || self.view.suspicion() == Some(Suspicion::RequestTimeout) {
+            self.note_progress(out);
         }
         if mutant(Mutant::AnyExecutionRestartsTimer) {
-            let _ = self.view.unbind_request_timer();
+            self.turnaround.restart_watches();
         }
         self.attest(seq, header_hash, out);
         self.send_stored(out);
@@ -41,19 +45,14 @@ impl<S: Signer> Replica<S> {
     /// Drops the requests of senders that lost their right to send transactions. No primary orders
     /// such requests. If this replica kept them, they would time out in every view, and the replica
     /// would suspect one primary after another.
-    pub(crate) fn on_senders_removed(&mut self, senders: &[PublicKey], out: &mut Outbox) -> Verdict {
+    pub(crate) fn on_senders_removed(&mut self, senders: &[PublicKey]) -> Verdict {
         if mutant(Mutant::KeepRemovedRequests) {
             return Verdict::Accepted;
         }
-        let (oldest, before) = (self.pool.oldest().map(|(id, _)| id), self.pool.len());
-        for sender in senders {
-            self.pool.remove_sender(sender);
-        }
+        let before = self.pool.len();
+        self.pool.remove_senders(senders);
         if self.pool.len() < before {
             hit("waiting requests of a removed sender are dropped");
-        }
-        if self.doubts_primary() && self.pool.oldest().map(|(id, _)| id) != oldest {
-            self.withdraw_suspicion(out);
         }
         Verdict::Accepted
     }
@@ -81,11 +80,9 @@ impl<S: Signer> Replica<S> {
         // The requests in these slots are already committed, so no primary needs to propose them.
         // Normally execution removes a request from the pool. But this replica may execute these
         // slots much later, or skip them by fetching a state (T4). So remove the requests now.
-        for slot in self.slots.range(overtaken.clone()).map(|(_, slot)| slot) {
+        for (seq, _) in self.slots.range(overtaken.clone()) {
             hit("overtaken slots are dropped");
-            for id in slot.batches.values().flat_map(|batch| batch.ids()) {
-                self.pool.remove(id);
-            }
+            self.pool.release(*seq, &[]);
         }
         self.slots.retain(|seq, _| !overtaken.contains(seq));
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
@@ -101,10 +98,10 @@ impl<S: Signer> Replica<S> {
         near.next()..=self.progress.stable_checkpoint()
     }
 
-    /// V1, V6: called when the oldest request has been executed. If this replica suspects the
+    /// V1, V6: called when requests have been executed. If this replica suspects the
     /// primary, it withdraws the suspicion. If the replica had no suspicion in `checkpoint_every`
     /// consecutive calls, it halves the view timeout.
-    fn oldest_was_executed(&mut self, out: &mut Outbox) {
+    fn note_progress(&mut self, out: &mut Outbox) {
         if self.doubts_primary() {
             self.view.break_streak();
             self.withdraw_suspicion(out);
@@ -143,8 +140,7 @@ impl<S: Signer> Replica<S> {
         slot.block = Some(block.clone());
         slot.committed = Some(digest);
         out.record(quorate_types::Record::Block(std::sync::Arc::new(block.to_certified_block())));
-        self.peers.fetch.progressed = true;
-        self.peers.fetch.brought = true;
+        self.peers.fetch.brought = Some(block.batch.as_ref().map_or(0, |batch| batch.batch().size()));
         Verdict::Accepted
     }
 

@@ -1,529 +1,417 @@
 //! The requests that wait at this replica for execution (C2).
+//!
+//! ```text
+//! clients, pleas --> waiting room --credit--> lane --> slot --> executed
+//!                                              |
+//!                        at the primary: a queue for each member
+//! ```
+//!
+//! No timer runs for the waiting room. The primary owes a member only what is in its lane.
 
+mod turns;
+
+use crate::normal::credit::Credit;
+use crate::normal::weight::Weight;
 use crate::verdict::Ignored;
-use quorate_crypto::HashedTransaction;
+use crate::view::turnaround::Readings;
+use quorate_crypto::{HashedBatch, HashedTransaction};
+use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    LedgerTime, Monotonic, Number, PublicKey, ReplicaId, Seq, SessionId, SignedTransaction, TransactionId,
-    TransactionNonce, limits,
+    LedgerTime, Monotonic, Parameters, PublicKey, ReplicaId, Seq, TransactionId, TransactionNonce, limits,
 };
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
-use uncertified::Uncertified;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use turns::Turns;
 
-mod uncertified;
-
-/// The number of requests per batch that is divided equally among the active senders. When several
-/// senders are active, each may put only its share into a batch. A share is never smaller than
-/// [`MIN_SHARE_REQUESTS`].
-const SHARED_BATCH_REQUESTS: usize = 512;
-const MIN_SHARE_REQUESTS: usize = 16;
-
-/// A sender counts as active for at least this long after a request, and after its answer.
-const RECENT_SENDER_TIME: Duration = Duration::from_secs(1);
-/// Each sender has a quota of requests and bytes in the pool. While other senders are active too,
-/// the quota is divided by this number.
-const SHARED_QUOTA_DIVISOR: usize = 4;
-/// Forwarded requests may take this many times the sender's quota. A client can fill its
-/// quota at every gateway, and each of them suspects a primary that drops what it forwards.
-const FORWARDED_QUOTAS: usize = 4;
-/// A sender has a large backlog if it has more bytes than this in the pool, however few requests.
-const BACKLOG_BYTES: usize = limits::POOL_BYTES_PER_SENDER / SHARED_QUOTA_DIVISOR / 2;
-/// How many times this replica tolerates a delay of the same request before it suspects the
-/// primary. A delay is tolerated only if the request's sender has a large backlog (V10).
-const MAX_EXCUSES: u8 = 8;
+/// Who takes turns in the waiting room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Client(PublicKey),
+    /// A peer whose requests the primary does not order.
+    Plea(ReplicaId),
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Request {
     transaction: HashedTransaction,
-    /// The peer that forwarded the request. `None` if a client submitted it to this replica or it
-    /// arrived in a proposal.
-    peer: Option<ReplicaId>,
+    weight: Weight,
+    /// When the request entered its present queue.
     since: Monotonic,
-    /// The slot whose accepted proposal contains the request.
-    in_slot: Option<Seq>,
-    forwarded: Monotonic,
-    /// How many times this replica has tolerated a delay of this request (see
-    /// `RequestPool::excuse`).
-    excused: u8,
+    /// If this replica answers for the request: its source, and its ticket for the waiting room.
+    own: Option<(Source, u64)>,
+    /// If the request is in the lane: the readings at its handover.
+    handed: Option<Readings>,
+    /// The request's places in `RequestPool::ready`. Several members may hand over one request, and each
+    /// times it.
+    queued: Vec<(Option<ReplicaId>, u64)>,
 }
 
-/// How many requests one sender has in the pool, or in the batch that the primary is assembling.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Sender {
-    requests: usize,
-    bytes: usize,
-    /// When an accepted proposal last contained a request of this sender.
-    served: Option<Monotonic>,
+/// The part of the pool that depends on measured times.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Flow {
+    /// Limits the lane.
+    pub(crate) credit: Credit<Source>,
+    /// Limits the primary's proposals. A backup counts them too, to know when the primary may pause.
+    pub(crate) pace: Credit<()>,
+    /// The bytes of requests that left the lane without a proposal. They may still be on the link.
+    pub(crate) withdrawn: usize,
+    /// The own requests that the last input removed without an outcome.
+    pub(crate) dropped: Vec<HashedTransaction>,
 }
 
-/// Senders seen in the last few seconds. A client that waits for each answer often has no request
-/// in the pool, so the pool alone does not show which senders are active.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct RecentSenders {
-    since: Monotonic,
-    current: BTreeSet<PublicKey>,
-    previous: BTreeSet<PublicKey>,
-}
+crate::measured::alike!(Flow);
 
-impl RecentSenders {
-    fn note(&mut self, sender: PublicKey, now: Monotonic) {
-        if now.since(self.since) > RECENT_SENDER_TIME {
-            self.since = now;
-            self.previous = std::mem::take(&mut self.current);
-        }
-        self.current.insert(sender);
-    }
-
-    /// Whether any sender other than the given one was active recently.
-    fn has_others(&self, than: &PublicKey) -> bool {
-        self.current.iter().chain(&self.previous).any(|sender| sender != than)
-    }
-
-    fn count(&self) -> usize {
-        self.current.len().max(self.previous.len())
-    }
-}
-
-/// The requests that wait for execution. Each batch starts with the oldest request and is then
-/// filled from the senders in round-robin order (N1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RequestPool {
-    /// The requests, numbered in the order of arrival. Other fields refer to a request by this
-    /// number. Each removal moves other values within the map, so the requests are boxed to make
-    /// those moves cheap.
-    requests: BTreeMap<u64, Box<Request>>,
-    by_id: BTreeMap<TransactionId, u64>,
-    by_nonce: BTreeSet<(TransactionNonce, u64)>,
-    senders: BTreeMap<PublicKey, Sender>,
-    recent_senders: RecentSenders,
-    uncertified: Uncertified,
-    /// The unproposed requests of each sender. The primary fills its batches from these queues.
-    ready: BTreeMap<PublicKey, BTreeSet<u64>>,
-    /// All unproposed requests.
-    all_ready: BTreeSet<u64>,
-    /// The senders that used up their share of the last batch. These senders are called *greedy*
-    /// only while they are a minority: the set is empty if at least half of the active senders used
-    /// up their share.
-    greedy: BTreeSet<PublicKey>,
-    /// The round-robin queue of senders. The queue keeps its order between batches, so the senders
-    /// that missed their turn in one batch come early in the next.
-    round: VecDeque<PublicKey>,
-    by_peer: BTreeMap<ReplicaId, usize>,
-    by_expiry: BTreeSet<(LedgerTime, u64)>,
-    bytes: usize,
-    next_order: u64,
+    /// Each removal moves other values within the map, so the requests are boxed.
+    requests: BTreeMap<TransactionId, Box<Request>>,
+    by_nonce: BTreeSet<(TransactionNonce, TransactionId)>,
+    /// The requests that are in no slot.
+    by_expiry: BTreeSet<(LedgerTime, TransactionId)>,
+    room: Turns<Source>,
+    /// What each member has handed over. `None` is this replica's lane, the only queue at a backup.
+    ready: Turns<Option<ReplicaId>>,
+    /// The accepted or committed batches that are not executed, and the lowest slot of each of their requests.
+    slots: BTreeMap<Seq, Arc<HashedBatch>>,
+    proposed: BTreeMap<TransactionId, Seq>,
+    proposed_bytes: usize,
+    tickets: u64,
+    /// The least weight of a request.
+    place: Weight,
+    pub(crate) flow: Flow,
+}
+
+/// Whether a queue of `held` requests and bytes may take `weight`. The waiting room and the members' queues
+/// each get half of the pool. A queue takes at most half of what is free there, so a newcomer finds room.
+fn fits(held: (usize, usize), weight: Weight, (most, most_bytes): (usize, usize), all: Weight) -> bool {
+    let free = (limits::POOL_BYTES / 2).saturating_sub(all.bytes);
+    let bytes = held.1 + weight.bytes;
+    held.0 < most && (bytes <= most_bytes || held.0 == 0) && bytes <= free / 2
 }
 
 impl RequestPool {
-    /// Adds `transaction`, unless the pool is full or a quota is used up. Quotas apply to the
-    /// sender and to `peer`, the member that forwarded the request.
+    pub(crate) fn new(parameters: &Parameters) -> Self {
+        Self { place: Weight::of_place(parameters), ..Self::default() }
+    }
+
+    pub(crate) fn weigh(&self, transaction: &HashedTransaction) -> Weight {
+        self.place + Weight::of(transaction.signed()).above(self.place)
+    }
+
+    /// Makes `transaction` this replica's own. Only one own request may have a nonce, since all others
+    /// would be void.
     pub(crate) fn insert(
         &mut self,
         transaction: HashedTransaction,
-        peer: Option<ReplicaId>,
+        source: Source,
         now: Monotonic,
     ) -> Result<(), Ignored> {
-        if self.by_id.contains_key(&transaction.id()) {
+        let (id, weight) = (transaction.id(), self.weigh(&transaction));
+        if self.has_own(transaction.signed().transaction.nonce()) {
             return Err(Ignored::Duplicate);
         }
-        let size = transaction.signed().size();
-        let sender = &transaction.signed().transaction.sender;
-        let from_sender = self.senders.get(sender);
-        let (count, bytes) = from_sender.map_or((0, 0), |sender| (sender.requests, sender.bytes));
-        let peer_count = peer.and_then(|peer| self.by_peer.get(&peer)).copied().unwrap_or(0);
-        let part = if self.others_are_active(sender) { SHARED_QUOTA_DIVISOR } else { 1 };
-        let (most, most_bytes) = (limits::POOL_REQUESTS_PER_SENDER, limits::POOL_BYTES_PER_SENDER / part);
-        let is_over_quota = if peer.is_some() {
-            // The gateways may not know of the other senders yet. The bytes are divided all the same, or
-            // four keys could fill the pool.
-            count >= FORWARDED_QUOTAS * most || bytes + size > FORWARDED_QUOTAS * most_bytes
-        } else {
-            let (executed, executed_bytes) = self.uncertified.of(sender);
-            count + executed >= most / part || bytes + executed_bytes + size > most_bytes
+        let quota = match source {
+            Source::Client(_) => (limits::POOL_REQUESTS_PER_SENDER, limits::POOL_BYTES_PER_SENDER),
+            Source::Plea(_) => (limits::POOL_REQUESTS_PER_SENDER, 2 * Weight::FLOOR.bytes),
         };
-        if is_over_quota
-            || self.bytes + size > limits::POOL_BYTES
-            || peer_count >= limits::POOL_REQUESTS_PER_PEER
-        {
+        let waits = !self.proposed.contains_key(&id);
+        if waits && !fits(self.room.held_by(source), weight, quota, self.room.weight()) {
             return Err(Ignored::PoolFull);
         }
-        self.add(transaction, peer, now, None);
+        let source =
+            if mutant(Mutant::OneQueueForAllKeys) { Source::Client(PublicKey([0; 32])) } else { source };
+        let ticket = self.ticket();
+        self.keep(transaction, weight, now).own = Some((source, ticket));
+        if waits {
+            self.seat(&id);
+        }
         Ok(())
     }
 
-    /// Keeps counting the requests of the executed block `seq`, until [`Self::note_certified`].
-    pub(crate) fn note_executed(&mut self, seq: Seq, transactions: &[SignedTransaction]) {
-        self.uncertified.add(seq, transactions);
-    }
-
-    /// Frees the quota that the blocks up to `certified` have used. Their senders now get their answers,
-    /// and are likely to send again.
-    pub(crate) fn note_certified(&mut self, certified: Seq, now: Monotonic) {
-        for sender in self.uncertified.take_through(certified) {
-            self.recent_senders.note(sender, now);
-        }
-    }
-
-    /// A sender is *active* while it waits for an answer, and shortly after.
-    fn others_are_active(&self, than: &PublicKey) -> bool {
-        self.recent_senders.has_others(than)
-            || self.senders.keys().chain(self.uncertified.senders()).any(|sender| sender != than)
-    }
-
-    /// A lower bound of the number of active senders.
-    fn active_senders(&self) -> usize {
-        self.recent_senders.count().max(self.senders.len()).max(self.uncertified.most_senders())
-    }
-
-    /// V10: adds `transaction`, which is part of the accepted proposal for slot `seq`. If the pool
-    /// already holds the transaction, this function only records the slot. The pool's quotas do not
-    /// apply here: the window limits the number of proposals, and thus the number of such
-    /// transactions.
-    pub(crate) fn insert_proposed(&mut self, transaction: HashedTransaction, seq: Seq, now: Monotonic) {
-        let sender = transaction.signed().transaction.sender;
-        match self.by_id.get(&transaction.id()) {
-            Some(order) => self.assign_at(*order, Some(seq)),
-            None => self.add(transaction, None, now, Some(seq)),
-        }
-        if let Some(sender) = self.senders.get_mut(&sender) {
-            sender.served = Some(now);
-        }
-    }
-
-    /// Decides whether to excuse the primary for the delay of request `id`. The primary is excused
-    /// if the request merely waits behind other requests of the same sender. This is the case if
-    /// the sender has more than [`MIN_SHARE_REQUESTS`] unproposed requests or [`BACKLOG_BYTES`]
-    /// in the pool, and the primary has recently proposed a request of that sender. The parameter
-    /// `within` says how recently. The primary is excused at most [`MAX_EXCUSES`] times per request,
-    /// so that a faulty primary cannot skip a request forever.
-    pub(crate) fn excuse(&mut self, id: &TransactionId, now: Monotonic, within: Duration) -> bool {
-        let Some(request) = self.by_id.get(id).and_then(|order| self.requests.get_mut(order)) else {
-            return false;
-        };
-        let sender = &request.transaction.signed().transaction.sender;
-        let sends_much = self.ready.get(sender).is_some_and(|ready| ready.len() > MIN_SHARE_REQUESTS)
-            || self.senders.get(sender).is_some_and(|sender| sender.bytes > BACKLOG_BYTES);
-        let served = self.senders.get(sender).and_then(|sender| sender.served);
-        let excused =
-            sends_much && served.is_some_and(|at| now.since(at) < within) && request.excused < MAX_EXCUSES;
-        request.excused += u8::from(excused);
-        excused
-    }
-
-    /// Adds a request without regard to quotas.
-    fn add(
+    /// Queues a request that `member` has handed over to this primary.
+    pub(crate) fn insert_handed(
         &mut self,
         transaction: HashedTransaction,
-        peer: Option<ReplicaId>,
+        member: ReplicaId,
         now: Monotonic,
-        in_slot: Option<Seq>,
-    ) {
+    ) -> Result<(), Ignored> {
+        let (id, weight, owner) = (transaction.id(), self.weigh(&transaction), Some(member));
+        let asked = &transaction.signed().transaction;
+        let is_of_member = |request: &Request| request.queued.iter().any(|(other, _)| *other == owner);
+        let earlier =
+            self.with_nonce(asked.nonce()).find(|one| is_of_member(one)).map(|one| one.transaction.id());
+        if self.proposed.contains_key(&id) || earlier == Some(id) {
+            return Err(Ignored::Duplicate);
+        }
+        // A member has one request for each nonce, so it has withdrawn the earlier one.
+        if let Some(request) = earlier.and_then(|earlier| self.requests.get_mut(&earlier)) {
+            for (_, ticket) in request.queued.extract_if(.., |(other, _)| *other == owner) {
+                self.ready.remove(owner, ticket);
+            }
+            if let (true, None, Some(earlier)) = (request.queued.is_empty(), request.own, earlier) {
+                self.dequeue(&earlier, None);
+            }
+        }
+        let quota = (limits::POOL_REQUESTS_PER_PEER, 2 * Weight::CEILING.bytes);
+        if !fits(self.ready.held_by(owner), weight, quota, self.ready.weight()) {
+            return Err(Ignored::PoolFull);
+        }
+        let ticket = self.ticket();
+        self.by_expiry.insert((asked.valid_until, id));
+        self.keep(transaction, weight, now).queued.push((owner, ticket));
+        self.ready.insert(owner, ticket, id, weight);
+        Ok(())
+    }
+
+    fn ticket(&mut self) -> u64 {
+        self.tickets = if self.requests.is_empty() { 0 } else { self.tickets + 1 };
+        self.tickets
+    }
+
+    fn keep(&mut self, transaction: HashedTransaction, weight: Weight, since: Monotonic) -> &mut Request {
         let id = transaction.id();
-        let order = self.next_order;
-        self.next_order += 1;
-        let signed = transaction.signed();
-        let (sender, size) = (signed.transaction.sender, signed.size());
-        self.recent_senders.note(sender, now);
-        self.by_id.insert(id, order);
-        self.by_nonce.insert((signed.transaction.nonce(), order));
-        self.by_expiry.insert((signed.transaction.valid_until, order));
-        let entry = self.senders.entry(sender).or_default();
-        entry.requests += 1;
-        entry.bytes += size;
-        self.bytes += size;
-        if let Some(peer) = peer {
-            *self.by_peer.entry(peer).or_default() += 1;
-        }
-        if in_slot.is_none() {
-            self.make_ready(sender, order);
-        }
-        let request = Request { transaction, peer, since: now, in_slot, forwarded: now, excused: 0 };
-        self.requests.insert(order, Box::new(request));
+        self.by_nonce.insert((transaction.signed().transaction.nonce(), id));
+        let new =
+            || Box::new(Request { transaction, weight, since, own: None, handed: None, queued: Vec::new() });
+        self.requests.entry(id).or_insert_with(new)
     }
 
-    fn make_ready(&mut self, sender: PublicKey, order: u64) {
-        let queue = self.ready.entry(sender).or_default();
-        if queue.is_empty() {
-            self.round.push_back(sender);
-        }
-        queue.insert(order);
-        self.all_ready.insert(order);
-    }
-
-    fn unready(&mut self, sender: &PublicKey, order: u64) {
-        if let Some(queue) = self.ready.get_mut(sender)
-            && queue.remove(&order)
-        {
-            self.all_ready.remove(&order);
-            if queue.is_empty() {
-                self.ready.remove(sender);
-                self.round.retain(|waiting| waiting != sender);
-            }
-        }
-    }
-
-    /// Records which slot's accepted proposal contains the request `id`. Pass `None` as `in_slot`
-    /// if no accepted proposal contains the request.
-    pub(crate) fn assign(&mut self, id: &TransactionId, in_slot: Option<Seq>) {
-        if let Some(order) = self.by_id.get(id) {
-            self.assign_at(*order, in_slot);
-        }
-    }
-
-    fn assign_at(&mut self, order: u64, in_slot: Option<Seq>) {
-        let Some(request) = self.requests.get_mut(&order) else { return };
-        request.in_slot = in_slot;
-        let sender = request.transaction.signed().transaction.sender;
-        match in_slot {
-            Some(_) => self.unready(&sender, order),
-            None => self.make_ready(sender, order),
-        }
-    }
-
-    /// Marks all requests as unproposed. The caller then assigns them to slots again, for example
-    /// after a view change.
-    pub(crate) fn unassign_all(&mut self) {
-        let in_slot = self.requests.iter().filter(|(_, request)| request.in_slot.is_some());
-        for order in in_slot.map(|(order, _)| *order).collect::<Vec<_>>() {
-            self.assign_at(order, None);
-        }
-    }
-
-    /// Moves the sender of the oldest unproposed request to the front of the round-robin queue. The
-    /// oldest request needs priority because backups suspect the primary if it waits too long
-    /// (V10). With plain round-robin, small batches and short views, the request's sender might
-    /// never get a turn.
-    fn oldest_goes_first(&mut self) {
-        let oldest = self.all_ready.first().map(|order| &self.requests[order]);
-        if let Some(sender) = oldest.map(|request| request.transaction.signed().transaction.sender)
-            && self.round.front() != Some(&sender)
-        {
-            self.round.retain(|waiting| *waiting != sender);
-            self.round.push_front(sender);
-        }
-    }
-
-    /// N1: selects the requests for the batch of slot `seq`. The batch begins with the oldest
-    /// unproposed request. Then the senders take turns, and each turn adds that sender's oldest
-    /// unproposed request. The requests stay in the pool.
-    ///
-    /// If several senders are active, each gets at most its share of [`SHARED_BATCH_REQUESTS`] and
-    /// of `max_bytes`. Without these shares, one client could fill every batch to the limit, and
-    /// slow down all other clients (C5).
-    pub(crate) fn cut_batch(
-        &mut self,
-        seq: Seq,
-        max_requests: usize,
-        max_bytes: usize,
-    ) -> Vec<HashedTransaction> {
-        self.oldest_goes_first();
-        let senders = self.active_senders();
-        let each = if senders > 1 {
-            (SHARED_BATCH_REQUESTS / senders).max(MIN_SHARE_REQUESTS)
-        } else {
-            max_requests
-        };
-        let each_bytes = max_bytes / senders.max(1);
-        let has_its_share = |taken: &Sender| taken.requests >= each || taken.bytes >= each_bytes;
-        let mut taken: BTreeMap<PublicKey, Sender> = BTreeMap::new();
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        let mut numbers = BTreeSet::new();
-        let mut skipped = VecDeque::new();
-        while batch.len() < max_requests {
-            let Some(sender) = self.round.pop_front() else { break };
-            let Some(order) = self.ready.get(&sender).and_then(|queue| queue.first().copied()) else {
-                continue;
-            };
-            let share = taken.entry(sender).or_default();
-            if has_its_share(share) {
-                skipped.push_back(sender);
-                continue;
-            }
-            let transaction = self.requests[&order].transaction.clone();
-            let size = transaction.signed().size();
-            if bytes + size > max_bytes {
-                skipped.push_front(sender);
-                break;
-            }
-            if !numbers.insert(transaction.signed().transaction.nonce()) {
-                // N2: a batch must not contain two transactions with the same nonce. This request
-                // waits for the next batch.
-                skipped.push_back(sender);
-                continue;
-            }
-            // Move the sender to the back of the round-robin queue. If the sender has no further
-            // unproposed request, the call to `unready` below removes it from the queue.
-            self.round.push_back(sender);
-            self.requests.get_mut(&order).expect("an indexed request must be in the pool").in_slot =
-                Some(seq);
-            self.unready(&sender, order);
-            bytes += size;
-            share.requests += 1;
-            share.bytes += size;
-            batch.push(transaction);
-        }
-        for sender in skipped.into_iter().rev() {
-            self.round.push_front(sender);
-        }
-        taken.retain(|_, taken| has_its_share(taken));
-        // A sender that used up its share counts as greedy only if fewer than half of the senders
-        // did so.
-        let few = taken.len() * 2 < senders;
-        self.greedy = if few { taken.into_keys().collect() } else { BTreeSet::new() };
-        batch
-    }
-
-    /// Removes one request. Returns whether it was in the pool.
-    pub(crate) fn remove(&mut self, id: &TransactionId) -> bool {
-        let Some(order) = self.by_id.remove(id) else { return false };
-        let request = self.requests.remove(&order).expect("an indexed request must be in the pool");
-        let signed = request.transaction.signed();
-        let (sender, size) = (signed.transaction.sender, signed.size());
-        self.unready(&sender, order);
-        self.by_expiry.remove(&(signed.transaction.valid_until, order));
-        self.by_nonce.remove(&(signed.transaction.nonce(), order));
-        if let Some(entry) = self.senders.get_mut(&sender) {
-            entry.requests -= 1;
-            entry.bytes -= size;
-            if entry.requests == 0 {
-                self.senders.remove(&sender);
-            }
-        }
-        self.bytes -= size;
-        if let Some(count) = request.peer.and_then(|peer| self.by_peer.get_mut(&peer)) {
-            *count -= 1;
-        }
+    /// Puts an own request into the waiting room, in the order of its arrival. Returns whether it is own.
+    fn seat(&mut self, id: &TransactionId) -> bool {
+        let Some(request) = self.requests.get(id) else { return false };
+        let Some((source, ticket)) = request.own else { return false };
+        self.by_expiry.insert((request.transaction.signed().transaction.valid_until, *id));
+        self.room.insert(source, ticket, *id, request.weight);
         true
     }
 
-    /// Removes all requests whose nonce is `number`. A block has used up this nonce, so these
-    /// requests can no longer be executed (C2, F15).
-    pub(crate) fn remove_nonce(&mut self, number: &TransactionNonce) {
-        self.remove_between(*number, *number);
+    /// C6: moves the next request from the waiting room into the lane, if the credit is open. A source may
+    /// have no more under way than `share` says. `readings` gets the bytes that must cross the link
+    /// until this request has.
+    pub(crate) fn hand_over(
+        &mut self,
+        now: Monotonic,
+        share: impl Fn(&Source) -> Weight,
+        readings: impl FnOnce(usize) -> Readings,
+    ) -> Option<&HashedTransaction> {
+        let Flow { credit, withdrawn, .. } = &mut self.flow;
+        let is_open = (credit.under_way() + Weight { bytes: *withdrawn, work: 0 }).is_below(credit.limit());
+        let unlimited = mutant(Mutant::HandOverEverything);
+        if !is_open && !unlimited {
+            return None;
+        }
+        let id = self.room.next(|source, _| unlimited || credit.of(source).is_below(share(source)))?;
+        let request = self.requests.get_mut(&id)?;
+        self.tickets += 1;
+        self.ready.insert(None, self.tickets, id, request.weight);
+        request.queued.push((None, self.tickets));
+        (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1 + *withdrawn)));
+        credit.take(request.own?.0, request.weight);
+        Some(&request.transaction)
     }
 
-    /// Removes all requests with nonces from `first` to `last`.
-    fn remove_between(&mut self, first: TransactionNonce, last: TransactionNonce) {
-        while let Some((_, order)) = self.by_nonce.range((first, 0)..=(last, u64::MAX)).next() {
-            let id = self.requests[order].transaction.id();
-            self.remove(&id);
+    /// Takes a request out of all queues, because `slot` has it, or because no slot will. Keeps only an own one.
+    fn dequeue(&mut self, id: &TransactionId, slot: Option<Seq>) {
+        let Some(request) = self.requests.get_mut(id) else { return };
+        self.by_expiry.remove(&(request.transaction.signed().transaction.valid_until, *id));
+        for (owner, ticket) in request.queued.drain(..) {
+            self.ready.remove(owner, ticket);
+        }
+        match (request.own, request.handed.take(), slot) {
+            (None, ..) => _ = self.forget(id),
+            (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
+            (Some((source, _)), Some(_), Some(seq)) => self.flow.credit.place(seq, source, request.weight),
+            (Some((source, _)), Some(_), None) => {
+                self.flow.credit.cancel(source, request.weight);
+                self.flow.withdrawn += request.weight.bytes;
+            }
         }
     }
 
-    pub(crate) fn senders(&self) -> impl Iterator<Item = &PublicKey> {
-        self.senders.keys()
+    fn forget(&mut self, id: &TransactionId) -> Option<HashedTransaction> {
+        let request = self.requests.remove(id)?;
+        self.by_nonce.remove(&(request.transaction.signed().transaction.nonce(), *id));
+        Some(request.transaction)
     }
 
-    pub(crate) fn remove_sender(&mut self, sender: &PublicKey) {
-        let nonce = |session, number| TransactionNonce {
-            sender: *sender,
-            session: SessionId::new(session),
-            number: Number::new(number),
-        };
-        self.remove_between(nonce(0, 0), nonce(u64::MAX, u64::MAX));
+    /// Removes a request that has no outcome.
+    fn drop_request(&mut self, id: &TransactionId) {
+        self.dequeue(id, None);
+        let own = self.forget(id);
+        self.flow.dropped.extend(own);
+    }
+
+    /// Notes that slot `seq` holds `batch`. Returns whether the slot held another batch with own requests,
+    /// which now wait again.
+    pub(crate) fn assign(&mut self, seq: Seq, batch: &Arc<HashedBatch>) -> bool {
+        if self.slots.get(&seq).is_some_and(|known| known.digest() == batch.digest()) {
+            return false;
+        }
+        let displaced = self.unassign(seq);
+        let weight = Weight::of_batch(batch.batch());
+        self.flow.pace.take((), weight);
+        self.flow.pace.place(seq, (), weight);
+        self.proposed_bytes += batch.batch().size();
+        for id in batch.ids() {
+            self.proposed.entry(*id).and_modify(|lowest| *lowest = seq.min(*lowest)).or_insert(seq);
+            self.dequeue(id, Some(seq));
+        }
+        self.slots.insert(seq, batch.clone());
+        displaced
+    }
+
+    /// Forgets the batch of slot `seq`, and returns the requests that no lower slot has.
+    fn vacate(&mut self, seq: Seq) -> Vec<TransactionId> {
+        let Some(batch) = self.slots.remove(&seq) else { return Vec::new() };
+        self.proposed_bytes -= batch.batch().size();
+        let is_its =
+            |id: &TransactionId| self.proposed.get(id) == Some(&seq) && self.proposed.remove(id).is_some();
+        batch.ids().iter().copied().filter(is_its).collect()
+    }
+
+    /// Returns the own requests of slot `seq` to the waiting room. Returns whether there were any.
+    pub(crate) fn unassign(&mut self, seq: Seq) -> bool {
+        self.vacate(seq).iter().filter(|id| self.seat(id)).count() > 0
+    }
+
+    pub(crate) fn unassign_above(&mut self, last: Seq) {
+        while let Some((&seq, _)) = self.slots.last_key_value().filter(|(seq, _)| **seq > last) {
+            self.unassign(seq);
+        }
+    }
+
+    /// Returns all own requests that are not committed to the waiting room, and drops those of other members.
+    /// Returns the batches that the old view left uncommitted.
+    pub(crate) fn begin_view(&mut self, committed: Seq) -> Vec<Arc<HashedBatch>> {
+        let left = self.slots.range(committed.next()..).map(|(_, batch)| batch.clone()).collect();
+        for (_, id) in std::mem::take(&mut self.by_expiry) {
+            self.dequeue(&id, None);
+            self.seat(&id);
+        }
+        self.unassign_above(committed);
+        self.flow.withdrawn = 0;
+        self.flow.credit.restart(committed);
+        self.flow.pace.restart(committed);
+        left
+    }
+
+    /// N1: takes the requests for slot `seq` from the members in turn, until the batch reaches `enough`, or
+    /// the next one would exceed a limit of a block.
+    pub(crate) fn cut_batch(
+        &mut self,
+        seq: Seq,
+        enough: Weight,
+        (most, most_bytes): (usize, usize),
+    ) -> Vec<HashedTransaction> {
+        let (mut batch, mut weight, mut nonces) = (Vec::new(), Weight::default(), BTreeSet::new());
+        while batch.len() < most && weight.is_below(enough) {
+            // N2: a batch has each nonce once. A request that is passed over begins the next batch.
+            let Some(id) = self.ready.next(|_, id| {
+                let signed = self.requests[id].transaction.signed();
+                weight.bytes + signed.size() <= most_bytes && !nonces.contains(&signed.transaction.nonce())
+            }) else {
+                break;
+            };
+            let request = &self.requests[&id];
+            weight += request.weight;
+            nonces.insert(request.transaction.signed().transaction.nonce());
+            batch.push(request.transaction.clone());
+            self.dequeue(&id, Some(seq));
+        }
+        batch
+    }
+
+    /// Removes the requests of slot `seq`, and all with a nonce that its block has `consumed` (F15).
+    pub(crate) fn release(&mut self, seq: Seq, consumed: &[TransactionNonce]) {
+        for nonce in consumed {
+            for id in Vec::from_iter(self.with_nonce(*nonce).map(|request| request.transaction.id())) {
+                self.dequeue(&id, None);
+                self.forget(&id);
+            }
+        }
+        for id in self.vacate(seq) {
+            self.drop_request(&id);
+        }
+    }
+
+    pub(crate) fn remove_senders(&mut self, senders: &[PublicKey]) {
+        let senders = BTreeSet::from_iter(senders);
+        let removed = self.by_nonce.iter().filter(|(nonce, _)| senders.contains(&nonce.sender));
+        for id in Vec::from_iter(removed.map(|(_, id)| *id)) {
+            self.drop_request(&id);
+        }
+    }
+
+    /// Removes the requests that expired before `time`. Those in a slot wait for its block.
+    pub(crate) fn remove_expired(&mut self, time: LedgerTime) {
+        while let Some(&(_, id)) = self.by_expiry.first().filter(|(valid_until, _)| *valid_until < time) {
+            self.drop_request(&id);
+        }
     }
 
     /// Removes all requests (T4).
     pub(crate) fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self { place: self.place, ..Self::default() };
     }
 
-    /// Removes requests that expired before `time`: no block can execute them any more.
-    pub(crate) fn remove_expired(&mut self, time: LedgerTime) {
-        while let Some((_, order)) = self.by_expiry.first().filter(|(valid_until, _)| *valid_until < time) {
-            let id = self.requests[order].transaction.id();
-            self.remove(&id);
-        }
+    fn with_nonce(&self, nonce: TransactionNonce) -> impl Iterator<Item = &Request> {
+        let from = self.by_nonce.range((nonce, TransactionId([0; 32]))..);
+        from.take_while(move |(other, _)| *other == nonce).map(|(_, id)| &*self.requests[id])
     }
 
-    /// The oldest request, and the slot whose accepted proposal contains it, if any (V10).
-    pub(crate) fn oldest(&self) -> Option<(TransactionId, Option<Seq>)> {
-        let (_, request) = self.requests.first_key_value()?;
-        Some((request.transaction.id(), request.in_slot))
+    pub(crate) fn batch_of(&self, seq: Seq) -> Option<&Arc<HashedBatch>> {
+        self.slots.get(&seq)
     }
 
-    /// C2: selects the unproposed requests that are due to be forwarded again. A request is due if
-    /// it was last forwarded at or before the time `until`. Returns at most `max_requests` of them,
-    /// oldest first, and records `now` as their forwarding time.
-    ///
-    /// If the selected requests exceed `max_bytes` together, the least recently forwarded requests
-    /// go first. Otherwise a few large, old requests could fill every call's result and starve the
-    /// newer requests.
-    pub(crate) fn forward_overdue(
-        &mut self,
-        until: Monotonic,
-        now: Monotonic,
-        (max_requests, max_bytes): (usize, usize),
-    ) -> Vec<SignedTransaction> {
-        let ready = self.all_ready.iter().map(|order| (*order, &self.requests[order]));
-        let mut overdue: Vec<(u64, Monotonic, usize)> = ready
-            .filter(|(_, request)| request.forwarded <= until)
-            .take(max_requests)
-            .map(|(order, request)| (order, request.forwarded, request.transaction.signed().size()))
-            .collect();
-        if overdue.iter().map(|(_, _, size)| size).sum::<usize>() > max_bytes {
-            overdue.sort_by_key(|(_, forwarded, _)| *forwarded);
-        }
-        let (mut forward, mut bytes) = (Vec::new(), 0);
-        for (order, _, size) in overdue {
-            bytes += size;
-            if bytes > max_bytes && !forward.is_empty() {
-                break;
-            }
-            let request = self.requests.get_mut(&order).expect("an indexed request must be in the pool");
-            request.forwarded = now;
-            forward.push(request.transaction.signed().clone());
-        }
-        forward
-    }
-
-    /// Whether the pool holds an unproposed request.
-    pub(crate) fn has_ready(&self) -> bool {
-        !self.all_ready.is_empty()
-    }
-
-    /// The number of requests that wait to be proposed. The count leaves out greedy senders, which
-    /// used up their share of the last batch.
-    pub(crate) fn count_within_share(&self) -> usize {
-        let beyond_share = self.greedy.iter().filter_map(|sender| self.ready.get(sender)).map(BTreeSet::len);
-        self.all_ready.len() - beyond_share.sum::<usize>()
-    }
-
-    /// The number of requests in the pool. The count leaves out greedy senders, which used up their
-    /// share of the last batch.
-    pub(crate) fn len_without_greedy(&self) -> usize {
-        let greedy = self.greedy.iter().filter_map(|sender| self.senders.get(sender));
-        self.len() - greedy.map(|sender| sender.requests).sum::<usize>()
-    }
-
-    /// The oldest unproposed request, and the time at which this replica received it (V12).
-    pub(crate) fn oldest_ready(&self) -> Option<(TransactionId, Monotonic)> {
-        let request = &self.requests[self.all_ready.first()?];
-        Some((request.transaction.id(), request.since))
-    }
-
-    /// The oldest unproposed requests. After a view change, a backup forwards them to the new
-    /// primary, which may lack them.
-    pub(crate) fn ready_transactions(&self, max_requests: usize) -> Vec<SignedTransaction> {
-        let ready = self.all_ready.iter().take(max_requests);
-        ready.map(|order| self.requests[order].transaction.signed().clone()).collect()
+    pub(crate) fn has_own(&self, nonce: TransactionNonce) -> bool {
+        self.with_nonce(nonce).any(|request| request.own.is_some())
     }
 
     pub(crate) fn contains(&self, id: &TransactionId) -> bool {
-        self.by_id.contains_key(id)
+        self.requests.contains_key(id) || self.proposed.contains_key(id)
     }
 
-    pub(crate) fn contains_nonce(&self, nonce: TransactionNonce) -> bool {
-        self.by_nonce.range((nonce, 0)..=(nonce, u64::MAX)).next().is_some()
+    /// The sender of each request, in order.
+    pub(crate) fn senders(&self) -> impl Iterator<Item = &PublicKey> {
+        self.by_nonce.iter().map(|(nonce, _)| &nonce.sender)
     }
 
+    /// The requests that this replica has handed over and the primary has not proposed, oldest first.
+    pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Readings)> {
+        let requests = self.ready.of(None).map(|id| &self.requests[id]);
+        requests.filter_map(|request| Some((&request.transaction, request.handed?)))
+    }
+
+    /// When the oldest request that waits for a proposal was handed over.
+    pub(crate) fn oldest_ready(&self) -> Option<Monotonic> {
+        self.ready.firsts().map(|id| self.requests[id].since).min()
+    }
+
+    pub(crate) fn has_ready(&self) -> bool {
+        self.ready.len() > 0
+    }
+
+    /// The number of requests that were handed over and wait for a proposal.
+    pub(crate) fn count_ready(&self) -> usize {
+        self.ready.len()
+    }
+
+    pub(crate) fn ready_weight(&self) -> Weight {
+        self.ready.weight()
+    }
+
+    /// The number of requests that are past the waiting room.
+    pub(crate) fn count_under_way(&self) -> usize {
+        self.ready.len() + self.proposed.len()
+    }
+
+    /// The number of all requests that wait for execution, in queues and in slots.
     pub(crate) fn len(&self) -> usize {
-        self.requests.len()
+        self.by_expiry.len() + self.proposed.len()
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes
+        self.room.weight().bytes + self.ready.weight().bytes + self.proposed_bytes
     }
 }
 

@@ -1,6 +1,7 @@
 //! How a replica that is behind fetches certified blocks. If peers have removed these blocks, the
 //! replica must fetch the state of a checkpoint instead (K5, T1).
 
+use crate::normal::weight::crossing_time;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use crate::timers::Timer;
@@ -8,6 +9,9 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::{Fetch, Message, Notice, Now, ReplicaId, Seq, Status, limits};
 use std::time::Duration;
+
+/// How long one peer supplies blocks. A faulty one could keep a replica just behind the ledger.
+const LONGEST_TURN: Duration = Duration::from_secs(16);
 
 impl<S: Signer> Replica<S> {
     /// Starts fetching certified blocks from peers (K5, T1). Called when this replica has fallen
@@ -46,7 +50,12 @@ impl<S: Signer> Replica<S> {
             out.report(Report::CaughtUp { at: self.progress.executed() });
         }
         let wanted = self.catching_up || self.peers.fetch.hint.is_some();
-        if std::mem::take(&mut self.peers.fetch.progressed) && wanted {
+        if let Some(bytes) = self.peers.fetch.brought.take().filter(|_| wanted) {
+            let fetch = &mut self.peers.fetch;
+            // A peer keeps its turn while it keeps up with the slowest allowed link.
+            let earned = fetch.until.plus(crossing_time(bytes, self.view.timeout()));
+            let most = now.monotonic.plus(crossing_time(usize::MAX, self.view.timeout()));
+            fetch.until = earned.min(most).min(fetch.since.plus(LONGEST_TURN));
             self.timers.set_no_later(Timer::Fetch, now.monotonic.plus(FETCH_DELAY));
         }
         if wanted && !self.timers.is_set(Timer::Fetch) {
@@ -77,15 +86,32 @@ impl<S: Signer> Replica<S> {
         // peer may have pruned the blocks. Ignore the hint in that case, or this replica would keep
         // asking the same peer in vain.
         let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
-        // If the last FETCH brought no block, ignore a hint that points to the peer that was just
-        // asked. Otherwise every FETCH could go to a faulty peer that keeps sending STATUS but
-        // never sends blocks.
-        let fruitless = self.peers.fetch.asked.filter(|_| !self.peers.fetch.brought);
-        let hint = hint.filter(|peer| Some(*peer) != fruitless);
-        if let Some(peer) = hint.or_else(|| self.next_source(from)) {
-            (self.peers.fetch.asked, self.peers.fetch.brought) = (Some(peer), false);
+        // Only the peer that was asked last knows which blocks are on their way (R3), so ask it while its
+        // turn lasts. Then ignore a hint that points to it. Otherwise every FETCH could go to a faulty peer
+        // that keeps sending STATUS but never sends blocks.
+        let asked = self.peers.fetch.asked;
+        let source =
+            asked.filter(|peer| now.monotonic < self.peers.fetch.until && !self.peers.lacks(*peer, from));
+        if let Some(peer) = source.or_else(|| self.new_source(hint.filter(|peer| Some(*peer) != asked), from))
+        {
+            if source.is_none() {
+                let fetch = &mut self.peers.fetch;
+                (fetch.asked, fetch.since) = (Some(peer), now.monotonic);
+                fetch.until = now.monotonic.plus(self.config.tuning.fetch);
+            }
             out.send(peer, Message::Notice(Notice::Fetch(Fetch::Blocks { from })));
         }
+    }
+
+    /// The primary's uplink sets the ledger's pace, so it gets a turn only after one that brought nothing.
+    fn new_source(&mut self, hint: Option<ReplicaId>, from: Seq) -> Option<ReplicaId> {
+        let fetch = &self.peers.fetch;
+        let has_failed = fetch.asked.is_some() && fetch.until <= fetch.since.plus(self.config.tuning.fetch);
+        let (primary, first) = (self.primary(), hint.or_else(|| self.next_source(from))?);
+        if first != primary || has_failed {
+            return Some(first);
+        }
+        (0..2).find_map(|_| self.next_source(from).filter(|peer| *peer != primary)).or(Some(primary))
     }
 
     fn lacks_certificates(&self) -> bool {

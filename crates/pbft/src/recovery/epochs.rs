@@ -23,12 +23,10 @@ impl<S: Signer> Replica<S> {
         // When an epoch begins, `pending_work.closes` still holds the last slot of the previous
         // epoch. Ignore that old value: it is not the end of the current epoch.
         let closes = pending_work.closes.filter(|last| *last > self.config.members.after());
-        if self.closes.is_some() || closes.is_none() {
-            return;
-        }
+        let (None, Some(last)) = (self.closes, closes) else { return };
         self.closes = closes;
         self.void_slots_beyond_end();
-        self.reassign_requests();
+        self.pool.unassign_above(last);
         self.close_epoch(out);
     }
 

@@ -52,7 +52,11 @@ impl<S: Signer> Replica<S> {
         if !self.may_give(now, from, bytes) {
             return Verdict::Ignored(Ignored::OverBudget);
         }
-        out.send(from, message);
+        if self.copies.admits(from, &message, now.monotonic, out) {
+            out.send(from, message);
+        } else if let Some((_, given)) = self.peers.fetched.get_mut(&from) {
+            *given -= bytes;
+        }
         Verdict::Accepted
     }
 

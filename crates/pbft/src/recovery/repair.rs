@@ -2,7 +2,10 @@
 //! peers resend what is missing.
 
 use crate::normal::slot::{Slot, Vote, bit, bitmap};
+use crate::normal::weight::crossing_time;
 use crate::outbox::{Effect, Outbox};
+use crate::recovery::copies::LARGE_BYTES;
+use crate::recovery::signal::Signal;
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
@@ -12,7 +15,7 @@ use quorate_types::{
     CheckpointProof, Digest, Message, Notice, Now, Proposal, ReplicaId, Seq, Signature, SignedStatement,
     SlotStatus, Statement, StatementKind, Status, View, limits,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,13 +37,14 @@ impl<S: Signer> Replica<S> {
         let end = self.progress.executed().next().plus(limits::STATUS_SLOTS as u64);
         let open =
             |(seq, slot): &(&Seq, &Slot)| **seq > self.progress.executed() || self.owes_commit(**seq, slot);
-        let slots = self
-            .slots
-            .range(..end)
-            .filter(open)
-            .take(limits::STATUS_SLOTS)
-            .map(|(seq, slot)| self.slot_status(*seq, slot))
-            .collect();
+        let mut seqs = BTreeSet::from_iter(self.slots.range(..end).filter(open).map(|(seq, _)| *seq));
+        seqs.extend(
+            (self.progress.executed().next().get()..end.get())
+                .map(Seq::new)
+                .filter(|seq| self.is_coming(*seq)),
+        );
+        let status = |seq| self.slot_status(seq, self.slots.get(&seq).unwrap_or(&Slot::default()));
+        let slots = seqs.into_iter().take(limits::STATUS_SLOTS).map(status).collect();
         let next_checkpoint = self.checkpoints.tallies.values().next();
         let next_attest = self.attestations.tallies.get(&self.attestations.certified().next());
         Status {
@@ -78,9 +82,12 @@ impl<S: Signer> Replica<S> {
         let proposed = slot.pre_prepares.iter().find(|proposed| proposed.view == self.view.number());
         SlotStatus {
             seq,
-            proposal: proposed.is_some_and(|proposed| slot.holds_batch(&proposed.digest)),
+            proposal: self.is_coming(seq)
+                || proposed.is_some_and(|proposed| slot.holds_batch(&proposed.digest)),
             committed: slot.committed.is_some(),
-            wants_batch: slot.missing_batch(self.view.number(), self.quorums().strong()),
+            wants_batch: slot
+                .missing_batch(self.view.number(), self.quorums().strong())
+                .filter(|_| !self.is_coming(seq)),
             prepares: current(&slot.prepares),
             commits: current(&slot.commits),
         }
@@ -108,7 +115,7 @@ impl<S: Signer> Replica<S> {
         if now.monotonic.since(self.last_change.1) < self.config.tuning.stall {
             return false;
         }
-        self.progress.executed() < self.highest_proposed()
+        self.progress.executed() < self.highest_proposed().max(self.announced())
             || self.slots.range(..=self.progress.executed()).any(|(seq, slot)| self.owes_commit(*seq, slot))
             || self.pool.len() > 0
             || self.attestations.certified() < self.progress.executed()
@@ -130,13 +137,23 @@ impl<S: Signer> Replica<S> {
             Notice::HelloReply(reply) => self.on_hello_reply(now, from, &reply, out),
             Notice::Pruned { first } => self.on_pruned(from, first),
             Notice::Stored { height, header, .. } => self.on_stored(now, height, header, out),
-            // The replica ignores PING and PONG. The host uses them to measure round-trip times.
-            Notice::Ping { .. } | Notice::Pong { .. } => Verdict::Ignored(Ignored::Unasked),
+            // The host answers a PING.
+            Notice::Ping { .. } => Verdict::Ignored(Ignored::Unasked),
+            Notice::Pong { number } => {
+                match Signal::of(number) {
+                    Some(Signal::Coming { view, seq, bytes }) => {
+                        self.arrivals.announce(from, view, seq, bytes)
+                    }
+                    Some(fence) => self.copies.answered(from, fence, now.monotonic),
+                    None => return Verdict::Ignored(Ignored::Unasked),
+                }
+                Verdict::Accepted
+            }
         }
     }
 
     /// R1, D6: sends STATUS to a newly connected peer, and HELLO if the handshake is not complete.
-    pub(crate) fn on_peer_connected(&mut self, peer: ReplicaId, out: &mut Outbox) -> Verdict {
+    pub(crate) fn on_peer_connected(&mut self, now: Now, peer: ReplicaId, out: &mut Outbox) -> Verdict {
         if peer.index() >= usize::from(self.n()) || peer == self.me() {
             return Verdict::Ignored(Ignored::WrongSender);
         }
@@ -144,8 +161,36 @@ impl<S: Signer> Replica<S> {
             out.send(peer, Message::Notice(Notice::Hello(self.handshake.hello())));
         }
         self.send_stored(out);
+        self.copies.reconnected(peer);
+        if peer == self.primary() {
+            self.arrivals.lost = self.arrivals.lost.max(self.announced());
+        }
+        let lost = self.arrivals.reconnected(peer);
         out.send(peer, Message::Notice(Notice::Status(self.own_status())));
+        if peer == self.primary() && self.view.is_active() {
+            let crossing = crossing_time(self.pool.ready_weight().bytes + lost, self.view.timeout());
+            self.turnaround.resent(now.monotonic, crossing);
+            self.resend_lane(peer, now, out);
+        }
+        if self.is_primary() && self.view.is_active() && self.can_vote() {
+            self.announce_again(peer, now, out);
+        }
         Verdict::Accepted
+    }
+
+    /// R4: sends the large uncommitted proposals on a new connection. As repairs they would travel without an
+    /// announcement, and the backup would take the primary for idle.
+    fn announce_again(&mut self, to: ReplicaId, now: Now, out: &mut Outbox) {
+        let (view, mut answers) = (Signal::lowest_byte(self.view.number()), Outbox::new());
+        for (&seq, slot) in self.slots.range(self.progress.committed().next()..) {
+            if let Some(proposal) = self.proposal_of(to, seq, slot)
+                && let bytes @ LARGE_BYTES.. = proposal.batch.size()
+            {
+                answers.send(to, Signal::Coming { view, seq, bytes }.message());
+                answers.send(to, Message::Proposal(proposal));
+            }
+        }
+        out.answer(answers, &mut self.copies, now.monotonic);
     }
 
     /// R1: stores the STATUS of peer `from` and sends the peer what it lacks, at most once per
@@ -168,9 +213,11 @@ impl<S: Signer> Replica<S> {
         if !self.may_repair(from, now) {
             return Verdict::Accepted;
         }
-        self.repair_view(from, &status, out);
-        self.repair_checkpoint(from, &status, out);
-        self.repair_slots(from, &status, out);
+        let mut answers = Outbox::new();
+        self.repair_view(from, &status, &mut answers);
+        self.repair_checkpoint(from, &status, &mut answers);
+        self.repair_slots(now, from, &status, &mut answers);
+        out.answer(answers, &mut self.copies, now.monotonic);
         self.repair_attests(now, from, &status, out);
         Verdict::Accepted
     }
@@ -227,7 +274,7 @@ impl<S: Signer> Replica<S> {
     /// Sends peer `to` what it still needs to execute its next slots: certificates, batches and
     /// this replica's own statements. Once `repair_bytes` bytes have been sent, finishes the
     /// current slot and stops.
-    fn repair_slots(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
+    fn repair_slots(&self, now: Now, to: ReplicaId, status: &Status, out: &mut Outbox) {
         let mut budget = self.config.tuning.repair_bytes;
         let first = status.executed.next();
         let end = first.plus(limits::STATUS_SLOTS as u64);
@@ -235,6 +282,14 @@ impl<S: Signer> Replica<S> {
         let owed = owed.filter_map(|seq| self.slots.get_key_value(&seq));
         for (seq, slot) in owed.chain(self.slots.range(first..end)) {
             let held = status.slots.iter().find(|held| held.seq == *seq);
+            // The STATUS may be older than the announcement of a proposal that has just arrived.
+            let is_new = |at| now.monotonic.since(at) < self.config.tuning.stall + self.lane.round_trip;
+            if held.is_none_or(|held| !held.proposal)
+                && *seq <= self.announced()
+                && self.arrivals.time_of(*seq).is_some_and(is_new)
+            {
+                continue;
+            }
             let spent = self.repair_slot(to, status, *seq, slot, held, out);
             if spent >= budget && !mutant(Mutant::UnlimitedRepair) {
                 return;
@@ -264,12 +319,15 @@ impl<S: Signer> Replica<S> {
         }
         let has_proposal = held.is_some_and(|held| held.proposal);
         let wanted = held.and_then(|held| held.wants_batch);
+        // R4: all peers get this STATUS, so a large batch goes out only for a FETCH.
+        let small =
+            |digest: &Digest| slot.batches.get(digest).filter(|batch| batch.batch().size() < LARGE_BYTES);
         let mut spent = 0;
         if let Some(certificate) = slot.commit_certificate.as_ref().filter(|_| slot.committed.is_some()) {
             spent += STATEMENT_BYTES * certificate.commits.len();
             out.send(to, Message::CommitCertificate(certificate.clone()));
             let lacks = wanted == Some(certificate.digest) || !has_proposal;
-            if let Some(batch) = slot.batches.get(&certificate.digest).filter(|_| lacks) {
+            if let Some(batch) = small(&certificate.digest).filter(|_| lacks) {
                 spent += batch.batch().size();
                 out.send(to, Message::Batch(batch.batch().clone()));
             }
@@ -282,7 +340,7 @@ impl<S: Signer> Replica<S> {
             out.send(to, Message::Block(Arc::new(block)));
             return spent;
         }
-        if let Some(batch) = wanted.and_then(|digest| slot.batches.get(&digest)) {
+        if let Some(batch) = wanted.as_ref().and_then(small) {
             spent += batch.batch().size();
             out.send(to, Message::Batch(batch.batch().clone()));
         }

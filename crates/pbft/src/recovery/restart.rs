@@ -48,7 +48,7 @@ impl<S: Signer> Replica<S> {
         self.adopt_executed(batches);
         self.commit_logged_proposals();
         self.void_slots_beyond_end();
-        self.hold_recorded_requests(now);
+        self.assign_requests();
         // A member answers reads only after it has executed all blocks of earlier epochs. Otherwise
         // a linearizable read could miss a write of an earlier epoch: the client may ask any quorum
         // of this epoch, including new members that have not caught up yet.
@@ -215,24 +215,6 @@ impl<S: Signer> Replica<S> {
             self.safety.bind_executed(seq, digest);
             if let Some(slot) = self.slot_mut(seq) {
                 slot.committed = Some(digest);
-            }
-        }
-    }
-
-    /// C2, V10: after a restart, refills the request pool from the proposals in the log. If all
-    /// members have lost power, the logs may hold the only copies of these requests. The replica
-    /// cannot rely on clients to send the requests again, because a client that received its
-    /// outcome before the power cut has no reason to resend.
-    fn hold_recorded_requests(&mut self, now: Now) {
-        let end = self.closes.unwrap_or(Seq::MAX);
-        for (seq, slot) in
-            self.slots.range(self.progress.executed().next()..=end.max(self.progress.executed().next()))
-        {
-            let prepared = slot.prepared.as_ref().map(|certificate| certificate.digest);
-            let digest = prepared.or(slot.pre_prepares.first().map(|proposed| proposed.digest));
-            let Some(batch) = digest.and_then(|digest| slot.batches.get(&digest)) else { continue };
-            for transaction in batch.hashed_transactions() {
-                self.pool.insert_proposed(transaction, *seq, now.monotonic);
             }
         }
     }

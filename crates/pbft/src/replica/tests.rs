@@ -4,6 +4,7 @@ use quorate_types::{Digest, Message, NewView, Seq, Statement, StatementKind, Vie
 use std::sync::Arc;
 use std::time::Duration;
 
+mod fairness;
 mod repair;
 mod reservations;
 mod slow_execution;

@@ -194,19 +194,21 @@ impl<S: Signer> Replica<S> {
         }
         self.adopt_proposals(&new_view, reproposals);
         self.continue_after(reproposals.last());
-        self.reassign_requests();
+        let left = self.pool.begin_view(self.progress.committed());
+        self.copies.begin_view();
+        self.arrivals.begin_view(self.primary());
+        self.assign_requests();
+        // The gateway of these requests may have been the old primary, so the new one takes them over.
+        let (me, leads) = (self.me(), self.is_primary());
+        for request in left.iter().filter(|_| leads).flat_map(|batch| batch.hashed_transactions()) {
+            let _ = self.pool.insert_handed(request, me, now.monotonic);
+        }
         out.report(Report::ViewActive { view: self.view.number(), primary: self.primary() });
         #[cfg(feature = "mutants")]
         self.misread_new_view(reproposals, out);
         for (seq, _) in reproposals.slots() {
             self.prepare_reproposed(now, seq, out);
             self.advance(seq, out);
-        }
-        if !self.is_primary() {
-            const MAX_FORWARDED: usize = 512;
-            for forward in self.forwards(self.pool.ready_transactions(MAX_FORWARDED)) {
-                out.send(self.primary(), forward);
-            }
         }
         self.replay_buffered(now, out);
     }
@@ -241,22 +243,13 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Recomputes the slot of each request in the pool. If a re-proposed or committed batch
-    /// contains the request, the request gets that batch's slot. Otherwise the request has no slot
-    /// until the primary proposes it.
-    pub(crate) fn reassign_requests(&mut self) {
-        self.pool.unassign_all();
-        let mut marks = Vec::new();
-        let end = self.closes.unwrap_or(Seq::MAX).max(self.progress.executed().next());
-        for (seq, slot) in self.slots.range(self.progress.executed().next()..=end) {
+    /// Tells the pool which batch each slot holds that is committed or has a proposal.
+    pub(crate) fn assign_requests(&mut self) {
+        let open = self.slots.range(self.progress.committed().next()..);
+        for (seq, slot) in open.take_while(|(seq, _)| self.closes.is_none_or(|last| **seq <= last)) {
             let digest = slot.committed.or(slot.pre_prepares.first().map(|proposed| proposed.digest));
             if let Some(batch) = digest.and_then(|digest| slot.batches.get(&digest)) {
-                marks.push((*seq, batch.clone()));
-            }
-        }
-        for (seq, batch) in marks {
-            for id in batch.ids() {
-                self.pool.assign(id, Some(seq));
+                self.pool.assign(*seq, batch);
             }
         }
     }
@@ -310,10 +303,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         self.record_batch(seq, digest, out);
-        if seq > self.progress.executed() {
-            for transaction in batch.iter().flat_map(|batch| batch.hashed_transactions()) {
-                self.pool.insert_proposed(transaction, seq, now.monotonic);
-            }
+        if let Some(batch) = batch.filter(|_| seq > self.progress.committed()) {
+            self.pool.assign(seq, &batch);
         }
         self.send_vote(Statement::Prepare { view, seq, digest }, out);
     }

@@ -4,6 +4,8 @@
 //! runs the request timer, which raises a suspicion if the oldest pending work takes too long
 //! (V10).
 
+use crate::normal::slot::Slot;
+use crate::normal::weight::crossing_time;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use crate::timers::Timer;
@@ -13,27 +15,6 @@ use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Message, Notice, Now, Suspicion};
-use std::time::Duration;
-
-/// V10: the time that a request has left after its timer was stopped, by a full window for example.
-/// If every stop restarted the timer, a primary could ignore the request for ever.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Remainder(Option<(RequestTimer, Duration)>);
-
-crate::measured::alike!(Remainder);
-
-impl Remainder {
-    fn of(&self, timer: RequestTimer) -> Option<Duration> {
-        self.0.filter(|(stopped, _)| *stopped == timer).map(|(_, left)| left)
-    }
-
-    /// Notes that `timer` stops with the time `left`. The first stop grants the whole `timeout`
-    /// again, so that a correct primary has a fresh part of the window for the request (V11).
-    fn stop(&mut self, timer: RequestTimer, left: Duration, timeout: Duration) {
-        let pauses = self.of(timer).is_some() && !mutant(Mutant::FullWindowRestartsTimer);
-        self.0 = Some((timer, if pauses { left } else { timeout }));
-    }
-}
 
 impl<S: Signer> Replica<S> {
     /// V1: records that this replica wants to leave the current view, for the reason `suspicion`.
@@ -61,14 +42,14 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V1: withdraws this replica's suspicion if its cause is gone. Call this after a sign of
-    /// progress, such as the execution of the oldest request. If the replica has proof that the
+    /// progress, such as the execution of a block. If the replica has proof that the
     /// primary misbehaved, the suspicion stays.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
             Suspicion::Misbehaviour => true,
             Suspicion::Abstention => self.is_abstaining(),
-            Suspicion::RequestTimeout | Suspicion::Silence | Suspicion::BadTime => false,
-            Suspicion::Slow => self.turnaround.overdue,
+            Suspicion::Silence | Suspicion::BadTime => false,
+            Suspicion::RequestTimeout | Suspicion::Slow => self.turnaround.overdue.is_some(),
             Suspicion::LeftBehind => self.anyone_is_left_behind(),
         };
         if self.view.suspicion().is_some_and(|suspicion| !lasts(suspicion)) {
@@ -79,19 +60,16 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V1: suspects a silent primary, if this replica has pending requests. Also forwards the
-    /// requests to all members, so that the other members can see for themselves whether the
-    /// primary proposes the requests.
-    pub(crate) fn on_primary_silent(&mut self, now: Now, out: &mut Outbox) -> Verdict {
+    /// V1: suspects a silent primary, if this replica has pending requests.
+    pub(crate) fn on_primary_silent(&mut self, out: &mut Outbox) -> Verdict {
         if self.role.is_pair() {
             self.hear_primary(None);
             return Verdict::Accepted;
         }
-        if self.is_primary() || self.catching_up || self.pool.oldest().is_none() {
+        if self.is_primary() || self.catching_up || self.pool.len() == 0 {
             return Verdict::Ignored(Ignored::Unasked);
         }
         self.suspect(Suspicion::Silence, out);
-        self.forward_older(now.monotonic, now, out);
         Verdict::Accepted
     }
 
@@ -104,30 +82,24 @@ impl<S: Signer> Replica<S> {
 
     /// V10: handles an expiry of the request timer. Ignores the expiry if the view or the oldest
     /// pending work has changed since the timer was set.
-    pub(crate) fn on_request_timeout(&mut self, now: Now, out: &mut Outbox) -> Verdict {
+    pub(crate) fn on_request_timeout(&mut self, out: &mut Outbox) -> Verdict {
         let bound = self.timed_work().map(|work| RequestTimer { view: self.view.number(), work });
         // Forget which work the timer was tracking, because `update_request_timer` restarts the
         // timer only when the work or the view changes. The timer must run again in case this
         // expiry is ignored, or the resulting suspicion is later withdrawn.
         let expired_for = self.view.unbind_request_timer();
-        self.remainder = Remainder::default();
         if bound.is_none() || bound != expired_for {
             return Verdict::Ignored(Ignored::Stale);
-        }
-        if let Some(RequestTimer { work: TimedWork::Request(id), .. }) = bound
-            && self.pool.excuse(&id, now.monotonic, self.view.timeout())
-        {
-            return Verdict::Accepted;
         }
         self.suspect(Suspicion::RequestTimeout, out);
         Verdict::Accepted
     }
 
     /// V10: makes the request timer track the oldest pending work in the current view. Restarts the
-    /// timer if the work or the view has changed, and resumes it if it was only paused.
+    /// timer if the work or the view has changed.
     pub(crate) fn update_request_timer(&mut self, now: Now) {
         let due = |work: &TimedWork| match work {
-            TimedWork::Request(_) | TimedWork::Window(_) => true,
+            TimedWork::Slot(_) | TimedWork::Window(_) => true,
             TimedWork::Obligation(time) => self.is_due(*time, now),
         };
         let wanted =
@@ -137,11 +109,6 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let timeout = self.view.timeout();
-        if let Some(timer @ RequestTimer { work: TimedWork::Request(_), .. }) = before
-            && let Some(deadline) = self.timers.at(Timer::Request)
-        {
-            self.remainder.stop(timer, deadline.since(now.monotonic), timeout);
-        }
         if mutant(Mutant::BlameForNewestRequest) && self.timers.is_set(Timer::Request) {
             return;
         }
@@ -155,35 +122,44 @@ impl<S: Signer> Replica<S> {
                 let longest = self.config.parameters.view_timeout_max();
                 self.timers.set(Timer::Request, now.monotonic.plus(longest));
             }
-            Some(timer) => {
-                let left = self.remainder.of(timer).unwrap_or(timeout);
-                self.timers.set(Timer::Request, now.monotonic.plus(left));
+            Some(RequestTimer { work: TimedWork::Slot(seq), .. }) => {
+                let batches = self.slots.get(&seq).into_iter().flat_map(|slot| slot.batches.values());
+                let bytes =
+                    batches.map(|batch| batch.batch().size()).max().unwrap_or(self.awaited_bytes(seq));
+                self.timers.set(Timer::Request, now.monotonic.plus(timeout + crossing_time(bytes, timeout)));
             }
+            Some(_) => self.timers.set(Timer::Request, now.monotonic.plus(timeout)),
             None => self.timers.cancel(Timer::Request),
         }
     }
 
     /// V10: the work that the request timer should track, if any.
     fn timed_work(&self) -> Option<TimedWork> {
+        if self.role.is_pair() {
+            return None;
+        }
         if self.waits_for_checkpoint() && !mutant(Mutant::WaitForFullWindow) {
             return Some(TimedWork::Window(self.progress.stable_checkpoint()));
         }
         if !self.may_time_primary() {
             return None;
         }
-        if let Some((id, in_slot)) = self.pool.oldest() {
-            // Keep the timer running until the request's slot and all lower slots are committed.
-            // The request's own slot is not enough: a faulty primary could skip a lower slot, and
-            // so keep the request from being executed.
-            let committed = in_slot.is_some_and(|seq| seq <= self.progress.committed());
-            return (!committed).then_some(TimedWork::Request(id));
+        // If only a higher slot has a proposal, the primary may have skipped this one.
+        let (next, view) = (self.progress.committed().next(), self.view.number());
+        let is_proposed = |slot: &Slot| {
+            slot.pre_prepares.iter().any(|proposed| proposed.view == view)
+                || slot.prepared.as_ref().is_some_and(|prepared| prepared.view == view)
+        };
+        if next <= self.announced() || self.slots.range(next..).any(|(_, slot)| is_proposed(slot)) {
+            return Some(TimedWork::Slot(next));
         }
-        self.obligation.map(TimedWork::Obligation)
+        let is_idle = self.pool.len() == 0 && self.progress.executed() == self.progress.committed();
+        self.obligation.filter(|_| is_idle).map(TimedWork::Obligation)
     }
 
-    /// Whether this replica takes part in its view, and could help to end it.
+    /// Whether this replica takes part in its view.
     fn follows_primary(&self) -> bool {
-        self.view.is_active() && !self.catching_up && !self.halted && !self.role.is_pair()
+        self.view.is_active() && !self.catching_up && !self.halted
     }
 
     /// V10: whether this replica may blame the primary for delayed requests. The primary is not to
@@ -201,7 +177,7 @@ impl<S: Signer> Replica<S> {
 
     /// Whether the window is full, so that no primary could propose before the next checkpoint
     /// (V10, F15).
-    fn window_waits(&self) -> bool {
+    pub(crate) fn window_waits(&self) -> bool {
         self.progress.committed() >= self.window_end()
     }
 }

@@ -1,8 +1,7 @@
-//! Limits how long a primary may take to propose a request that a backup has received (V12).
+//! Limits how long a primary may take to propose a request that a backup has handed over (V12).
 //!
-//! The request timer alone would let a primary delay every request until just before the timer
-//! expires. So this file sets a shorter limit: a multiple of the measured time from proposal to
-//! commit.
+//! A busy primary must meet a long deadline. One without an excuse has a short limit: a multiple of the
+//! measured time from proposal to commit.
 //!
 //! Faulty members could try to raise the limit by slowing commits down. Withholding votes does not
 //! work, because the correct members form a quorum on their own. Nor does withholding a proposal
@@ -11,36 +10,80 @@
 //! Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
 
 use crate::normal::slot::Slot;
+use crate::normal::weight::{Weight, crossing_time};
 use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::timers::Timer;
-use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Monotonic, Now, Seq, Suspicion, TransactionId, View};
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The primary's time limit is 8 times the smoothed commit latency or 4 times the worst recent
 /// latency, whichever is longer.
 const SMOOTHED_FACTOR: u32 = 8;
 const WORST_FACTOR: u32 = 4;
-/// A proposal with at least this many transactions indicates that the primary has a backlog. A busy
-/// primary gets more time: each such proposal adds one to the multiplier of its time limit.
-const BUSY_BATCH_TRANSACTIONS: usize = 32;
-/// A proposal with at least [`BUSY_BATCH_TRANSACTIONS`] transactions extends the primary's time
-/// limit. At most this many such proposals are counted.
-const MAX_BUSY_BATCHES: usize = 64;
 /// How many commits must be measured before the primary's time limit applies. The number is small,
 /// so that a primary that is slow from the start is caught early.
 const MIN_SAMPLES: u32 = 2;
-/// The largest value of [`Turnaround::multiplier`].
-const MAX_MULTIPLIER: u32 = 64;
+const MAX_DOUBLINGS: u32 = 6;
 
-/// The measured commit latencies and the state of the order timer. The order timer expires when the
-/// primary takes too long to propose pending work.
-#[derive(Clone, Debug)]
+/// A clock that runs only while the primary could be at fault.
+#[derive(Clone, Copy, Debug, Default)]
+struct Stopwatch {
+    counted: Duration,
+    since: Monotonic,
+    /// When the watch stops, unless it is set again.
+    until: Monotonic,
+}
+
+impl Stopwatch {
+    fn read(&self, now: Monotonic) -> Duration {
+        self.counted + now.min(self.until).since(self.since)
+    }
+
+    fn run(&mut self, now: Monotonic, since: Monotonic, until: Monotonic) {
+        *self = Self { counted: self.read(now), since: since.max(now), until };
+    }
+
+    /// When the watch shows `reading`. `None` if it stops before that.
+    fn reaches(&self, reading: Duration) -> Option<Monotonic> {
+        if reading <= self.counted {
+            return Some(Monotonic::default());
+        }
+        Some(self.since.plus(reading - self.counted)).filter(|at| *at <= self.until)
+    }
+}
+
+/// What the two stopwatches showed when a wait began.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Readings {
+    idle: Duration,
+    owed: Duration,
+}
+
+crate::measured::alike!(Readings);
+
+impl Readings {
+    /// The readings for a request that may take `crossing` to reach the primary.
+    pub(crate) fn after(self, crossing: Duration) -> Self {
+        Self { idle: self.idle + crossing, ..self }
+    }
+}
+
+/// The first request of the lane, which a busy primary must order at this member's next turn.
+#[derive(Clone, Copy, Debug)]
+struct Turn {
+    of: (View, TransactionId),
+    /// The reading of `owed` by which the primary has the request.
+    arrived: Duration,
+    /// The last slot that can take it.
+    last: Seq,
+}
+
+/// The measured commit latencies, and how long the primary has let work wait.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Turnaround {
     /// The accepted proposal whose commit latency is being measured.
     timed: Option<(View, Seq, Monotonic)>,
@@ -49,50 +92,27 @@ pub(crate) struct Turnaround {
     /// The worst recent commit latency. The value decays by 1/16 with each new sample, but never
     /// below that sample.
     worst: Duration,
-    /// When this replica accepted each recent proposal that had at least `BUSY_BATCH_TRANSACTIONS`
-    /// transactions.
-    busy: VecDeque<Monotonic>,
-    /// The primary's time limit is multiplied by the sum of this value and the number of recent
-    /// proposals in `busy`. This value doubles whenever a view ends because the primary was slow.
-    /// Without the doubling, heavy load on all replicas could cause one view change after another.
-    multiplier: u32,
-    /// The time since which the primary has continuously had work that it could propose. `None`
-    /// while it has no such work.
-    open_since: Option<Monotonic>,
-    /// What the order timer was set for: the view, the work that the primary must propose, and when
-    /// the wait began. If the view or the work has changed when the timer fires, the timeout is
-    /// ignored.
-    bound_to: Option<(View, Unordered, Monotonic)>,
-    /// Whether the work in `bound_to` has waited for longer than the limit.
-    pub(crate) overdue: bool,
-}
-
-/// Work that the primary has yet to propose.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Unordered {
-    /// The oldest request that this replica has not yet seen in an accepted proposal.
-    Request(TransactionId),
-    /// A slot that the primary skipped. No slot above it can be executed.
-    Slot(Seq),
+    /// The limit doubles whenever a view ends because the primary was slow. Otherwise heavy load on all
+    /// replicas could cause one view change after another.
+    doublings: u32,
+    /// Runs while the primary has no excuse.
+    idle: Stopwatch,
+    /// Earlier readings of `idle` do not count, because the primary was busy or disconnected since.
+    idle_from: Duration,
+    /// Runs whatever the excuse, unless this replica lags or the window is full.
+    owed: Stopwatch,
+    /// The block that this replica executes, and since when.
+    executing: Option<(Seq, Monotonic)>,
+    /// A slot that the primary has skipped, and since when.
+    skipped: Option<(View, Seq, Monotonic)>,
+    /// A proposal that is not committed with all below it, and the reading of `owed` since which it waits.
+    uncommitted: Option<(View, Seq, Duration)>,
+    turn: Option<Turn>,
+    /// The reason to suspect the primary, while work waits beyond its limit.
+    pub(crate) overdue: Option<Suspicion>,
 }
 
 crate::measured::alike!(Turnaround);
-
-impl Default for Turnaround {
-    fn default() -> Self {
-        Self {
-            timed: None,
-            samples: 0,
-            smoothed: Duration::ZERO,
-            worst: Duration::ZERO,
-            busy: VecDeque::new(),
-            multiplier: 1,
-            open_since: None,
-            bound_to: None,
-            overdue: false,
-        }
-    }
-}
 
 impl Turnaround {
     fn sample(&mut self, took: Duration) {
@@ -101,26 +121,45 @@ impl Turnaround {
         self.samples = self.samples.saturating_add(1);
     }
 
-    /// The primary's time limit: how long it may take to propose pending work. Returns `None` if
-    /// too few commits have been measured, or if the request timer would expire sooner.
-    fn limit(&self, since: Monotonic, least: Duration, timeout: Duration) -> Option<Duration> {
-        let busy = self.busy.iter().filter(|at| **at >= since).count();
-        let rounds = self.multiplier.saturating_add(u32::try_from(busy).unwrap_or(u32::MAX));
+    /// How long an idle primary may take to propose. `None` if too few commits have been measured, or if
+    /// the view timeout is shorter.
+    fn limit(&self, least: Duration, timeout: Duration) -> Option<Duration> {
         let once = (self.smoothed * SMOOTHED_FACTOR).max(self.worst * WORST_FACTOR).max(least);
-        let measured = once.saturating_mul(rounds);
-        (self.samples >= MIN_SAMPLES && measured < timeout).then_some(measured)
+        let measured = once.saturating_mul(1 << self.doublings);
+        (self.samples >= MIN_SAMPLES && measured < timeout && !mutant(Mutant::TolerateSlowPrimary))
+            .then_some(measured)
     }
 
     /// Doubles the primary's time limit. Called when this replica leaves a view while suspecting
     /// the primary of being slow.
     pub(crate) fn double_limit(&mut self) {
-        self.multiplier = (self.multiplier * 2).min(MAX_MULTIPLIER);
+        self.doublings = (self.doublings + 1).min(MAX_DOUBLINGS);
     }
 
     /// Halves the primary's time limit. Called when the primary has served many requests without
     /// being suspected (V6).
     pub(crate) fn halve_limit(&mut self) {
-        self.multiplier = (self.multiplier / 2).max(1);
+        self.doublings = self.doublings.saturating_sub(1);
+    }
+
+    pub(crate) fn readings(&self, now: Monotonic) -> Readings {
+        Readings { idle: self.idle.read(now), owed: self.owed.read(now) }
+    }
+
+    /// Notes that the lane is sent again on a new connection. The deadline stays.
+    pub(crate) fn resent(&mut self, now: Monotonic, crossing: Duration) {
+        self.turn = None;
+        self.forgive(now, crossing);
+    }
+
+    /// Gives the primary its short limit anew, after `crossing`.
+    fn forgive(&mut self, now: Monotonic, crossing: Duration) {
+        self.idle_from = self.idle_from.max(self.idle.read(now) + crossing);
+    }
+
+    /// Only for mutants.
+    pub(crate) fn restart_watches(&mut self) {
+        (self.idle, self.owed) = Default::default();
     }
 }
 
@@ -128,13 +167,7 @@ impl<S: Signer> Replica<S> {
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
     /// a time. A proposal is not timed if a quorum of COMMITs arrived before it. That proposal
     /// would seem to commit instantly, which would make the measured latency too low.
-    pub(crate) fn time_commit(&mut self, seq: Seq, transactions: usize, now: Now) {
-        if transactions >= BUSY_BATCH_TRANSACTIONS {
-            self.turnaround.busy.push_back(now.monotonic);
-            if self.turnaround.busy.len() > MAX_BUSY_BATCHES {
-                self.turnaround.busy.pop_front();
-            }
-        }
+    pub(crate) fn time_commit(&mut self, seq: Seq, now: Now) {
         let (epoch, strong) = (self.epoch(), self.quorums().strong());
         let has_quorum = |slot: &Slot| {
             slot.committed.is_some() || slot.build_commit_certificate(epoch, seq, strong).is_some()
@@ -162,117 +195,134 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V12: sets the order timer. It tracks either a slot that the primary has skipped, or the
-    /// oldest request that the primary could already have proposed.
+    /// V12: suspects the primary while work is overdue, and sets the timer for when it will be.
     pub(crate) fn update_order_timer(&mut self, now: Now, out: &mut Outbox) {
         self.note_timed_commit(now);
-        let unordered = if self.may_expect_proposals() { self.unordered() } else { None };
-        let open_since = self.turnaround.open_since.unwrap_or(now.monotonic);
-        self.turnaround.open_since = unordered.and(Some(open_since));
-        let bound_to = self.turnaround.bound_to;
-        if unordered.map(|(what, _)| (self.view.number(), what))
-            != bound_to.map(|(view, what, _)| (view, what))
-        {
-            self.turnaround.bound_to = unordered.map(|(what, held)| {
-                let since = held.map_or(now.monotonic, |held| held.max(open_since));
-                (self.view.number(), what, since)
-            });
-        }
-        if self.turnaround.overdue && self.order_deadline().is_none_or(|at| at > now.monotonic) {
-            self.turnaround.overdue = false;
-            if self.view.suspicion() == Some(Suspicion::Slow) {
-                self.withdraw_suspicion(out);
-            }
-        }
-        // The primary's time limit depends on the measured commit latency, so any input that
-        // commits a slot can move the deadline. Therefore set the timer again after every input.
-        match self.order_deadline().filter(|_| !self.turnaround.overdue) {
-            Some(at) => self.timers.set(Timer::Order, at),
-            None => self.timers.cancel(Timer::Order),
-        }
-    }
-
-    /// The deadline of the order timer: the time by which the primary must propose the waiting
-    /// work.
-    fn order_deadline(&self) -> Option<Monotonic> {
-        let (_, what, since) = self.turnaround.bound_to?;
-        let tuning = &self.config.tuning;
-        // The primary may not have skipped the slot at all: the network may have lost the proposal.
-        // So extend the deadline by the time that peers need to resend the proposal (R1).
-        let repair = match what {
-            Unordered::Request(_) => Duration::ZERO,
-            Unordered::Slot(_) => tuning.stall + tuning.status_busy,
-        };
-        Some(since.plus(repair).plus(self.turnaround.limit(
-            since,
-            tuning.order_least,
-            self.view.timeout(),
-        )?))
-    }
-
-    /// V12: the order timer has expired. Suspects the primary, if it has let work wait for longer
-    /// than the limit.
-    pub(crate) fn on_order_timeout(&mut self, now: Now, out: &mut Outbox) -> Verdict {
-        let unordered = if self.may_expect_proposals() { self.unordered() } else { None };
-        let Some((view, what, since)) = self.turnaround.bound_to else {
-            return Verdict::Ignored(Ignored::Stale);
-        };
-        if Some((view, what)) != unordered.map(|(what, _)| (self.view.number(), what)) {
-            return Verdict::Ignored(Ignored::Stale);
-        }
-        match self.order_deadline() {
-            // The limit has grown since the timer was set, so the timer must run for longer.
-            Some(later) if later > now.monotonic => self.timers.set(Timer::Order, later),
-            Some(_) if self.excuses(what, since, now) => {
-                self.turnaround.bound_to = Some((view, what, now.monotonic));
-            }
-            Some(_) if !mutant(Mutant::TolerateSlowPrimary) => {
+        self.set_watches(now.monotonic);
+        self.watch_turn(now.monotonic);
+        let due = self.first_due();
+        let overdue = due.filter(|(at, _)| *at <= now.monotonic).map(|(_, suspicion)| suspicion);
+        let before = std::mem::replace(&mut self.turnaround.overdue, overdue);
+        self.timers.cancel(Timer::Order);
+        if let Some(suspicion) = overdue {
+            if before.is_none() && suspicion == Suspicion::Slow {
                 hit("a primary orders too slowly");
-                self.turnaround.overdue = true;
-                self.suspect(Suspicion::Slow, out);
-                self.forward_unordered(now, out);
             }
-            _ => {}
+            return self.suspect(suspicion, out);
         }
-        Verdict::Accepted
-    }
-
-    /// Whether the primary is not to blame for the delay of `what`. This is the case for a request
-    /// that merely waits behind many other requests from the same client.
-    fn excuses(&mut self, what: Unordered, since: Monotonic, now: Now) -> bool {
-        match what {
-            Unordered::Request(id) => self.pool.excuse(&id, now.monotonic, now.monotonic.since(since)),
-            Unordered::Slot(_) => false,
+        if self.view.suspicion() == Some(Suspicion::Slow)
+            || (before.is_some() && self.view.suspicion() == before)
+        {
+            self.withdraw_suspicion(out);
+        }
+        if let Some((at, _)) = due {
+            self.timers.set(Timer::Order, at);
         }
     }
 
-    /// N1: whether a correct primary would propose now. A primary may have at most `depth` (a
-    /// genesis parameter) uncommitted proposals, and must pause while it has that many.
-    fn may_expect_proposals(&self) -> bool {
-        if self.is_primary() || !self.may_time_primary() {
-            return false;
+    fn set_watches(&mut self, now: Monotonic) {
+        const FOR_EVER: Monotonic = Monotonic(u64::MAX);
+        let (view, executed, committed) =
+            (self.view.number(), self.progress.executed(), self.progress.committed());
+        let is_proposed = |slot: &Slot| slot.committed.is_some() || !slot.pre_prepares.is_empty();
+        let (mut open, mut lowest, mut highest) = (0, None, None);
+        for (seq, slot) in self.slots.range(committed.next()..).filter(|(_, slot)| is_proposed(slot)) {
+            open += u64::from(slot.committed.is_none());
+            (lowest, highest) = (lowest.or(Some(*seq)), Some(*seq));
         }
-        let uncommitted = self.slots.range(self.progress.committed().next()..).filter(|(_, slot)| {
-            slot.committed.is_none()
-                && slot.pre_prepares.iter().any(|proposed| proposed.view == self.view.number())
+        let is_timed = self.may_time_primary();
+        let arrival = self.arrival_due().unwrap_or(now);
+        let skips = is_timed && lowest > Some(committed.next()) && self.announced() <= committed;
+        let is_busy = !self.pool.flow.pace.under_way().is_below(Weight::FLOOR);
+        // A block that this replica has yet to execute may make a request void, or end the epoch.
+        let is_excused = is_busy || skips || open >= self.config.parameters.depth || executed < committed;
+        let (horizon, is_full) = (self.horizon(), self.window_waits());
+
+        let watches = &mut self.turnaround;
+        watches.executing = watches
+            .executing
+            .filter(|(seq, _)| *seq > executed)
+            .or((executed < committed).then_some((executed.next(), now)));
+        let still = watches.skipped.filter(|(of, seq, _)| (*of, *seq) == (view, committed.next()));
+        watches.skipped = skips.then(|| still.unwrap_or((view, committed.next(), now)));
+        let still = watches.uncommitted.filter(|(of, seq, _)| *of == view && *seq > committed);
+        watches.uncommitted = still.or(highest.map(|seq| (view, seq, watches.owed.read(now))));
+        watches.idle.run(now, arrival, if is_timed && !is_excused { FOR_EVER } else { now });
+        let until = watches.executing.map_or(FOR_EVER, |(_, since)| since.plus(horizon));
+        watches.owed.run(now, now, if is_timed { until } else { now });
+        if is_busy {
+            watches.forgive(now, Duration::ZERO);
+        }
+        if is_full && mutant(Mutant::FullWindowRestartsTimer) {
+            watches.restart_watches();
+        }
+    }
+
+    /// V12: counts the batches that the other members may get before the first request of the lane.
+    fn watch_turn(&mut self, now: Monotonic) {
+        let (owed, timeout) = (self.turnaround.owed.read(now), self.view.timeout());
+        self.turnaround.turn = self.pool.lane().next().filter(|_| !self.is_primary()).map(|(request, _)| {
+            let of = (self.view.number(), request.id());
+            let known = self.turnaround.turn.filter(|turn| turn.of == of);
+            known.filter(|turn| owed > turn.arrived).unwrap_or_else(|| {
+                let (weight, parameters) = (self.pool.weigh(request), &self.config.parameters);
+                let crossing = crossing_time(weight.bytes + self.pool.flow.withdrawn, timeout);
+                let before = parameters.depth + u64::from(self.n()) * (1 + weight.batches(parameters));
+                Turn {
+                    of,
+                    arrived: known.map_or(owed + crossing + timeout / 2, |turn| turn.arrived),
+                    last: self.highest_proposed().max(self.attestations.agreed).plus(before),
+                }
+            })
         });
-        let depth = usize::try_from(self.config.parameters.depth).unwrap_or(usize::MAX);
-        uncommitted.take(depth).count() < depth
     }
 
-    /// Returns what the primary has yet to propose: a slot that it skipped, or else the oldest
-    /// ready request. For a request, also returns the time at which this replica received the
-    /// request.
-    fn unordered(&self) -> Option<(Unordered, Option<Monotonic>)> {
-        let next = self.progress.committed().next();
-        let has_proposal = |slot: &Slot| slot.committed.is_some() || !slot.pre_prepares.is_empty();
-        let skipped = !self.slots.get(&next).is_some_and(has_proposal)
-            && self.slots.range(next.next()..).any(|(_, slot)| has_proposal(slot));
-        if skipped {
-            return Some((Unordered::Slot(next), None));
-        }
-        let (id, since) = self.pool.oldest_ready()?;
-        Some((Unordered::Request(id), Some(since)))
+    /// V12: the deadline. Each member's turn may take two view timeouts on the slowest allowed link.
+    fn deadline(&self) -> Duration {
+        self.view.timeout() * 2 * u32::from(self.n())
+    }
+
+    /// The readings since which the oldest request of the lane waits.
+    fn lane_since(&self) -> Option<Readings> {
+        let (_, handed) = self.pool.lane().next()?;
+        Some(Readings { idle: handed.idle.max(self.turnaround.idle_from), ..handed })
+    }
+
+    /// When the first work is overdue, and what this replica then suspects.
+    fn first_due(&self) -> Option<(Monotonic, Suspicion)> {
+        let (watches, tuning, timeout) = (&self.turnaround, &self.config.tuning, self.view.timeout());
+        let limit = watches.limit(tuning.order_least, timeout).filter(|_| !self.is_primary());
+        let lane = self.lane_since();
+        let idle = |limit: Duration| watches.idle.reaches(lane?.idle + limit);
+        // The network may have lost the proposal, so the peers get time to resend it (R1).
+        let skipped = |limit| Some(watches.skipped?.2.plus(tuning.stall + tuning.status_busy + limit));
+        let owed = lane
+            .map(|since| since.owed)
+            .into_iter()
+            .chain(watches.uncommitted.map(|(.., since)| since))
+            .min();
+        let missed = watches.turn.filter(|turn| turn.last < self.progress.executed());
+        let all = [
+            (
+                missed.and_then(|turn| watches.owed.reaches(turn.arrived + timeout / 2)),
+                Suspicion::RequestTimeout,
+            ),
+            (limit.and_then(idle), Suspicion::Slow),
+            (limit.and_then(skipped), Suspicion::Slow),
+            (idle(timeout), Suspicion::RequestTimeout),
+            (owed.and_then(|since| watches.owed.reaches(since + self.deadline())), Suspicion::RequestTimeout),
+        ];
+        let due = all.into_iter().filter_map(|(at, suspicion)| Some((at?, suspicion)));
+        due.min_by_key(|(at, _)| *at).filter(|_| self.view.is_active() && !self.role.is_pair())
+    }
+
+    /// C7: whether the lane has waited so long that its requests may be lost.
+    pub(crate) fn lane_is_late(&self, now: Monotonic) -> bool {
+        let now = self.turnaround.readings(now);
+        self.lane_since().is_some_and(|since| {
+            now.idle >= since.idle + self.config.tuning.forward
+                || now.owed >= since.owed + self.deadline() / 2
+        })
     }
 }
 

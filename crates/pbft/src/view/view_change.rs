@@ -10,8 +10,7 @@ use quorate_crypto::{Signer, checkpoint_proof_digest, prepared_set_digest};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
-    CheckpointProof, Message, Now, Record, ReplicaId, Seq, SignedStatement, Statement, Suspicion, View,
-    ViewChange,
+    CheckpointProof, Message, Now, Record, ReplicaId, SignedStatement, Statement, Suspicion, View, ViewChange,
 };
 use std::sync::Arc;
 
@@ -112,7 +111,9 @@ impl<S: Signer> Replica<S> {
         }
         self.view.keep_own_view_change(view_change.clone());
         out.report(Report::ViewChangeStarted { view: to, reason });
-        out.broadcast(Message::ViewChange(view_change));
+        let message = Message::ViewChange(view_change);
+        self.copies.note_broadcast(self.n(), &message, now.monotonic);
+        out.broadcast(message);
         self.try_new_view(now, out);
     }
 
@@ -211,33 +212,14 @@ impl<S: Signer> Replica<S> {
         self.start_view_change(now, self.view.number().next(), ViewChangeReason::Timeout, out);
     }
 
-    /// V6: when this replica leaves a view, doubles the view timeout if it seems too short.
-    /// Otherwise slow members could keep changing views forever. The sign of a short timeout is
-    /// that the NEW-VIEW came in time, but the request timer then expired before any new slot was
-    /// executed.
-    ///
-    /// The same happens if a faulty primary sends its NEW-VIEW and then orders nothing. So this
-    /// replica doubles the timeout only if the timer also expired in an earlier view, and no new
-    /// slot has been executed since.
+    /// V6: when this replica leaves a view, doubles the view timeout if it seems too short. Otherwise slow
+    /// members or links could keep changing views for ever. One expiry may be the primary's fault, so only
+    /// a further one counts.
     fn judge_timeout(&mut self) {
-        let Some(reproposed) = self.end_of_reproposals().filter(|_| self.view.is_active()) else { return };
         let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));
-        let idle = self.progress.executed() <= reproposed;
-        if self.view.note_end(timed_out, idle) && timed_out && !mutant(Mutant::KeepShortTimeout) {
-            hit("a timeout doubles after views that ordered nothing");
+        if timed_out && self.view.note_timeout() && !mutant(Mutant::KeepShortTimeout) {
+            hit("a timeout doubles after a second slow view");
             self.double_timeout();
-        }
-    }
-
-    /// The last slot that the current view's NEW-VIEW re-proposes. If the NEW-VIEW re-proposes
-    /// nothing, returns the height of the checkpoint from which the view starts. Returns `None` if
-    /// this replica lacks the NEW-VIEW.
-    fn end_of_reproposals(&self) -> Option<Seq> {
-        match &self.view.new_view()?.statement.statement {
-            Statement::NewView { view, min, proposals, .. } if *view == self.view.number() => {
-                Some(min.plus(proposals.len() as u64))
-            }
-            _ => None,
         }
     }
 

@@ -1,8 +1,6 @@
 //! The view of a replica, and the VIEW-CHANGEs and NEW-VIEWs that the replica keeps.
 
-use quorate_types::{
-    Digest, LedgerTime, NewView, ReplicaId, Seq, Suspicion, TransactionId, View, ViewChange,
-};
+use quorate_types::{Digest, LedgerTime, NewView, ReplicaId, Seq, Suspicion, View, ViewChange};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +35,8 @@ pub(crate) struct RequestTimer {
 /// primary proposes a batch or a checkpoint becomes stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum TimedWork {
-    Request(TransactionId),
+    /// The lowest slot that is not committed.
+    Slot(Seq),
     /// Something in the ledger's state falls due at this ledger time. The primary must then propose
     /// a batch, even if no request is waiting (K6).
     Obligation(LedgerTime),
@@ -182,32 +181,28 @@ impl ViewState {
         self.suspicion = None;
     }
 
-    /// V6: called when the oldest request is executed while this replica suspects the primary.
+    /// V6: called when a block is executed while this replica suspects the primary.
     /// Restarts the count that [`Self::extend_streak`] uses to decide when to halve the timeout.
     pub(crate) fn break_streak(&mut self) {
         self.progress_streak = 0;
     }
 
-    /// V6: called when the oldest request is executed and this replica does not suspect the
+    /// V6: called when a block is executed and this replica does not suspect the
     /// primary. After `needed` such calls in a row, halves the timeout and returns true. The
     /// timeout never drops below `least`.
     pub(crate) fn extend_streak(&mut self, needed: u64, least: Duration) -> bool {
         self.progress_streak += 1;
         let complete = self.progress_streak >= needed;
         if complete {
-            self.progress_streak = 0;
+            (self.progress_streak, self.timed_out) = (0, false);
             self.timeout = (self.timeout / 2).max(least);
         }
         complete
     }
 
-    /// V6: records how the current view ended. `timed_out` says whether the request timer expired.
-    /// `idle` says whether the view ordered nothing new. Returns true if two things hold: the
-    /// request timer expired in an earlier view, and no view has ordered anything new since then.
-    pub(crate) fn note_end(&mut self, timed_out: bool, idle: bool) -> bool {
-        let before = self.timed_out && idle;
-        self.timed_out = timed_out || before;
-        before
+    /// V6: records that a view has ended by a timeout. Returns whether another has, since the last streak.
+    pub(crate) fn note_timeout(&mut self) -> bool {
+        std::mem::replace(&mut self.timed_out, true)
     }
 
     /// V6: doubles the timeout, up to `most`.

@@ -12,7 +12,7 @@ use quorate_simulator::draw::Draw;
 use quorate_simulator::seed::contracts::{contracts_draw, run_contracts_draw};
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
 use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
-use quorate_simulator::seed::{contracts, reopening, roles};
+use quorate_simulator::seed::{contracts, greedy, reopening, roles};
 use quorate_simulator::{
     Failure, Report, contracts_story, pair_story, roles_story, run_contracts_seed, run_draw, run_pair_seed,
     run_reopening_seed, run_roles_seed, run_seed, shrink, story,
@@ -49,6 +49,9 @@ options as --pairs. The markers for --into then say `roles`.
 With --contracts, operators also deploy, upgrade and pause contracts, and clients call them. The
 markers for --into then say `contracts`.
 
+With --greedy, clients overload slow links and slow execution. It goes with the same options as
+--reopen. The markers for --into then say `greedy`.
+
 With --count:
   --traces FILE    write each seed's trace (a hash of its messages) to FILE. A refactoring must
                    not change any trace.
@@ -84,14 +87,22 @@ enum Kind {
     Reopen,
     Roles,
     Contracts,
+    Greedy,
+}
+
+impl Kind {
+    fn has_story(self) -> bool {
+        !matches!(self, Self::Reopen | Self::Greedy)
+    }
 }
 
 /// The options that choose a kind of seed. They take no value.
-const KINDS: [(&str, Kind); 4] = [
+const KINDS: [(&str, Kind); 5] = [
     ("--pairs", Kind::Pairs),
     ("--reopen", Kind::Reopen),
     ("--roles", Kind::Roles),
     ("--contracts", Kind::Contracts),
+    ("--greedy", Kind::Greedy),
 ];
 
 struct Options {
@@ -139,7 +150,7 @@ fn options() -> Result<Options, String> {
             std::process::exit(0);
         }
         let value = arguments.next().ok_or_else(|| format!("{name} needs a value\n{USAGE}"))?;
-        if name == "--mutant" && cfg!(all(feature = "mutants", debug_assertions)) {
+        if name == "--mutant" && quorate_types::mutants::BUILT_IN {
             let unknown = || format!("there is no mutant {value:?}; crates/types/src/mutants.rs lists them");
             options.mutant = Some(Mutant::of_id(&value).ok_or_else(unknown)?);
             continue;
@@ -169,7 +180,7 @@ fn options() -> Result<Options, String> {
             "--shrink" => options = one(Task::Shrink),
             "--twins" => (options.count, options.task) = (number, Task::Twins),
             "--twins-trace" => options = one(Task::TwinsTrace),
-            "--mutants" if cfg!(all(feature = "mutants", debug_assertions)) => {
+            "--mutants" if quorate_types::mutants::BUILT_IN => {
                 (options.count, options.task) = (number, Task::Mutants);
             }
             _ => return Err(format!("unknown option {name}\n{USAGE}")),
@@ -177,15 +188,15 @@ fn options() -> Result<Options, String> {
     }
     for (flag, kind) in KINDS.into_iter().filter(|(flag, _)| std::env::args().any(|name| name == *flag)) {
         if options.kind != Kind::Ordinary {
-            return Err("choose only one of --pairs, --reopen, --roles and --contracts".to_owned());
+            return Err("choose only one of --pairs, --reopen, --roles, --contracts and --greedy".to_owned());
         }
         if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace) {
             return Err(format!("{flag} goes with neither --campaign nor Twins"));
         }
         options.kind = kind;
     }
-    if options.kind == Kind::Reopen && !matches!(options.task, Task::Run | Task::Mutants) {
-        return Err("--reopen goes only with --count, --seed and --mutants".to_owned());
+    if !options.kind.has_story() && !matches!(options.task, Task::Run | Task::Mutants) {
+        return Err("--reopen and --greedy go only with --count, --seed and --mutants".to_owned());
     }
     if options.jobs == 0 {
         options.jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -212,6 +223,7 @@ fn run(seed: u64, options: &Options) -> Ended {
         Kind::Reopen => run_reopening_seed,
         Kind::Roles => run_roles_seed,
         Kind::Contracts => run_contracts_seed,
+        Kind::Greedy => greedy::run_greedy_seed,
     };
     match catch_unwind(|| run(seed)) {
         Ok(Ok(report)) => Ended::Passed(Box::new(report)),
@@ -258,12 +270,10 @@ fn run_seeds(
                         Ended::Panicked => "a panic (see above)".to_owned(),
                     };
                     failed.store(true, Ordering::Relaxed);
-                    if options.kind == Kind::Reopen {
-                        return eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim --reopen --seed {seed}");
-                    }
                     let flag = KINDS.iter().find(|(_, kind)| *kind == options.kind);
                     let kind = flag.map(|(flag, _)| format!(" {flag}")).unwrap_or_default();
-                    eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim{kind} --seed {seed}; see --trace and --shrink");
+                    let more = if options.kind.has_story() { "; see --trace and --shrink" } else { "" };
+                    eprintln!("seed {seed} fails: {why}\nreplay: quorate-sim{kind} --seed {seed}{more}");
                 }
             });
         }
@@ -290,6 +300,7 @@ fn run_all(options: &Options) -> ExitCode {
         Kind::Reopen => (total.text_of(&reopening::REACHED), total.table_of(&reopening::REACHED)),
         Kind::Roles => (total.text_of(&roles::REACHED), total.table_of(&roles::REACHED)),
         Kind::Contracts => (total.text_of(&contracts::REACHED), total.table_of(&contracts::REACHED)),
+        Kind::Greedy => (total.text_of(&greedy::REACHED), total.table_of(&greedy::REACHED)),
     };
     finish(options, &total, &text, &table)
 }
@@ -320,6 +331,7 @@ fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode
         Kind::Reopen => (total.shortfalls_of(&reopening::REACHED), "reopen"),
         Kind::Roles => (total.shortfalls_of(&roles::REACHED), "roles"),
         Kind::Contracts => (total.shortfalls_of(&contracts::REACHED), "contracts"),
+        Kind::Greedy => (total.shortfalls_of(&greedy::REACHED), "greedy"),
     };
     for what in &missing {
         eprintln!("{what}");
@@ -360,7 +372,7 @@ fn failing(options: &Options, draw: &Draw) -> Option<String> {
         }
         Kind::Roles => run_roles_draw(seed, draw),
         Kind::Contracts => run_contracts_draw(seed, draw),
-        Kind::Ordinary | Kind::Reopen => run_draw(seed, draw),
+        Kind::Ordinary | Kind::Reopen | Kind::Greedy => run_draw(seed, draw),
     };
     match catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(_)) => None,
@@ -391,7 +403,7 @@ fn main() -> ExitCode {
                 Kind::Pairs => pair_story,
                 Kind::Roles => roles_story,
                 Kind::Contracts => contracts_story,
-                Kind::Ordinary | Kind::Reopen => story,
+                Kind::Ordinary | Kind::Reopen | Kind::Greedy => story,
             };
             story(options.from, &mut |line| print_text(&format!("{line}\n")));
             ExitCode::SUCCESS
@@ -414,7 +426,7 @@ fn main() -> ExitCode {
                 Kind::Pairs => PairDraw::of(options.from).draw,
                 Kind::Roles => roles_draw(options.from),
                 Kind::Contracts => contracts_draw(options.from),
-                Kind::Ordinary | Kind::Reopen => Draw::of(options.from),
+                Kind::Ordinary | Kind::Reopen | Kind::Greedy => Draw::of(options.from),
             };
             let Some(property) = failing(&options, &draw) else {
                 println!("seed {} passes", options.from);

@@ -287,7 +287,7 @@ impl Reference {
 
     /// Whether a transaction may execute (C1). `before` holds the access rights as they were before
     /// `block`. The model ignores session expiry: it assumes that no client is idle for long enough
-    /// to lose its session.
+    /// to lose its session. Only seeds under the first rules reach the limit on sessions.
     fn admit(
         &mut self,
         before: &Access,
@@ -306,6 +306,9 @@ impl Reference {
         if until > time + parameters.max_validity_ms {
             return Err(VoidReason::ValidTooLong);
         }
+        let of_sender =
+            (transaction.sender, SessionId::new(0))..=(transaction.sender, SessionId::new(u64::MAX));
+        let sessions = self.used.range(of_sender).filter(|(_, used)| !used.is_empty()).count();
         let used = self.used.entry((transaction.sender, transaction.session)).or_default();
         let number: Number = transaction.number;
         let low = (0..).find(|low| !used.contains(low)).unwrap_or(0);
@@ -315,6 +318,9 @@ impl Reference {
         }
         if number - low >= u64::from(parameters.session_window) {
             return Err(VoidReason::NumberAboveWindow);
+        }
+        if used.is_empty() && sessions >= parameters.sessions_per_client as usize {
+            return Err(VoidReason::TooManySessions);
         }
         if used.insert(number) { Ok(()) } else { Err(VoidReason::NumberUsed) }
     }

@@ -158,7 +158,10 @@ impl Cluster {
                 let work = costs.block_ns + costs.transaction_ns * block.results.len() as u64;
                 self.meters[member.index()].work(self.now, work)
             }
-            None => self.now + self.nodes[member.index()].execution_micros,
+            None => match self.transaction_micros.get(&member) {
+                Some(each) => self.now.max(process.execution_done_at) + each * block.results.len() as u64,
+                None => self.now + self.nodes[member.index()].execution_micros,
+            },
         };
         self.done(member, at, Event::Executed(block));
     }

@@ -201,6 +201,9 @@ impl Cluster {
         {
             return;
         }
+        if self.pipes.is_some() {
+            return self.pipe(in_flight);
+        }
         let faults = match &mut self.network {
             Network::Manual(waiting) => return waiting.push_back(in_flight),
             Network::Automatic(faults) => faults,

@@ -26,16 +26,17 @@ fn c2_a_lagging_primary_orders_numbers_above_its_session_window() {
 #[test]
 fn c2_only_the_primary_holds_a_number_above_the_window_and_only_once() {
     let mut world = World::new(4, Parameters { session_window: 1, ..Parameters::default() }, 1);
-    for validities in [60_000..60_010, 60_010..60_020] {
-        let variant = |valid_ms| world.cluster.transaction(0, (1, 5), valid_ms, &Operations::default());
-        let variants: Vec<_> = validities.map(variant).collect();
-        world.cluster.submit_together(id(3), variants.clone());
-        for member in [0, 1] {
-            world.cluster.forge(id(3), id(member), Message::Forward(variants.clone()));
-        }
-        assert_eq!([0, 1].map(|member| world.status(member).pool_requests), [1, 0]);
+    let variant = |valid_ms| world.cluster.transaction(0, (1, 5), valid_ms, &Operations::default());
+    let variants: Vec<_> = (60_000..60_020).map(variant).collect();
+    world.cluster.submit_together(id(3), variants.clone());
+    for member in [0, 1] {
+        world.cluster.forge(id(3), id(member), Message::Forward(variants.clone()));
     }
+    assert_eq!([0, 1].map(|member| world.status(member).pool_requests), [1, 0]);
     world.run(Duration::from_secs(5));
+    // The void entry has given the member away, so it gets no second one.
+    world.cluster.forge(id(3), id(0), Message::Forward(variants));
+    world.run(Duration::from_secs(1));
     for status in world.present() {
         assert_eq!((status.view, status.executed.get(), status.pool_requests), (View::ZERO, 1, 0));
     }

@@ -2,8 +2,8 @@
 
 use super::{
     CHECKPOINT_DURABLE, DEADLINE, EXECUTED, Executed, Frames, INSTALLED, InputFrame, MESSAGE, OutcomeFrame,
-    PEER_CONNECTED, PRIMARY_HEARD, PRIMARY_SILENT, REQUESTS, RecordedInstall, ReplayError, SENDERS_REMOVED,
-    STATE_FETCHED, STAYS_PRIMARY, StartFrame, VIEW_TIMEOUTS, now, trusted,
+    PEER_CONNECTED, PRIMARY_HEARD, PRIMARY_SILENT, REQUESTS, ROUND_TRIP, RecordedInstall, ReplayError,
+    SENDERS_REMOVED, STATE_FETCHED, STAYS_PRIMARY, StartFrame, VIEW_TIMEOUTS, now, trusted,
 };
 use quorate_codec::{Caps, DecodeError, decode, decode_message};
 use quorate_types::{
@@ -104,6 +104,7 @@ impl ShownInput {
             SENDERS_REMOVED => {
                 format!("{} senders lost their rights", decode::<Vec<PublicKey>>(payload)?.len())
             }
+            ROUND_TRIP => "the round trip to the peers has changed".to_owned(),
             STAYS_PRIMARY => "no other store is the next primary".to_owned(),
             VIEW_TIMEOUTS => "the ledger's view timeouts changed".to_owned(),
             CHECKPOINT_DURABLE => format!("checkpoint {} is durable", decode::<Seq>(payload)?),

@@ -32,7 +32,7 @@ fn a_slot_waits_for_its_proposal_then_for_votes() {
     let waits = cluster.waits(1);
     assert_eq!((waits.requests, waits.oldest), (1, Some(Duration::from_millis(7))));
     assert_eq!(waits.slot, slot(1, SlotStep::Proposal, &[]));
-    let request = waits.timers.iter().find(|(timer, _)| *timer == WaitTimer::Request);
+    let request = waits.timers.iter().find(|(timer, _)| *timer == WaitTimer::Order);
     assert_eq!(request.map(|(_, left)| *left), Some(parameters().view_timeout() - Duration::from_millis(7)));
     // The votes of member 3 are lost, and member 1 receives no votes from the other members.
     cluster.deliver_if(|from, to, message| kind(message).is_none() || (from != id(3) && to != id(1)));

@@ -73,13 +73,13 @@ fn n1_a_straggler_does_not_wait_long_for_a_block_that_is_stuck() {
 }
 
 #[test]
-fn c5_a_greedy_sender_waits_for_other_clients_but_its_backlog_is_not_held_for_long() {
+fn c6_a_greedy_sender_gets_its_share_but_its_backlog_is_not_held_for_long() {
     let mut cluster = busy_cluster();
     send(&mut cluster, 0..CLIENTS, 1);
     (0..200).for_each(|number| cluster.request(0, transaction(CLIENTS, number)));
-    cluster.deliver_all();
-    let mut waited = until_proposal(&mut cluster);
-    assert!(waited >= Tuning::default().gather_most, "{waited:?}");
+    let pool = &cluster.nodes[0].replica.as_ref().unwrap().pool;
+    assert_eq!(pool.count_under_way(), usize::from(CLIENTS) + 100, "10 ms of work");
+    let mut waited = Duration::ZERO;
     while cluster.status(0).pool_requests > 0 {
         cluster.deliver_all();
         cluster.advance(STEP);
@@ -123,18 +123,18 @@ fn n1_a_few_large_requests_share_a_block_but_a_single_one_does_not_wait() {
     };
     let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
     cluster.deliver_all();
-    for number in 0..3 {
+    for number in 0..13 {
         send(&mut cluster, number);
         assert_eq!(proposed(&cluster), number + 1, "no time has passed");
         cluster.deliver_all();
     }
-    (3..6).for_each(|number| send(&mut cluster, number));
+    (13..16).for_each(|number| send(&mut cluster, number));
     until_proposal(&mut cluster);
     cluster.deliver_all();
     let before = proposed(&cluster);
-    (6..8).for_each(|number| send(&mut cluster, number));
+    (16..18).for_each(|number| send(&mut cluster, number));
     assert_eq!(proposed(&cluster), before, "the third request is still expected");
-    send(&mut cluster, 8);
+    send(&mut cluster, 18);
     cluster.deliver_all();
     assert_eq!((proposed(&cluster), cluster.status(0).pool_requests), (before + 1, 0));
 }

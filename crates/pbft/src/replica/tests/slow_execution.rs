@@ -22,7 +22,8 @@ struct Flood {
 impl Flood {
     /// Floods all gateways for 20 s. Each member needs its `costs_ms` to execute a request.
     fn run(honest: usize, costs_ms: [usize; 4]) -> Self {
-        let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
+        let parameters = Parameters { checkpoint_every: 32, ..Parameters::default() };
+        let mut cluster = Cluster::tuned(members(4), parameters, Tuning::default());
         cluster.deliver_all();
         cluster.held = Some(VecDeque::new());
         let mut flood = Self { cluster, number: 0, worked: [0; 4], honest: vec![0; honest] };

@@ -1,6 +1,6 @@
 use super::Turnaround;
-use crate::testing::{Cluster, id, transaction};
-use quorate_types::{Message, Monotonic, Suspicion, View};
+use crate::testing::{Cluster, id, sized, transaction};
+use quorate_types::{Message, Suspicion, View};
 use std::time::Duration;
 
 /// The value of `Tuning::order_least`.
@@ -15,43 +15,32 @@ fn ms(millis: u64) -> Duration {
 fn v12_the_limit_follows_the_measured_commit_times() {
     const ORDER_LEAST: Duration = Duration::from_millis(100);
     let mut turnaround = Turnaround::default();
-    assert_eq!(turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT), None, "no commit was measured");
+    assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), None, "no commit was measured");
     turnaround.sample(ms(2));
-    assert_eq!(turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT), None, "too few commits were measured");
+    assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), None, "too few commits were measured");
     turnaround.sample(ms(2));
     assert_eq!(
-        turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT),
+        turnaround.limit(ORDER_LEAST, TIMEOUT),
         Some(ORDER_LEAST),
         "never below the time for collecting requests"
     );
     turnaround.sample(ms(50));
     assert_eq!(
-        turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT),
+        turnaround.limit(ORDER_LEAST, TIMEOUT),
         Some(ms(200)),
         "four times the worst recent commit time"
     );
     for _ in 0..100 {
         turnaround.sample(ms(30));
     }
-    let bound = turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT).unwrap();
+    let bound = turnaround.limit(ORDER_LEAST, TIMEOUT).unwrap();
     assert!((ms(235)..ms(245)).contains(&bound), "eight times the usual commit time: {bound:?}");
     turnaround.double_limit();
-    assert_eq!(turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT), Some(2 * bound));
+    assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), Some(2 * bound));
     turnaround.halve_limit();
-    assert_eq!(turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT), Some(bound));
-    turnaround.busy.extend([Monotonic(4), Monotonic(5), Monotonic(9)]);
-    assert_eq!(
-        turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT),
-        Some(3 * bound),
-        "each busy batch extends the limit"
-    );
-    turnaround.busy.clear();
+    assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), Some(bound));
     turnaround.sample(ms(300));
-    assert_eq!(
-        turnaround.limit(Monotonic(5), ORDER_LEAST, TIMEOUT),
-        None,
-        "the request timer expires sooner"
-    );
+    assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), None, "the request timer expires sooner");
 }
 
 /// Builds a cluster of four members and commits ten requests. Backups derive the primary's time
@@ -160,24 +149,39 @@ fn v12_a_primary_that_may_not_propose_is_not_timed() {
     assert_eq!(cluster.status(1).suspicion, None);
 }
 
-/// V10, V12: if a client sends more requests than fit in its share of a batch, backups do not blame
-/// the primary for the delay. They still suspect a primary that skips one request indefinitely.
-#[test]
-fn v12_a_primary_is_excused_while_it_orders_others_of_the_sender() {
+/// How long member 1 lets the primary ignore its request, while the primary orders others of `bytes` each.
+fn patience(bytes: usize) -> Duration {
     let mut cluster = experienced();
-    for number in 500..520 {
-        cluster.request(1, transaction(1, number));
-    }
-    let mut suspected_after = None;
-    for round in 0..40 {
-        cluster.request(0, transaction(1, 20 + round));
-        cluster.deliver_if(|_, to, message| !(to == id(0) && matches!(message, Message::Forward(_))));
-        if cluster.status(1).suspicion.is_some() {
-            suspected_after = Some(ORDER_LEAST / 2 * u32::try_from(round).unwrap());
-            break;
+    cluster.request(1, transaction(2, 0));
+    let rounds = (0..200).find(|round| {
+        cluster.request(0, sized(1, 20 + round, bytes));
+        cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
+        cluster.advance(ms(50));
+        cluster.status(1).suspicion.is_some()
+    });
+    ms(50 * (rounds.expect("no excuse lasts for ever") + 1))
+}
+
+#[test]
+fn v12_only_a_floor_of_other_work_excuses_the_primary_and_only_until_the_lanes_turn() {
+    assert_eq!((patience(100), patience(70_000)), (ORDER_LEAST, ms(1_200)));
+}
+
+#[test]
+fn v12_a_primary_that_poses_as_slow_is_excused_until_the_deadline() {
+    let mut cluster = experienced();
+    cluster.request(1, transaction(2, 0));
+    let rounds = (1..99).find(|round| {
+        cluster.request(0, sized(1, 20 + round, 70_000));
+        // The proposal is out, and its votes take most of the round.
+        for (from, to, message) in std::mem::take(&mut cluster.queue) {
+            if !matches!(message, Message::Forward(_)) {
+                let _ = cluster.hand(from.get(), to.get(), message);
+            }
         }
-        cluster.advance(ORDER_LEAST / 2);
-    }
-    let after = suspected_after.expect("the primary is not excused for ever");
-    assert!(after > ORDER_LEAST * 6, "suspected after {after:?}");
+        cluster.advance(ms(800));
+        cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
+        cluster.status(1).suspicion.is_some()
+    });
+    assert_eq!(rounds, Some(10));
 }

@@ -4,7 +4,7 @@
 
 use crate::{Kind, Options, publish_result};
 use quorate_simulator::mutants::{
-    Detection, OF_CONTRACTS, OF_PAIRS, OF_REOPENING, OF_ROLES, noticed_by_seeds, run_against, table,
+    Detection, OF_CONTRACTS, OF_GREED, OF_PAIRS, OF_REOPENING, OF_ROLES, noticed_by_seeds, run_against, table,
 };
 use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,7 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
                 Kind::Ordinary => true,
                 Kind::Pairs => OF_PAIRS.contains(mutant),
                 Kind::Reopen => OF_REOPENING.contains(mutant),
+                Kind::Greedy => OF_GREED.contains(mutant),
                 Kind::Roles => OF_ROLES.contains(mutant),
                 Kind::Contracts => OF_CONTRACTS.contains(mutant),
             }

@@ -1,0 +1,178 @@
+//! How a replica hands requests over to the primary, as fast as the ledger finishes them (C6), and how it
+//! pleads with the other members if the primary does not order them (C7).
+
+use crate::normal::request_pool::Source;
+use crate::normal::senders::Senders;
+use crate::normal::weight::{Weight, crossing_time};
+use crate::outbox::Outbox;
+use crate::recovery::copies::Item;
+use crate::replica::Replica;
+use crate::timers::Timer;
+use quorate_crypto::Signer;
+use quorate_types::{Message, Monotonic, Now, ReplicaId, Seq, SignedTransaction, limits};
+use std::time::Duration;
+
+/// A request is under way for two and a half round trips. A credit of four fills a link.
+const ROUND_TRIPS: u32 = 4;
+/// A busy client sends its next request within this time after the last was executed.
+const RETURN_TIME: Duration = Duration::from_millis(30);
+
+/// A FORWARD of several requests has at most this size, since the first waits until the last has arrived.
+const FORWARD_BYTES: usize = 16 << 10;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Lane {
+    /// The round trip to the median peer, without queues.
+    pub(crate) round_trip: Duration,
+    pub(crate) senders: Senders,
+    /// An executed block that no quorum has attested, and when this replica noticed it.
+    unproven: Option<(Seq, Monotonic)>,
+    /// Withdrawn bytes that may still be on the link, and when they were withdrawn.
+    withdrawn: Option<(usize, Monotonic)>,
+    /// Whether this replica has pleaded since it began to doubt the primary.
+    pleaded: bool,
+}
+
+crate::measured::alike!(Lane);
+
+impl<S: Signer> Replica<S> {
+    /// C6: how long finished weight raises a credit.
+    pub(crate) fn horizon(&self) -> Duration {
+        (self.config.parameters.view_timeout() / 2).max(self.lane.round_trip * ROUND_TRIPS)
+    }
+
+    /// C6: frees the credit of the blocks that a quorum has executed, even if this replica has not.
+    fn free_credit(&mut self, now: Monotonic) {
+        let done =
+            self.attestations.agreed.max(self.attestations.proven()).max(self.progress.stable_checkpoint());
+        let (horizon, executed, leads) = (self.horizon(), self.progress.executed(), self.is_primary());
+        let flow = &mut self.pool.flow;
+        flow.credit.finish(done, now, horizon);
+        flow.pace.finish(done, now, horizon);
+        // Some blocks are proven only by a later one (M8, K4), so they must not hold the credit for ever.
+        let (unproven, timeout) = (&mut self.lane.unproven, self.config.parameters.view_timeout());
+        if let Some((seq, _)) = unproven.take_if(|(seq, since)| *seq <= done || now.since(*since) >= timeout)
+        {
+            flow.credit.cancel_through(seq);
+            if leads {
+                flow.pace.cancel_through(seq);
+            }
+        }
+        *unproven = unproven.or((executed > done).then_some((executed, now)));
+    }
+
+    /// C6: frees the credit of withdrawn requests once they have left the link. Otherwise a client could
+    /// flood the link with requests that expire at once.
+    fn free_withdrawn(&mut self, now: Monotonic, out: &mut Outbox) {
+        if self.pool.flow.withdrawn == 0 {
+            self.lane.withdrawn = None;
+            return;
+        }
+        let (bytes, since) = *self.lane.withdrawn.get_or_insert((self.pool.flow.withdrawn, now));
+        if self.is_primary()
+            || now.since(since) >= crossing_time(bytes, self.view.timeout())
+            || self.copies.forwards_arrived(self.primary(), since, now, out)
+        {
+            self.pool.flow.withdrawn = self.pool.flow.withdrawn.saturating_sub(bytes);
+            self.lane.withdrawn = None;
+        }
+    }
+
+    /// C6: the weight that fills the links. A key may have that under way on top of its share. More would form
+    /// a queue, in which the others wait.
+    pub(crate) fn on_the_links(&self) -> Weight {
+        let travel = self.lane.round_trip * ROUND_TRIPS;
+        let percent = 100 * travel.as_micros() / self.horizon().as_micros().max(1);
+        self.pool.flow.credit.returned().percent(u8::try_from(percent).unwrap_or(100))
+    }
+
+    /// C6: hands over the requests for which there is credit. Runs after every input.
+    pub(crate) fn hand_over(&mut self, now: Now, out: &mut Outbox) {
+        let now = now.monotonic;
+        self.free_credit(now);
+        self.free_withdrawn(now, out);
+        let (on_the_links, readings, timeout) =
+            (self.on_the_links(), self.turnaround.readings(now), self.view.timeout());
+        // A debt holds a key back only while the ledger has other work, or is about to.
+        let pause = self.lane.senders.contested.map(|at| at.plus(RETURN_TIME)).filter(|end| *end > now);
+        if let Some(end) = pause {
+            self.timers.set_no_later(Timer::Forward, end);
+        }
+        let (senders, is_busy) = (&self.lane.senders, pause.is_some() || self.pool.count_under_way() > 0);
+        let share = |source: &Source| match source {
+            Source::Client(key) if is_busy && senders.is_in_debt(key, now) => Weight::default(),
+            Source::Client(key) => senders.share(Some(key)) + on_the_links,
+            Source::Plea(_) => senders.share(None) + on_the_links,
+        };
+        let sends = self.view.is_active() && !self.is_primary();
+        let mut handed = Vec::new();
+        while let Some(request) =
+            self.pool.hand_over(now, share, |bytes| readings.after(crossing_time(bytes, timeout)))
+        {
+            handed.extend(sends.then(|| request.signed().clone()));
+        }
+        if !handed.is_empty() {
+            self.copies.note_forward(self.primary(), now);
+            self.forward(self.primary(), handed, out);
+        }
+    }
+
+    /// C7: pleads as soon as this replica doubts the primary or has left the view, and has requests.
+    pub(crate) fn plead_in_doubt(&mut self, now: Now, out: &mut Outbox) {
+        let pleads = (!self.view.is_active() || self.doubts_primary()) && self.pool.has_ready();
+        if !std::mem::replace(&mut self.lane.pleaded, pleads) && pleads {
+            self.plead(now, out);
+        }
+    }
+
+    /// C7: repeats a plea, or begins one before this replica suspects the primary.
+    pub(crate) fn on_forward_timer(&mut self, now: Now, out: &mut Outbox) {
+        if self.lane.pleaded || self.lane_is_late(now.monotonic) {
+            self.plead(now, out);
+        }
+    }
+
+    /// C7: sends the lane to the primary again, and its first floor to all other members. They then time
+    /// these requests too.
+    fn plead(&mut self, now: Now, out: &mut Outbox) {
+        let me = self.me();
+        for peer in ReplicaId::all(self.n()).filter(|peer| *peer != me) {
+            self.resend_lane(peer, now, out);
+        }
+    }
+
+    pub(crate) fn resend_lane(&mut self, to: ReplicaId, now: Now, out: &mut Outbox) {
+        let most =
+            if to == self.primary() && self.view.is_active() { Weight::CEILING } else { Weight::FLOOR };
+        let (mut requests, mut weight) = (Vec::new(), Weight::default());
+        for (request, _) in self.pool.lane() {
+            if !weight.is_below(most) {
+                break;
+            }
+            weight += self.pool.weigh(request);
+            requests.push(request);
+        }
+        let Some(first) = requests.first() else { return };
+        if self.copies.allows(to, Item::Requests(first.id()), weight.bytes, now.monotonic, out) {
+            self.forward(to, requests.iter().map(|request| request.signed().clone()).collect(), out);
+        }
+    }
+
+    /// Sends `transactions` in FORWARDs. A peer would close the connection for one larger than a batch (M4).
+    fn forward(&self, to: ReplicaId, transactions: Vec<SignedTransaction>, out: &mut Outbox) {
+        let mut groups: Vec<Vec<SignedTransaction>> = Vec::new();
+        let mut room = 0;
+        for transaction in transactions {
+            let bytes = transaction.size() + limits::TRANSACTION_ENCODING_BYTES;
+            match groups.last_mut().filter(|_| bytes <= room) {
+                Some(group) => group.push(transaction),
+                None => {
+                    groups.push(vec![transaction]);
+                    room = FORWARD_BYTES.min(self.config.parameters.block_max_bytes as usize);
+                }
+            }
+            room = room.saturating_sub(bytes);
+        }
+        groups.into_iter().for_each(|group| out.send(to, Message::Forward(group)));
+    }
+}

@@ -1,0 +1,90 @@
+//! The keys whose requests were executed lately, and how much one may have under way beside the others (C6).
+
+use crate::normal::weight::Weight;
+use quorate_types::{Batch, Monotonic, PublicKey};
+use std::collections::BTreeMap;
+
+/// What the active keys divide among themselves.
+const SHARED: Weight = Weight { bytes: 512 << 10, work: 30_000 };
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Active {
+    /// The key's weight in its last block.
+    weight: Weight,
+    /// What it has had beyond one share for each block: by a large request, or through several gateways.
+    debt: Weight,
+    until: Monotonic,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Senders {
+    active: BTreeMap<PublicKey, Active>,
+    /// The two heaviest of them.
+    heaviest: [Option<(PublicKey, Weight)>; 2],
+    /// When a key without debt was last served, if another is in debt.
+    pub(crate) contested: Option<Monotonic>,
+}
+
+impl Senders {
+    /// The keys of `batch` are active `until` then. Each may have `extra` on top of its share.
+    pub(crate) fn note_executed(&mut self, batch: &Batch, extra: Weight, now: Monotonic, until: Monotonic) {
+        self.active.retain(|_, key| key.until > now);
+        for signed in &batch.transactions {
+            let (key, weight) =
+                (self.active.entry(signed.transaction.sender).or_default(), Weight::of(signed));
+            let before = if key.until == until { key.weight } else { Weight::default() };
+            *key = Active { weight: before + weight, debt: key.debt + weight, until };
+        }
+        let all = self.active.iter().map(|(name, key)| (*name, key.weight));
+        let first = all.clone().max_by_key(|(_, weight)| weight.cost());
+        self.heaviest =
+            [first, all.filter(|one| Some(*one) != first).max_by_key(|(_, weight)| weight.cost())];
+        let (of_first, of_others) = (self.share(first.as_ref().map(|(name, _)| name)), self.share(None));
+        let (mut owes, mut served) = (false, false);
+        for (name, key) in &mut self.active {
+            let share = if first.is_some_and(|(first, _)| first == *name) { of_first } else { of_others };
+            key.debt = key.debt.above(share + extra);
+            owes |= key.debt != Weight::default();
+            served |= key.debt == Weight::default() && key.until == until;
+        }
+        self.contested = served.then_some(now).or(self.contested).filter(|_| owes);
+    }
+
+    pub(crate) fn is_in_debt(&self, key: &PublicKey, now: Monotonic) -> bool {
+        self.active.get(key).is_some_and(|key| key.debt != Weight::default() && key.until > now)
+    }
+
+    /// An equal part, plus twice the weight of the heaviest other key. So keys with like loads raise each
+    /// other's share, and a single flood gets little. A key that is alone has no limit but the credit.
+    pub(crate) fn share(&self, key: Option<&PublicKey>) -> Weight {
+        let other = self.heaviest.iter().flatten().find(|(other, _)| Some(other) != key);
+        other.map_or(Weight::CEILING, |&(_, weight)| {
+            let count = self.active.len();
+            Weight { bytes: SHARED.bytes / count, work: SHARED.work / count as u64 } + weight + weight
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::transaction;
+    use quorate_types::LedgerTime;
+
+    #[test]
+    fn c6_a_flood_gets_little_beside_light_keys_and_all_once_they_have_left() {
+        let (mut senders, flooder) = (Senders::default(), transaction(1, 0).transaction.sender);
+        let mut share_after = |at: u64, loads: &[u64]| {
+            let of_key = |(key, &count)| (0..count).map(move |number| transaction(key, number));
+            let batch =
+                Batch { time: LedgerTime(0), transactions: (1..).zip(loads).flat_map(of_key).collect() };
+            senders.note_executed(&batch, Weight::default(), Monotonic(at), Monotonic(at + 10));
+            (senders.share(Some(&flooder)).work, senders.is_in_debt(&flooder, Monotonic(at)))
+        };
+        let one = Weight::of(&transaction(1, 0)).work;
+        assert_eq!(share_after(0, &[150, 1, 1]), (10_000 + 2 * one, true));
+        assert_eq!(share_after(1, &[0, 1, 1]), (10_000 + 2 * one, false));
+        assert_eq!(share_after(5, &[90, 80]), (10_000 + 160 * one, false));
+        assert_eq!(share_after(15, &[90]), (Weight::CEILING.work, false));
+    }
+}
