@@ -20,12 +20,32 @@ use std::time::Duration;
 /// on disk as long as a snapshot uses them.
 const MAX_STATES: usize = 2;
 
-/// How long a slow peer needs to fetch a state of `bytes` bytes. The replica that supplies the
-/// state keeps its snapshot of the state, and all later blocks, for that long. The time depends
-/// only on `bytes`, so peers cannot extend or shorten it with their requests.
-pub fn transfer_time(bytes: u64) -> Duration {
-    const MIN_BYTES_PER_SECOND: u64 = 2_000_000;
-    Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
+/// How long a replica keeps a state that peers fetch, and the blocks after it.
+#[derive(Clone, Copy, Debug)]
+pub struct Hold {
+    /// The time of a transfer at 2 MB/s. The hold lasts this long after the last request.
+    step: Duration,
+    until: Duration,
+    /// The end of a transfer at an eighth of that rate. No peer can prolong the hold beyond it.
+    limit: Duration,
+}
+
+impl Hold {
+    /// Begins a hold for a state of `bytes`.
+    pub fn new(bytes: u64, now: Duration) -> Self {
+        let step = Duration::from_secs(bytes / 2_000_000);
+        Self { step, until: now + step, limit: now + 8 * step }
+    }
+
+    /// Notes that the transfer goes on.
+    pub fn prolong(&mut self, now: Duration) {
+        self.until = (now + self.step).min(self.limit);
+    }
+
+    /// Whether the replica must still keep the data.
+    pub fn lasts(&self, now: Duration) -> bool {
+        now < self.until
+    }
 }
 
 /// Holds snapshots of this replica's state for peers to fetch. A snapshot is taken when a peer
@@ -44,8 +64,8 @@ pub struct StateSupply {
 #[derive(Debug)]
 struct ServedState {
     state: PartedState,
-    /// The earliest time at which a newer snapshot may evict this one.
-    kept_until: Duration,
+    /// While this lasts, no newer snapshot evicts this one.
+    hold: Hold,
     header: Header,
     certificate: BlockCertificate,
 }
@@ -132,8 +152,9 @@ impl StateSupply {
                 if !self.heights().any(|kept| kept == *height) && store.position() == Some(*height) {
                     self.load(blocks, store)?;
                 }
-                let kept = self.kept.iter().find(|kept| kept.state.height() == *height);
+                let kept = self.kept.iter_mut().find(|kept| kept.state.height() == *height);
                 let Some(kept) = kept else { return Ok(None) };
+                kept.hold.prolong(self.now);
                 Ok(match fetch {
                     Fetch::StateSlice { from, .. } => Some(kept.slice(*index, *from, self.slice_bytes)?),
                     _ => kept.leaves(*index, self.part_bytes)?,
@@ -158,13 +179,13 @@ impl StateSupply {
             proof.filter(|proof| proof.header == header && proof.certificate.header == header_hash(&header));
         let Some(certificate) = known.map(|proof| proof.certificate).or(own) else { return Ok(()) };
         if self.kept.len() == MAX_STATES {
-            let Some(at) = self.kept.iter().position(|kept| kept.kept_until <= self.now) else {
+            let Some(at) = self.kept.iter().position(|kept| !kept.hold.lasts(self.now)) else {
                 return Ok(());
             };
             self.kept.remove(at);
         }
-        let kept_until = self.now + transfer_time(state.tree.bytes());
-        self.kept.push_back(ServedState { state: PartedState::new(state)?, kept_until, header, certificate });
+        let hold = Hold::new(state.tree.bytes(), self.now);
+        self.kept.push_back(ServedState { state: PartedState::new(state)?, hold, header, certificate });
         Ok(())
     }
 

@@ -2,16 +2,15 @@
 //! peer needs the blocks that follow that state. If those blocks were pruned during each long
 //! transfer, the peer would have to start over again and again.
 
-use quorate_storage::supply::transfer_time;
+use quorate_storage::supply::Hold;
 use quorate_types::Seq;
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 #[derive(Debug, Default)]
 pub(crate) struct BlockHolds {
-    /// For each state that peers are fetching from this replica, maps the state's height to a
-    /// deadline. The blocks above that height are kept until the deadline.
-    until: BTreeMap<Seq, Instant>,
+    /// By the height of each state that peers are fetching, with the time at which the hold began.
+    holds: BTreeMap<Seq, (Hold, Instant)>,
     /// The height of the newest state that this replica has served.
     highest: Seq,
 }
@@ -22,14 +21,15 @@ impl BlockHolds {
     pub(crate) fn serve(&mut self, height: Seq, bytes: u64, now: Instant) {
         if height > self.highest {
             self.highest = height;
-            self.until.insert(height, now + transfer_time(bytes));
+            self.holds.insert(height, (Hold::new(bytes, Duration::ZERO), now));
         }
+        self.holds.values_mut().for_each(|(hold, since)| hold.prolong(now - *since));
     }
 
     /// Returns the height above which the replica must keep all blocks.
     pub(crate) fn lowest(&mut self, now: Instant) -> Seq {
-        self.until.retain(|_, until| *until > now);
-        self.until.keys().next().copied().unwrap_or(Seq::MAX)
+        self.holds.retain(|_, (hold, since)| hold.lasts(now - *since));
+        self.holds.keys().next().copied().unwrap_or(Seq::MAX)
     }
 }
 

@@ -174,7 +174,7 @@ fn t2_no_request_takes_a_snapshot_away_before_a_slow_peer_has_it() {
         assert_eq!(parts_above(&mut supply, 0, &blocks, &store).unwrap().header.height.get(), offered);
     }
     assert_eq!(parts_above(&mut supply, 4, &blocks, &store), None);
-    supply.set_time(transfer_time(states[2].tree.bytes()));
+    supply.set_time(Hold::new(states[2].tree.bytes(), Duration::ZERO).until);
     assert!(parts_above(&mut supply, 4, &blocks, &store).is_some());
     assert!(supply.heights().eq([4, 5].map(Seq::new)));
 }
