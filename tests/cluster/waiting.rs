@@ -3,6 +3,7 @@
 mod causes;
 mod connections;
 mod current_reads;
+mod fairness;
 mod faults;
 mod health;
 pub(crate) mod held_commands;

@@ -1264,13 +1264,29 @@ pub struct PeerStatus {
     #[prost(uint64, tag = "4")]
     pub rtt_us: u64,
     /// Why this replica fails to connect to the member. Empty if the connection works. Also empty if
-    /// the replica makes no attempt, because it is the member's job to open the connection.
+    /// the member has the lower index, since that side reports the failure.
     #[prost(string, tag = "5")]
     pub unreachable: ::prost::alloc::string::String,
     /// Normally empty. If two nodes connect to this replica with this member's keys, the list has the
     /// addresses of both nodes.
     #[prost(string, repeated, tag = "6")]
     pub rivals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Releases up to 0.2 leave it out.
+    #[prost(message, optional, tag = "7")]
+    pub traffic: ::core::option::Option<Traffic>,
+}
+/// What a replica has sent to a peer in the last five seconds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Traffic {
+    /// Without the lost packets.
+    #[prost(uint64, tag = "1")]
+    pub bytes_per_second: u64,
+    /// Lost packets in a million.
+    #[prost(uint32, tag = "2")]
+    pub loss_ppm: u32,
+    /// The share of the time in which data waited for the link, in millionths.
+    #[prost(uint32, tag = "3")]
+    pub full_ppm: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetWaitsRequest {}

@@ -1,54 +1,85 @@
-//! Dials the members whose indices are higher than this node's. If a member cannot be reached,
-//! reports the reason.
+//! Dials the members to which this node has no link. If a member cannot be reached, reports the reason.
 
 use crate::link::{HANDSHAKE_TIMEOUT, serve};
 use crate::network::{NetworkEvent, Shared, transport};
-use quinn::{Connection, Endpoint};
+use crate::socket::{JUMBO_PAYLOAD_BYTES, SocketHandle};
+use quinn::{Connection, Endpoint, EndpointConfig};
 use quorate_types::ReplicaId;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Dials `peer`, and dials again whenever the connection fails or ends, until the endpoint closes.
-/// The pause between attempts begins at 50 ms, and doubles up to 2 s.
+/// The pause between attempts doubles within these bounds.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// The member with the lower index gets this head start, so that the two seldom dial at once.
+const HEAD_START: Duration = Duration::from_secs(1);
+/// A NAT may hold a stale route for this node's port, which each attempt keeps alive. After this long, the
+/// node uses its pauses to try from other ports.
+const OTHER_PORTS_AFTER: Duration = Duration::from_secs(30);
+
+/// Dials `peer` whenever there is no link to it, until the endpoint closes.
 pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
-    const MIN_PAUSE: Duration = Duration::from_millis(50);
-    const MAX_PAUSE: Duration = Duration::from_secs(2);
-    let mut pause = MIN_PAUSE;
-    let mut failures = Failures::default();
+    let is_first = shared.me < peer;
+    let least = if is_first { Duration::ZERO } else { HEAD_START };
+    let jitter = Duration::from_micros(u64::from(shared.me.get()) * 7_919 % 20_000);
+    let (mut pause, mut failures) = (Duration::ZERO, Failures::default());
     let mut closing = shared.closing.subscribe();
     while !*closing.borrow() {
-        let start = Instant::now();
+        let start = Instant::now() + pause.max(least);
+        let attempt = async {
+            if failures.since.is_some_and(|since| since.elapsed() >= OTHER_PORTS_AFTER)
+                && let Ok(other) = endpoint.local_addr().and_then(|own| on_another_port(own.ip()))
+                && let Ok(Ok(connection)) = timeout_at(start, connect(&other, &shared, peer)).await
+            {
+                return Ok(connection);
+            }
+            sleep_until(start).await;
+            connect(&endpoint, &shared, peer).await
+        };
         // Cancel the connection attempt when the endpoint closes. Otherwise, a pending DNS lookup
         // or handshake would keep the socket open.
         let connected = tokio::select! {
-            connected = connect(&endpoint, &shared, peer) => connected,
+            connected = attempt => Some(connected),
+            () = shared.until_connected(peer, true) => None,
             _ = closing.wait_for(|closing| *closing) => break,
         };
-        let served = match connected {
-            Ok(connection) => {
-                let (address, connected_at) = (connection.remote_address(), Instant::now());
+        let connected_at = Instant::now();
+        let failed = match connected {
+            Some(Ok(connection)) => {
+                let address = connection.remote_address();
                 let served = serve(shared.clone(), peer, connection, true).await;
-                if connected_at.elapsed() > MAX_PAUSE {
-                    pause = MIN_PAUSE;
-                }
-                served.map_err(|why| format!("{address}: {why}"))
+                served.err().map(|why| format!("{address}: {why}"))
             }
-            Err(why) => Err(why),
+            Some(Err(why)) => Some(why),
+            None => {
+                shared.until_connected(peer, false).await;
+                None
+            }
         };
-        match served {
-            Ok(_) => failures = Failures::default(),
-            Err(why) => {
-                if let Some(reason) = failures.add(why, start, Instant::now()) {
+        let has_lasted = connected_at.elapsed() > MAX_PAUSE;
+        pause = jitter + if has_lasted { MIN_PAUSE } else { (pause * 2).clamp(MIN_PAUSE, MAX_PAUSE) };
+        match failed.filter(|_| shared.link(peer).is_none()) {
+            None => failures = Failures::default(),
+            // Releases up to 0.2 refuse a higher member's connection, which is no fault to report.
+            Some(why) => {
+                if let Some(reason) = failures.add(why, start, Instant::now()).filter(|_| is_first) {
                     let _ = shared.events.send(NetworkEvent::Unreachable { peer, reason }).await;
                 }
+                // A refusal from another port comes before the pause has ended.
+                let _ = timeout_at(start, closing.wait_for(|closing| *closing)).await;
             }
         }
-        let jitter = Duration::from_micros(u64::from(shared.me.get()) * 7_919 % 20_000);
-        let _ = tokio::time::timeout(pause + jitter, closing.wait_for(|closing| *closing)).await;
-        pause = (pause * 2).min(MAX_PAUSE);
     }
+}
+
+/// An endpoint that only dials. It ends with its connection.
+fn on_another_port(ip: IpAddr) -> std::io::Result<Endpoint> {
+    let socket = SocketHandle::new(&UdpSocket::bind((ip, 0))?)?;
+    let mut config = EndpointConfig::default();
+    config.max_udp_payload_size(JUMBO_PAYLOAD_BYTES).map_err(std::io::Error::other)?;
+    Endpoint::new_with_abstract_socket(config, None, socket, Arc::new(quinn::TokioRuntime))
 }
 
 /// The failed attempts to reach a member since that member was last connected.
@@ -77,17 +108,17 @@ impl Failures {
 
 /// Tries each address of `peer` until one connects. If all of them fail, returns the reason for
 /// each failure.
-pub(crate) async fn connect(
-    endpoint: &Endpoint,
-    shared: &Shared,
-    peer: ReplicaId,
-) -> Result<Connection, String> {
+async fn connect(endpoint: &Endpoint, shared: &Shared, peer: ReplicaId) -> Result<Connection, String> {
     let identity = shared.identity.client(peer).map_err(|error| error.to_string())?;
     let mut config = quinn::ClientConfig::new(Arc::new(identity));
     config.transport_config(transport(&shared.caps));
     let own = endpoint.local_addr().map_err(|error| error.to_string())?;
     let mut failed = Vec::new();
-    for name in &(shared.addresses)(peer) {
+    // The callback may wait for a lock, which must not hold up the other links.
+    let addresses = shared.addresses.clone();
+    let names =
+        tokio::task::spawn_blocking(move || addresses(peer)).await.map_err(|error| error.to_string())?;
+    for name in &names {
         let found = match tokio::net::lookup_host(name).await {
             Ok(found) => in_order(found, own),
             Err(error) => {

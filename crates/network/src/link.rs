@@ -3,6 +3,7 @@
 
 use crate::network::{NetworkEvent, Shared, Stream, is_replaced};
 use crate::preface::{MAX_BYTES, Preface};
+use crate::traffic::measure;
 use bytes::Bytes;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
 use quorate_types::ReplicaId;
@@ -16,6 +17,8 @@ pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The close reason that a node sends to its peers when it shuts down.
 pub(crate) const STOPPING: &[u8] = b"stopping";
+/// Why a node closes the second of two connections that were opened from both sides.
+pub(crate) const CONNECTED: &str = "the members are connected already";
 
 /// Serves a connection until it ends, and returns why it ended. The reason is wrapped in `Ok` if
 /// the two ends had exchanged prefaces, and in `Err` otherwise.
@@ -36,6 +39,7 @@ pub(crate) async fn serve(
             return Err(reason);
         }
         Ok(Err(PrefaceError::Broken(why))) => {
+            report_replaced(&shared, peer, &connection).await;
             connection.close(1u8.into(), why.as_bytes());
             return Err(why);
         }
@@ -44,7 +48,7 @@ pub(crate) async fn serve(
             return Err("it sent no preface in time".to_owned());
         }
     };
-    let (generation, competing) = shared.replace_connection(peer, connection.clone());
+    let competing = shared.replace_connection(peer, &connection)?;
     let up = NetworkEvent::PeerUp { peer, name: preface.name, version: preface.version };
     if shared.events.send(up).await.is_err() {
         return Ok("stopping".to_owned());
@@ -53,19 +57,23 @@ pub(crate) async fn serve(
         let _ = shared.events.send(NetworkEvent::Rivals { peer, addresses }).await;
     }
     let why = run_streams(&shared, peer, &connection).await;
-    if connection.close_reason().is_some_and(|closed| is_replaced(&closed)) {
-        let _ = shared.events.send(NetworkEvent::Replaced { peer }).await;
-    }
+    report_replaced(&shared, peer, &connection).await;
     let closed = connection.close_reason();
     let stopped = matches!(&closed, Some(ConnectionError::ApplicationClosed(end)) if end.reason == STOPPING);
     // Prefer the connection's close reason, which is more informative than the error of a single
     // stream.
     let why = closed.map_or(why, |reason| reason.to_string());
     connection.close(0u8.into(), if shared.events.is_closed() { STOPPING } else { b"" });
-    if shared.remove_connection(peer, generation) {
+    if shared.remove_connection(peer, &connection) {
         let _ = shared.events.send(NetworkEvent::PeerDown { peer, reason: why.clone(), stopped }).await;
     }
     Ok(why)
+}
+
+async fn report_replaced(shared: &Shared, peer: ReplicaId, connection: &Connection) {
+    if connection.close_reason().is_some_and(|closed| is_replaced(&closed)) {
+        let _ = shared.events.send(NetworkEvent::Replaced { peer }).await;
+    }
 }
 
 /// Why the exchange of prefaces failed. The preface is the first thing that each side sends on a
@@ -103,7 +111,11 @@ async fn exchange_prefaces(
     let mut body = vec![0; length];
     receive.read_exact(&mut body).await.map_err(|error| text(&error))?;
     let preface = Preface::from_bytes(&body).map_err(|error| text(&error))?;
-    if let Some(refusal) = preface.refusal(own).or_else(|| (shared.refuses)(&preface.version)) {
+    // The callback may wait for a lock, which must not hold up the other links.
+    let (refuses, version) = (shared.refuses.clone(), preface.version.clone());
+    let outdated =
+        tokio::task::spawn_blocking(move || refuses(&version)).await.map_err(|error| text(&error))?;
+    if let Some(refusal) = preface.refusal(own).or(outdated) {
         return Err(PrefaceError::Refused(refusal));
     }
     if !dialled {
@@ -135,13 +147,24 @@ async fn run_streams(shared: &Arc<Shared>, peer: ReplicaId, connection: &Connect
             }
         });
     }
-    let ended = tasks.join_next().await;
+    let mut closing = shared.closing.subscribe();
+    let ended = tokio::select! {
+        ended = tasks.join_next() => ended,
+        never = measure(connection, &shared.peers[peer.index()].traffic) => match never {},
+        // The endpoint does not close a connection that has a socket of its own.
+        _ = closing.wait_for(|closing| *closing) => {
+            connection.close(0u8.into(), STOPPING);
+            None
+        }
+    };
     tasks.abort_all();
     ended.and_then(Result::ok).unwrap_or_else(|| "a stream ended".to_owned())
 }
 
 async fn write(shared: &Shared, peer: ReplicaId, stream: Stream, mut send: SendStream) -> String {
     let queue = &shared.peers[peer.index()].queues[stream as usize];
+    // This fails only if the stream is closed, which the next write reports.
+    let _ = send.set_priority(i32::from(stream == Stream::Votes));
     if let Err(error) = send.write_all(&[stream as u8]).await {
         return error.to_string();
     }

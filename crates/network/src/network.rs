@@ -1,30 +1,25 @@
 //! The QUIC endpoint of a node: dials and accepts connections, and keeps the table of peers.
 
+use crate::accept::accept;
 use crate::dial::dial;
-use crate::identity::{Identity, IdentityError, key_of};
-use crate::knock::{is_rival, knock};
-use crate::link::{HANDSHAKE_TIMEOUT, STOPPING, serve};
+use crate::identity::{Identity, IdentityError};
+use crate::link::{CONNECTED, STOPPING};
 use crate::preface::Preface;
 use crate::queue::SendQueue;
 use crate::rivals::Rivals;
 use crate::socket::{JUMBO_PAYLOAD_BYTES, SocketHandle};
+use crate::traffic::Traffic;
 use bytes::Bytes;
 use quinn::{Connection, Endpoint, TransportConfig, VarInt};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::{Members, ReplicaId};
-use rustls::pki_types::CertificateDer;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
-/// How many incoming handshakes may run at the same time. Further connections are refused.
-const MAX_HANDSHAKES: usize = 1_024;
-/// When the number of running handshakes exceeds this limit, a new peer must first prove that it
-/// receives packets at its address (QUIC Retry).
-const HANDSHAKES_BEFORE_RETRY: usize = 64;
 /// The capacity of the queue of events for the node. While the queue is full, the endpoint stops
 /// reading from all peers.
 const EVENT_QUEUE_LEN: usize = 1_024;
@@ -98,7 +93,7 @@ pub enum NetworkEvent {
         /// Whether the peer closed the connection in order to shut down or to begin another epoch.
         stopped: bool,
     },
-    /// This node is responsible for dialling the peer, and has been unable to reach it for several
+    /// The peer has a higher index, and this node has been unable to reach it for several
     /// seconds. The event repeats if the reason changes.
     Unreachable {
         peer: ReplicaId,
@@ -145,6 +140,7 @@ pub struct PeerStats {
     /// The size of the largest UDP payload that is known to reach the peer. Zero if the peer is not
     /// connected.
     pub packet_bytes: u16,
+    pub traffic: Traffic,
 }
 
 #[derive(Debug)]
@@ -158,10 +154,23 @@ pub(crate) struct Peer {
     pub(crate) frame_permits: Arc<Semaphore>,
     /// Do not read from the peer until this time.
     paused_until: Mutex<Option<Instant>>,
-    /// A pair: how many connections this peer has had so far, and the current connection with its
-    /// start time.
-    connection: Mutex<(u64, Option<(Connection, Instant)>)>,
+    link: watch::Sender<Option<Link>>,
+    /// Held while a second connection waits to learn whether the link still works.
+    pub(crate) contest: tokio::sync::Mutex<()>,
     rivals: Mutex<Rivals>,
+    pub(crate) traffic: Mutex<Traffic>,
+}
+
+#[derive(Debug)]
+struct Link {
+    connection: Connection,
+    since: Instant,
+}
+
+impl Link {
+    fn is_open(&self) -> bool {
+        self.connection.close_reason().is_none()
+    }
 }
 
 impl Default for Peer {
@@ -173,21 +182,19 @@ impl Default for Peer {
             bytes_out: AtomicU64::default(),
             frame_permits: Arc::new(Semaphore::new(MAX_FRAMES_PER_PEER)),
             paused_until: Mutex::default(),
-            connection: Mutex::default(),
+            link: watch::Sender::new(None),
+            contest: tokio::sync::Mutex::default(),
+            traffic: Mutex::default(),
             rivals: Mutex::default(),
         }
     }
 }
 
 impl Peer {
-    fn paused_until(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// If reading from this peer is paused, waits until the pause ends.
     pub(crate) async fn wait_for_pause(&self) {
         loop {
-            let until = *self.paused_until();
+            let until = *lock(&self.paused_until);
             match until.filter(|until| *until > Instant::now()) {
                 Some(until) => tokio::time::sleep_until(until).await,
                 None => return,
@@ -204,72 +211,73 @@ pub(crate) struct Shared {
     pub(crate) events: mpsc::Sender<NetworkEvent>,
     pub(crate) identity: Identity,
     pub(crate) me: ReplicaId,
-    members: Arc<Members>,
+    pub(crate) members: Arc<Members>,
     pub(crate) addresses: Addresses,
     /// Becomes true when the endpoint closes, which ends the loops that dial peers.
     pub(crate) closing: watch::Sender<bool>,
 }
 
 impl Shared {
-    fn connection(&self, peer: ReplicaId) -> std::sync::MutexGuard<'_, (u64, Option<(Connection, Instant)>)> {
-        self.peers[peer.index()].connection.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The open connection to `peer`, and since when it exists.
+    pub(crate) fn link(&self, peer: ReplicaId) -> Option<(Connection, Instant)> {
+        let link = self.peers[peer.index()].link.borrow();
+        link.as_ref().filter(|link| link.is_open()).map(|link| (link.connection.clone(), link.since))
     }
 
-    pub(crate) fn is_connected(&self, peer: ReplicaId) -> bool {
-        self.connection(peer).1.is_some()
+    /// Waits until `peer` is connected, or until it is not.
+    pub(crate) async fn until_connected(&self, peer: ReplicaId, wanted: bool) {
+        let _ = self.peers[peer.index()].link.subscribe().wait_for(|link| link.is_some() == wanted).await;
     }
 
-    /// Detects two nodes that both use the keys of `peer`. The node at address `new` has just
-    /// opened a probe connection (a knock) with those keys. If a different node is already
-    /// connected as `peer`, returns the address of the connected node.
-    fn rival_of(&self, peer: ReplicaId, new: SocketAddr) -> Option<SocketAddr> {
-        let current = self.connection(peer);
-        let (connection, since) = current.1.as_ref()?;
-        let old = connection.remote_address();
-        let competes = connection.close_reason().is_none() && is_rival((old, *since), new, Instant::now());
-        competes.then_some(old)
-    }
-
-    /// Makes `connection` the current connection to `peer`, and closes the previous one. Returns a
-    /// number that identifies the new connection for [`Shared::remove_connection`]. If two nodes
-    /// with the peer's keys compete for the connection, also returns their addresses.
+    /// Makes `connection` the link to `peer`, and closes the previous one. If two nodes with the peer's keys
+    /// compete for the link, returns their addresses.
+    ///
+    /// # Errors
+    /// If there is a link, and the member with the higher index has dialled. So if both dial at once, both
+    /// keep the same connection.
     pub(crate) fn replace_connection(
         &self,
         peer: ReplicaId,
-        connection: Connection,
-    ) -> (u64, Option<[SocketAddr; 2]>) {
-        let new = connection.remote_address();
-        let mut competing = None;
-        let mut current = self.connection(peer);
-        for queue in &self.peers[peer.index()].queues {
-            queue.close();
-            queue.open();
-        }
-        current.0 += 1;
-        if let Some((replaced, _)) = current.1.replace((connection, Instant::now())) {
-            let old = replaced.remote_address();
-            let mut rivals = self.peers[peer.index()].rivals.lock().unwrap_or_else(PoisonError::into_inner);
-            if replaced.close_reason().is_none() && rivals.replaced(old, new, Instant::now()) {
-                competing = Some([old, new]);
+        connection: &Connection,
+    ) -> Result<Option<[SocketAddr; 2]>, &'static str> {
+        let is_by_lower = |connection: &Connection| connection.side().is_client() == (self.me < peer);
+        let (held, now, mut result) = (&self.peers[peer.index()], Instant::now(), Ok(None));
+        held.link.send_modify(|link| {
+            match link.as_ref().filter(|link| link.is_open()).map(|link| &link.connection) {
+                Some(_) if !is_by_lower(connection) => return result = Err(CONNECTED),
+                Some(old) if !is_by_lower(old) => old.close(0u8.into(), CONNECTED.as_bytes()),
+                Some(old) => {
+                    let [from, to] = [old.remote_address(), connection.remote_address()];
+                    result = Ok(lock(&held.rivals).replaced(from, to, now).then_some([from, to]));
+                    old.close(REPLACED.into(), b"replaced by a newer connection");
+                }
+                None => {}
             }
-            replaced.close(REPLACED.into(), b"replaced by a newer connection");
-        }
-        (current.0, competing)
+            for queue in &held.queues {
+                queue.close();
+                queue.open();
+            }
+            *link = Some(Link { connection: connection.clone(), since: now });
+        });
+        result
     }
 
-    /// Forgets a connection that has ended. `generation` identifies that connection. If a newer
-    /// connection to `peer` has already replaced it, changes nothing and returns false.
-    pub(crate) fn remove_connection(&self, peer: ReplicaId, generation: u64) -> bool {
-        let mut current = self.connection(peer);
-        if current.0 != generation {
-            return false;
-        }
-        current.1 = None;
-        for queue in &self.peers[peer.index()].queues {
-            queue.close();
-        }
-        true
+    /// Forgets a connection that has ended. If a newer one has already replaced it, changes nothing and
+    /// returns false.
+    pub(crate) fn remove_connection(&self, peer: ReplicaId, ended: &Connection) -> bool {
+        let held = &self.peers[peer.index()];
+        held.link.send_if_modified(|link| {
+            let removed = link.take_if(|link| link.connection.stable_id() == ended.stable_id()).is_some();
+            if removed {
+                held.queues.iter().for_each(SendQueue::close);
+            }
+            removed
+        })
     }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A handle to the endpoint. Clones share the endpoint.
@@ -282,7 +290,7 @@ pub struct Network {
 
 impl Network {
     /// Starts the endpoint, and returns it with the channel that delivers its events. The endpoint
-    /// accepts connections, and keeps dialling every member whose index is higher than this node's.
+    /// accepts connections, and dials every member to which it has none.
     ///
     /// # Errors
     /// If the address cannot be bound or the transport key is not usable.
@@ -329,11 +337,8 @@ impl Network {
         });
         let network = Self { endpoint: endpoint.clone(), socket, shared: shared.clone() };
         tokio::spawn(accept(endpoint.clone(), shared.clone()));
-        for peer in ReplicaId::all(shared.members.count()).filter(|peer| *peer > shared.me) {
+        for peer in ReplicaId::all(shared.members.count()).filter(|peer| *peer != shared.me) {
             tokio::spawn(dial(endpoint.clone(), shared.clone(), peer));
-        }
-        for peer in ReplicaId::all(shared.members.count()).filter(|peer| *peer < shared.me) {
-            tokio::spawn(knock(endpoint.clone(), shared.clone(), peer));
         }
         Ok((network, receiver))
     }
@@ -368,7 +373,7 @@ impl Network {
     pub fn pause_reading(&self, peer: ReplicaId, longer: Duration) {
         if let Some(peer) = self.shared.peers.get(peer.index()) {
             let now = Instant::now();
-            let mut until = peer.paused_until();
+            let mut until = lock(&peer.paused_until);
             *until = Some((until.unwrap_or(now).max(now) + longer).min(now + MAX_READ_PAUSE));
         }
     }
@@ -412,9 +417,10 @@ impl Statistics {
     /// The counters of one peer.
     pub fn of(&self, peer: ReplicaId) -> PeerStats {
         let Some(held) = self.0.peers.get(peer.index()) else { return PeerStats::default() };
-        let connection = self.0.connection(peer).1.as_ref().map(|(connection, _)| connection.clone());
+        let connection = self.0.link(peer).map(|(connection, _)| connection);
         let mut stats = PeerStats {
             connected: connection.is_some(),
+            traffic: connection.as_ref().map(|_| *lock(&held.traffic)).unwrap_or_default(),
             packet_bytes: connection.map_or(0, |connection| connection.stats().path.current_mtu),
             frames_in: held.frames_in.load(Ordering::Relaxed),
             bytes_in: held.bytes_in.load(Ordering::Relaxed),
@@ -469,8 +475,10 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
         .max_concurrent_bidi_streams(1u8.into())
         .max_concurrent_uni_streams(3u8.into())
         .stream_receive_window(VarInt::from_u32(window))
-        .receive_window(VarInt::from_u32(window.saturating_mul(2)))
-        .send_window(u64::from(window) * 2)
+        // With less, two full streams would block the votes.
+        .receive_window(VarInt::from_u32(window.saturating_mul(3)))
+        .send_window(u64::from(window) * 3)
+        .congestion_controller_factory(Arc::new(crate::congestion::Factory))
         .keep_alive_interval(Some(Duration::from_secs(2)))
         .initial_rtt(Duration::from_millis(10))
         .max_idle_timeout(Some(VarInt::from_u32(10_000).into()));
@@ -480,62 +488,4 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
 /// Whether the peer closed a connection because another node uses this node's keys.
 pub(crate) fn is_replaced(closed: &quinn::ConnectionError) -> bool {
     matches!(closed, quinn::ConnectionError::ApplicationClosed(end) if end.error_code == REPLACED.into())
-}
-
-/// Accepts incoming connections. Of any two members, the one with the lower index opens the
-/// connection. A member with a higher index connects to this node only briefly, to find out whether
-/// another node uses its keys: see [`knock`](crate::knock). The TLS verifier refuses non-members.
-async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
-    let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
-    while let Some(incoming) = endpoint.accept().await {
-        let is_busy = handshakes.available_permits() < MAX_HANDSHAKES - HANDSHAKES_BEFORE_RETRY;
-        if is_busy && incoming.may_retry() && !incoming.remote_address_validated() {
-            // Send the peer a token, which the peer must return to prove its address. Until the
-            // token comes back, this node keeps no state for the peer.
-            let _ = incoming.retry();
-            continue;
-        }
-        let Ok(permit) = handshakes.clone().try_acquire_owned() else {
-            incoming.refuse();
-            continue;
-        };
-        let shared = shared.clone();
-        tokio::spawn(async move {
-            let address = incoming.remote_address();
-            let connected = tokio::time::timeout(HANDSHAKE_TIMEOUT, incoming).await;
-            let reason = match connected {
-                Ok(Ok(connection)) => match member_of(&connection, &shared) {
-                    Some(peer) if peer < shared.me => {
-                        drop(permit);
-                        let _ = serve(shared, peer, connection, false).await;
-                        return;
-                    }
-                    Some(peer) => {
-                        if let Some(old) = shared.rival_of(peer, address) {
-                            connection.close(REPLACED.into(), b"another node has the same keys");
-                            let event = NetworkEvent::Rivals { peer, addresses: [old, address] };
-                            let _ = shared.events.send(event).await;
-                        } else {
-                            let why = b"the member with the lower index must open the connection";
-                            connection.close(1u8.into(), why);
-                        }
-                        return;
-                    }
-                    None => {
-                        connection.close(1u8.into(), b"the key belongs to no member");
-                        "its key belongs to no member".to_owned()
-                    }
-                },
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "it did not complete the handshake in time".to_owned(),
-            };
-            let _ = shared.events.send(NetworkEvent::Refused { address, reason }).await;
-        });
-    }
-}
-
-fn member_of(connection: &Connection, shared: &Shared) -> Option<ReplicaId> {
-    let identity = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
-    let [key] = identity.as_slice() else { return None };
-    shared.members.by_transport_key(&key_of(key.as_ref())?)
 }

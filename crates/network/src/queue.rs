@@ -5,6 +5,7 @@ use crate::network::Stream;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// The queue limits for each [`Stream`], as a frame count and a total size in bytes.
@@ -13,10 +14,15 @@ const QUEUE_LIMITS: [(usize, usize); 3] = [(16_384, 16 << 20), (4_096, 64 << 20)
 const WRITE_BYTES: usize = 64 * 1024;
 /// The queues of all peers share a frame of at least this size. Smaller ones are cheaper to copy.
 const SHARED_BYTES: usize = 16 * 1024;
+/// A link that is slower than the quorum's would go on carrying old proposals for minutes, although the
+/// peer fetches those blocks elsewhere. So a proposal waits at most this long.
+const PROPOSAL_LIFETIME: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
 struct Waiting {
-    frames: VecDeque<Bytes>,
+    frames: VecDeque<(Bytes, Instant)>,
+    /// How long a frame may wait.
+    lifetime: Option<Duration>,
     bytes: usize,
     taken: u64,
     dropped: u64,
@@ -64,12 +70,13 @@ impl SendQueue {
             waiting.dropped += 1;
             let oldest = (stream == Stream::Votes).then(|| waiting.frames.pop_front()).flatten();
             match oldest {
-                Some(oldest) => waiting.bytes -= oldest.len(),
+                Some((oldest, _)) => waiting.bytes -= oldest.len(),
                 None => return,
             }
         }
         waiting.bytes += frame.len();
-        waiting.frames.push_back(frame);
+        waiting.frames.push_back((frame, Instant::now()));
+        waiting.lifetime = (stream == Stream::Proposals).then_some(PROPOSAL_LIFETIME);
         drop(waiting);
         self.notify.notify_one();
     }
@@ -86,7 +93,7 @@ impl SendQueue {
                     return None;
                 }
                 if !waiting.frames.is_empty() {
-                    return Some(take(&mut waiting));
+                    return Some(take(&mut waiting, Instant::now()));
                 }
             }
             notified.await;
@@ -101,10 +108,14 @@ impl SendQueue {
     }
 }
 
-fn take(waiting: &mut Waiting) -> [Bytes; 2] {
+fn take(waiting: &mut Waiting, now: Instant) -> [Bytes; 2] {
     let mut gathered = Vec::new();
-    while let Some(frame) = waiting.frames.pop_front() {
+    while let Some((frame, since)) = waiting.frames.pop_front() {
         waiting.bytes -= frame.len();
+        if waiting.lifetime.is_some_and(|lifetime| now.duration_since(since) > lifetime) {
+            waiting.dropped += 1;
+            continue;
+        }
         waiting.taken += 1;
         let length = u32::try_from(frame.len()).expect("a frame must be below 4 GiB");
         gathered.extend_from_slice(&length.to_be_bytes());
@@ -117,4 +128,20 @@ fn take(waiting: &mut Waiting) -> [Bytes; 2] {
         }
     }
     [gathered.into(), Bytes::new()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_proposals_grow_too_old_to_send() {
+        let sent = Stream::ALL.map(|stream| {
+            let queue = SendQueue::default();
+            queue.open();
+            queue.push(stream, Bytes::from_static(b"old"));
+            take(&mut queue.lock(), Instant::now() + 2 * PROPOSAL_LIFETIME)[0].len()
+        });
+        assert_eq!(sent, [7, 0, 7]);
+    }
 }

@@ -195,7 +195,7 @@ async fn large_frames_travel_in_jumbo_packets() {
 /// Operators can change the address of a member while the others run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_found_at_its_new_address() {
-    let world = World::new();
+    let world = World { unnamed: Some(0), ..World::new() };
     world.moved.lock().unwrap().0 = Some("an address without a port".to_owned());
     let (one, _at_one) = world.honest(1).await;
     let (zero, mut at_zero) = world.honest(0).await;
@@ -266,7 +266,7 @@ async fn a_flood_of_one_member_does_not_hold_the_others_up() {
 /// the members still connect.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_found_behind_a_wrong_address() {
-    let mut world = World::new();
+    let mut world = World { unnamed: Some(0), ..World::new() };
     world.wrong_addresses[1] = Some(world.addresses[2]);
     let (two, _at_two) = world.honest(2).await;
     let (one, _at_one) = world.honest(1).await;
@@ -415,4 +415,72 @@ async fn a_new_endpoint_takes_over_the_socket_of_an_old_one() {
     while ![0, 1].iter().all(|peer| new.stats(ReplicaId::new(*peer)).connected) {
         next(&mut new_events, |_| Some(())).await;
     }
+}
+
+/// As in Kubernetes, where DNS may name a pod's old address for 30 s.
+#[test]
+fn a_member_that_returns_at_an_unknown_address_opens_the_link_itself() {
+    let [staying, dying] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
+    let (world, mut moved) = (World::new(), World::new());
+    moved.addresses[0] = world.addresses[0];
+    let (_zero, mut at_zero) = staying.block_on(world.honest(0));
+    let _killed = dying.block_on(world.honest(1));
+    staying.block_on(next(&mut at_zero, up(1)));
+    dying.shutdown_background();
+    staying.block_on(async {
+        let (one, mut at_one) = moved.honest(1).await;
+        next(&mut at_one, up(0)).await;
+        one.send(ReplicaId::new(0), Stream::Votes, Bytes::from_static(b"moved"));
+        let calm = |event: &NetworkEvent| {
+            assert!(!matches!(event, NetworkEvent::Rivals { .. }), "the old node is dead");
+            frame(event)
+        };
+        assert_eq!(next(&mut at_zero, calm).await.2, "moved");
+    });
+}
+
+#[tokio::test]
+#[ignore = "slow: waits for 30 s of failed attempts"]
+async fn a_stale_route_for_one_port_does_not_last_for_ever() {
+    let world = World { unnamed: Some(0), ..World::new() };
+    let nat = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    world.moved.lock().unwrap().0 = Some(nat.local_addr().unwrap().to_string());
+    let (stale, inside) = (world.addresses[0], world.addresses[1]);
+    tokio::spawn(async move {
+        let (mut outside, mut packet) = (stale, [0; 9_000]);
+        while let Ok((bytes, from)) = nat.recv_from(&mut packet).await {
+            if from == inside {
+                nat.send_to(&packet[..bytes], outside).await.unwrap();
+            } else if from != stale {
+                outside = from;
+                nat.send_to(&packet[..bytes], inside).await.unwrap();
+            }
+        }
+    });
+    let ((zero, _at_zero), (_one, mut at_one)) = (world.honest(0).await, world.honest(1).await);
+    let connected = async { while up(0)(&at_one.recv().await.unwrap()).is_none() {} };
+    tokio::time::timeout(6 * TIMEOUT, connected).await.expect("member 0 tries another port");
+    stop(zero).await;
+    assert!(next(&mut at_one, down(0)).await, "that connection ends with the endpoint too");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_vote_overtakes_two_full_streams() {
+    let world = World::new();
+    let ((zero, mut at_zero), (one, mut at_one)) = (world.honest(0).await, world.honest(1).await);
+    next(&mut at_zero, up(1)).await;
+    let (to, large) = (ReplicaId::new(1), Bytes::from(vec![9; 60_000]));
+    for stream in [Stream::Proposals, Stream::Bulk].repeat(200) {
+        zero.send(to, stream, large.clone());
+    }
+    // Member 1 handles no frame, so both streams fill their windows.
+    let reaches = async |bytes_out: u64, frames_in: u64| {
+        while zero.stats(to).bytes_out < bytes_out || one.stats(ReplicaId::new(0)).frames_in < frames_in {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, reaches(5_700_000, 34)).await.expect("the streams fill");
+    zero.send(to, Stream::Votes, Bytes::from(vec![9; 65_000]));
+    tokio::time::timeout(TIMEOUT, reaches(0, 35)).await.expect("the vote crosses the link");
+    next(&mut at_one, |event| frame(event).filter(|(_, stream, _)| *stream == Stream::Votes)).await;
 }

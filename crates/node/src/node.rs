@@ -290,8 +290,10 @@ impl RunningNode {
         });
         let kept =
             wait_for_threads(finished, stop, WARNING_INTERVAL).await.map(|joined| joined.ok().flatten());
-        inbound.abort();
-        let _ = inbound.await;
+        for task in inbound {
+            task.abort();
+            let _ = task.await;
+        }
         tracing::debug!(event = "threads_stopped", "the threads have stopped");
         kept
     }
@@ -330,13 +332,17 @@ fn start(
     }
     let socket = previous.peer_socket.take().map_or_else(|| Network::bind(config.peer.listen), Ok)?;
     let socket = previous.peer_socket.insert(socket);
-    let (network, events) = Network::start_on(socket, network_config(config, &loaded))?;
+    let (network, events) = {
+        let _inside = threads::PEER_RUNTIME.enter();
+        Network::start_on(socket, network_config(config, &loaded))?
+    };
     let peer = network.local_address();
     let store = loaded.directory.store_id();
     let peers = PeerNetwork { network: network.clone(), events, outgoing };
     let (threads, handles) = threads::start(config, loaded, peers)?;
     let service = Service {
         shared: handles.shared.clone(),
+        network: network.statistics(),
         verify: handles.verify.clone(),
         core: handles.core.clone(),
         state_server: handles.state_server.clone(),
@@ -347,7 +353,7 @@ fn start(
         tls,
     };
     log_start(&handles.shared, api, peer);
-    let server = server::start(listener, service, &config.api.origins, network.statistics(), log);
+    let server = server::start(listener, service, &config.api.origins, log);
     let server = server.map_err(|error| NodeError::Listen(api, error))?;
     Ok((RunningNode { api, peer, network, threads, handles }, server))
 }

@@ -2,9 +2,8 @@
 //! UDP socket that belongs to the supervisor, the process that runs the testnet. The supervisor can
 //! delay, drop, duplicate and throttle packets in each direction.
 //!
-//! The supervisor cannot alter the messages inside the packets, because QUIC encrypts them. One
-//! socket per pair is enough, because two replicas share a single connection. The replica with the
-//! lower index opens that connection.
+//! The supervisor cannot alter the messages inside the packets, because QUIC encrypts them. Either
+//! replica may open the connection, so each has a socket to dial.
 
 mod rules;
 
@@ -40,7 +39,7 @@ pub(crate) struct Links {
 impl Links {
     /// Opens a socket for each pair of replicas, and starts forwarding packets.
     pub(crate) async fn start(testnet: &Testnet) -> io::Result<Self> {
-        // Each pair needs two sockets, so 31 replicas nearly use up the usual limit of 1,024 files.
+        // Each pair needs up to four sockets, so 31 replicas exceed the usual limit of 1,024 files.
         let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
         let _ = setrlimit(Resource::RLIMIT_NOFILE, most, most);
         let places = &testnet.node;
@@ -51,8 +50,7 @@ impl Links {
         let replica_ports: Arc<[u16]> = places.iter().map(|place| place.peer.port()).collect();
         let mut addresses = BTreeMap::new();
         for first in all() {
-            // The member with the lower number dials, and a promotion swaps the numbers of a pair.
-            for second in all().filter(|second| *second > first || (places.len() == 2 && *second != first)) {
+            for second in all().filter(|second| *second != first) {
                 let socket = Arc::new(bind_except(places[first].peer.ip(), &replica_ports).await?);
                 addresses.insert((first, second), socket.local_addr()?);
                 let line = Line {

@@ -280,11 +280,15 @@ fn all_tools_say_the_same_about_faults_of_machines_and_links() {
 
     // Configure Carol's node with a wrong address for Dave. No machine has this address.
     restart(&carol, "carol", "[peer]\naddresses = { dave = \"10.0.0.5:7238\" }");
+    // Dave would open the link himself, so his address for Carol must be wrong too.
+    restart(&dave, "dave", "[peer]\naddresses = { carol = \"10.0.0.5:7238\" }");
     operator.expect(&[("a node is misconfigured (wrong `peer.addresses`)", "carol")]);
     for tool in ["why", "status"] {
         let reason = "carol:? cannot connect to dave: 10.0.0.5:7238: no answer over UDP";
         alice.until(&format!("quorate {tool} 2>&1 | grep -E '{reason}'"));
     }
+    restart(&dave, "dave", "");
+    alice.until("quorate why");
     restart(&carol, "carol", "");
     alice.until(ALL_VOTE);
 

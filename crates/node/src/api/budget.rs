@@ -7,11 +7,12 @@
 //! it likes.
 
 use crate::pipeline::channel::lock;
+use crate::pipeline::verify::ClientLane;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Mutex as Line, Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -56,6 +57,7 @@ pub(crate) struct Account {
     lines: [Line<()>; SHARES.len()],
     reads: Arc<Semaphore>,
     close: Notify,
+    lane: OnceLock<ClientLane>,
 }
 
 /// One call on a connection.
@@ -125,7 +127,13 @@ impl Share {
 impl Account {
     pub(crate) fn new(budget: Arc<Budget>) -> Arc<Self> {
         let reads = Arc::new(Semaphore::new(READS_PER_CONNECTION));
-        Arc::new(Self { budget, lines: Default::default(), reads, close: Notify::new() })
+        Arc::new(Self {
+            budget,
+            lines: Default::default(),
+            reads,
+            close: Notify::new(),
+            lane: OnceLock::new(),
+        })
     }
 
     /// Resolves when the connection must be closed, to make room for the answers of others.
@@ -156,6 +164,12 @@ impl Call {
     /// Outside of [`Call::scope`].
     pub(crate) fn current() -> Arc<Self> {
         CALL.with(Arc::clone)
+    }
+
+    /// The source as which the unary calls of this connection are verified. They take turns and serve
+    /// probation together, like the transactions of one stream.
+    pub(crate) fn lane(&self, new: impl FnOnce() -> ClientLane) -> u64 {
+        self.account.lane.get_or_init(new).client
     }
 
     /// Waits for this call's turn among the slow reads of its connection. A call that holds room

@@ -17,7 +17,6 @@ use axum::http::{HeaderMap, Method, StatusCode, Version, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use json::problem::Problem;
-use quorate_network::Statistics;
 use quorate_pbft::ReplicaStatus;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -27,28 +26,15 @@ use utoipa_axum::routes;
 /// If the core thread publishes no status for this long, it counts as stuck.
 const STUCK_LIMIT: Duration = Duration::from_secs(5);
 
-/// The state that the handlers for metrics and health probes share.
-#[derive(Clone)]
-struct Probed {
-    service: Service,
-    network: Statistics,
-}
-
 /// Combines the gRPC and HTTP routes. `local` is true if the listener accepts connections only from
 /// this machine. Pages from `origins` may use gRPC-web.
-pub(crate) fn routes(
-    grpc: Router,
-    service: Service,
-    local: bool,
-    origins: &[Origin],
-    network: Statistics,
-) -> Router {
+pub(crate) fn routes(grpc: Router, service: Service, local: bool, origins: &[Origin]) -> Router {
     let shared = service.shared.clone();
     let probes = OpenApiRouter::new()
         .routes(routes!(metrics))
         .routes(routes!(livez))
         .routes(routes!(readyz))
-        .with_state(Probed { service: service.clone(), network });
+        .with_state(service.clone());
     let (probes, description) = probes.split_for_parts();
     let router = grpc
         .route_layer(middleware::from_fn(only_grpc))
@@ -125,8 +111,7 @@ async fn wrong_method(method: Method, request: Request) -> Problem {
     path = "/metrics",
     responses((status = 200, content((String = "text/plain"), (String = "application/openmetrics-text"))))
 )]
-async fn metrics(State(probed): State<Probed>, headers: HeaderMap) -> impl IntoResponse {
-    let Probed { service, network } = probed;
+async fn metrics(State(service): State<Service>, headers: HeaderMap) -> impl IntoResponse {
     let shared = &service.shared;
     let expires_ms = service.tls.as_deref().and_then(RenewedTls::expires_ms);
     shared.metrics.certificate_expires(expires_ms, wall_millis());
@@ -145,7 +130,7 @@ async fn metrics(State(probed): State<Probed>, headers: HeaderMap) -> impl IntoR
     shared.metrics.unreplicated(shared.unreplicated_blocks(&published.status));
     for (peer, member) in members.iter().filter(|(peer, _)| *peer != published.status.me) {
         let rtt = published.rtts.get(&peer).copied();
-        shared.metrics.peer(&member.name, &network.of(peer), rtt);
+        shared.metrics.peer(&member.name, &service.network.of(peer), rtt);
         shared.metrics.rivals(&member.name, shared.peer_faults.rivals(peer, Instant::now()).len());
     }
     let text = shared.metrics.encode();
@@ -165,8 +150,8 @@ async fn metrics(State(probed): State<Probed>, headers: HeaderMap) -> impl IntoR
     path = "/livez",
     responses((status = 200, body = String, content_type = "text/plain"), (status = 503, body = String, content_type = "text/plain"))
 )]
-async fn livez(State(probed): State<Probed>) -> (StatusCode, String) {
-    core_moves(&probed.service.shared)
+async fn livez(State(service): State<Service>) -> (StatusCode, String) {
+    core_moves(&service.shared)
 }
 
 /// Whether the core thread still publishes its status.
@@ -185,8 +170,8 @@ fn core_moves(shared: &Shared) -> (StatusCode, String) {
     path = "/readyz",
     responses((status = 200, body = String, content_type = "text/plain"), (status = 503, body = String, content_type = "text/plain"))
 )]
-async fn readyz(State(probed): State<Probed>) -> (StatusCode, String) {
-    match why_not_ready(&probed.service.shared) {
+async fn readyz(State(service): State<Service>) -> (StatusCode, String) {
+    match why_not_ready(&service.shared) {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
     }

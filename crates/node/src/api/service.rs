@@ -27,6 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 #[derive(Clone)]
 pub(crate) struct Service {
     pub(crate) shared: Arc<Shared>,
+    pub(crate) network: quorate_network::Statistics,
     pub(crate) verify: VerifyQueue,
     pub(crate) core: Sender<CoreInput>,
     pub(crate) state_server: Sender<StateInput>,

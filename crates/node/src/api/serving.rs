@@ -34,6 +34,9 @@ const PING_LIMIT: Duration = Duration::from_secs(20);
 /// waiting for the outcomes of transactions. The limit is well above that number, so that the
 /// client can still make other calls.
 const CALLS_PER_CONNECTION: u32 = 4_096;
+/// How many bytes of one call the node takes before it has read them. It slows a stream of transactions
+/// by not reading it, so a connection's window is larger, and leaves room for the other calls.
+const CALL_WINDOW: u32 = 1 << 20;
 /// How long the node keeps a spare connection open. Once clients have reached the connection limit,
 /// the node accepts a few spare connections, which only health probes may use.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
@@ -98,6 +101,10 @@ async fn serve_one(
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(CALLS_PER_CONNECTION)
+        // A client may cancel all its calls while the node is slow. By default, 20 end the connection.
+        .max_pending_accept_reset_streams(CALLS_PER_CONNECTION as usize)
+        .initial_stream_window_size(CALL_WINDOW)
+        .initial_connection_window_size(2 * CALL_WINDOW)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_LIMIT);
     let serving = builder.serve_connection(TokioIo::new(connection), TowerToHyperService::new(app));

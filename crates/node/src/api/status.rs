@@ -10,6 +10,7 @@ use crate::diagnostics::names::suspicion_name;
 use crate::pipeline::inputs::Explanation;
 use crate::pipeline::shared::{Published, wall_millis};
 use quorate_api::v1;
+use quorate_network::Traffic;
 use quorate_pbft::{Phase, SlotStep, WaitTimer, Waits};
 use quorate_types::{ErrorCode, RegistryMode, ReplicaId, Seq};
 use std::time::{Duration, Instant};
@@ -29,6 +30,7 @@ impl Service {
             .filter(|(member, _)| *member != shared.me)
             .map(|(member, named)| {
                 let rtt = published.rtts.get(&member);
+                let Traffic { bytes_per_second, loss_ppm, full_ppm, .. } = self.network.of(member).traffic;
                 v1::PeerStatus {
                     member: u32::from(member.get()),
                     name: named.name.clone(),
@@ -37,6 +39,7 @@ impl Service {
                     rtt_us: rtt.map_or(0, |rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
                     unreachable: shared.peer_faults.why_unreachable(member),
                     rivals: shared.peer_faults.rivals(member, Instant::now()),
+                    traffic: Some(v1::Traffic { bytes_per_second, loss_ppm, full_ppm }),
                 }
             })
             .collect();

@@ -25,9 +25,6 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
-/// The stream id that all unary calls share. The queue for signature verification serves streams
-/// round-robin. So all unary calls together get as many turns as a single stream.
-const UNARY_CALLS: u64 = 0;
 /// The maximum wait time that a client may request for a call.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(300);
 
@@ -246,7 +243,8 @@ impl Service {
 
     pub(crate) async fn submit_and_wait(&self, request: v1::SubmitAndWaitRequest) -> v1::Outcome {
         let (sender, mut receiver) = mpsc::channel(1);
-        let (submitted, token) = match self.submit(UNARY_CALLS, request.tx, &sender) {
+        let client = budget::Call::current().lane(|| self.verify.lane(self.shared.next_client()));
+        let (submitted, token) = match self.submit(client, request.tx, &sender) {
             Ok(accepted) => accepted,
             Err(outcome) => return outcome,
         };

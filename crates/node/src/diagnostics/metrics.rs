@@ -60,6 +60,7 @@ struct KindLabel {
 }
 
 type Seconds = Gauge<f64, AtomicU64>;
+type Ratio = Gauge<f64, AtomicU64>;
 
 /// Every metric of a node.
 #[derive(Debug)]
@@ -106,6 +107,8 @@ pub struct Metrics {
     last_syncs: LastSyncs,
     peer_connected: Family<PeerLabel, Gauge>,
     peer_rtt: Family<PeerLabel, Seconds>,
+    peer_loss: Family<PeerLabel, Ratio>,
+    peer_full: Family<PeerLabel, Ratio>,
     peer_rivals: Family<PeerLabel, Gauge>,
     peer_messages: Family<TrafficLabel, Counter>,
     peer_bytes: Family<TrafficLabel, Counter>,
@@ -300,6 +303,16 @@ impl Metrics {
             last_syncs: LastSyncs::default(),
             peer_connected: family!(r, "peer_connected", "1 if the peer is connected"),
             peer_rtt: family!(r, "peer_rtt_seconds", "round-trip time to the peer"),
+            peer_loss: family!(
+                r,
+                "peer_loss_ratio",
+                "share of the packets to the peer that were lost, over 5 s"
+            ),
+            peer_full: family!(
+                r,
+                "peer_link_full_ratio",
+                "share of the last 5 s in which data waited for the link to the peer"
+            ),
             peer_rivals: family!(
                 r,
                 "peer_rivals",

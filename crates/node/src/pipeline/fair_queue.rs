@@ -20,8 +20,13 @@ use std::time::{Duration, Instant};
 pub(crate) enum Source {
     /// A member, by its index.
     Peer(u16),
-    /// A client's stream, identified by an id that is never reused. All unary calls share the id 0.
+    /// A client's stream, or the unary calls of a connection, by an id that is never reused.
     Client(u64),
+}
+
+impl Source {
+    /// What closed connections have left behind. With a lane for each, one client could take any number of turns.
+    const DEPARTED: Self = Self::Client(0);
 }
 
 /// Each source's budget of signature checks per turn. If an item needs more checks, its source
@@ -232,6 +237,8 @@ impl<T> Class<T> {
 
     fn start_probation(&mut self, source: Source) {
         self.last_invalid = Some(Instant::now());
+        let has_left = matches!(source, Source::Client(_)) && !self.lanes.contains_key(&source);
+        let source = if has_left { Source::DEPARTED } else { source };
         let lane = self.lanes.entry(source).or_default();
         if lane.probation == 0 && !lane.items.is_empty() {
             self.trusted.retain(|other| *other != source);
@@ -240,12 +247,12 @@ impl<T> Class<T> {
         lane.probation = PROBATION_ITEMS;
     }
 
-    fn forget(&mut self, source: Source) {
-        if let Some(lane) = self.lanes.remove(&source) {
-            self.waiting -= lane.items.len();
-            self.trusted.retain(|other| *other != source);
-            self.on_probation.retain(|other| *other != source);
-        }
+    fn forget(&mut self, source: Source) -> VecDeque<(Weight, T)> {
+        let items = self.lanes.remove(&source).unwrap_or_default().items;
+        self.waiting -= items.len();
+        self.trusted.retain(|other| *other != source);
+        self.on_probation.retain(|other| *other != source);
+        items
     }
 }
 
@@ -394,6 +401,17 @@ impl<T> FairQueue<T> {
     /// Drops the waiting items of a client whose stream has ended.
     pub(crate) fn forget(&self, source: Source) {
         self.state().class(source).forget(source);
+    }
+
+    /// Removes a client's lane, and moves as many of its items as fit into that of [`Source::DEPARTED`].
+    pub(crate) fn depart(&self, source: Source) {
+        let clients = &mut self.state().clients;
+        let is_distrusted = clients.lanes.get(&source).is_some_and(|lane| lane.probation > 1);
+        for (weight, item) in clients.forget(source) {
+            if !is_distrusted && clients.has_room(Source::DEPARTED, weight.bytes) {
+                clients.push(Source::DEPARTED, weight, item);
+            }
+        }
     }
 
     /// Closes the queue to new items. Workers still receive the items that are already queued.

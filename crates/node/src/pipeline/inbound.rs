@@ -25,8 +25,15 @@ pub(crate) async fn run(
     // This task must end with the epoch. Otherwise `links` would keep the epoch's QUIC endpoint
     // open.
     let mut ended = std::pin::pin!(shared.ended());
+    let mut seconds = tokio::time::interval(std::time::Duration::from_secs(1));
     loop {
         let event = tokio::select! {
+            _ = seconds.tick() => {
+                for peer in shared.other_members() {
+                    post(core, CoreInput::Event(Event::PathRoundTrip(peer, links.network.stats(peer).traffic.round_trip)));
+                }
+                continue;
+            }
             event = events.recv() => event,
             () = &mut ended => None,
         };

@@ -33,8 +33,8 @@ impl PeerFaults {
         lock(&self.unreachable).remove(&peer);
     }
 
-    /// Why this node cannot connect to `peer`. Empty if this node can connect, or if `peer` is the
-    /// side that dials.
+    /// Why this node cannot connect to `peer`. Empty if this node can connect, or if `peer` has
+    /// the lower index.
     pub(crate) fn why_unreachable(&self, peer: ReplicaId) -> String {
         lock(&self.unreachable).get(&peer).cloned().unwrap_or_default()
     }

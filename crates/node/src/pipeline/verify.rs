@@ -101,6 +101,22 @@ impl VerifyQueue {
     pub(crate) fn forget(&self, client: u64) {
         self.handle.queue.forget(Source::Client(client));
     }
+
+    pub(crate) fn lane(&self, client: u64) -> ClientLane {
+        ClientLane { client, queue: self.handle.queue.clone() }
+    }
+}
+
+/// Frees a client's lane when dropped. The waiting items are still verified, since a caller need not wait.
+pub(crate) struct ClientLane {
+    pub(crate) client: u64,
+    queue: Arc<FairQueue<Unverified>>,
+}
+
+impl Drop for ClientLane {
+    fn drop(&mut self) {
+        self.queue.depart(Source::Client(self.client));
+    }
 }
 
 /// Sends [`CoreInput::Verify`] to tell the core thread that items are queued. Sends no further

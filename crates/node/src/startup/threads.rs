@@ -25,8 +25,9 @@ use quorate_pbft::{Config, Outbox, Tuning};
 use quorate_storage::directory::is_sealed;
 use quorate_storage::{DataDirectory, RealDisk, SegmentedLog, lost_votes};
 use quorate_types::Now;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 
 /// How many requests may wait for the state server. Further requests are dropped, which is harmless
@@ -35,6 +36,15 @@ const STATE_QUEUE_LEN: usize = 64;
 /// How many turns may wait for the log thread. A turn is the protocol's output for one input. While
 /// the queue is full, the core thread waits.
 const LOG_QUEUE_LEN: usize = 1_024;
+
+/// Runs the links to the other members. Calls of the client API wait for the state's lock, and would
+/// otherwise make this node seem silent (V1).
+pub(crate) static PEER_RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+    let threads = (cores(0) / 4).clamp(1, 4);
+    let runtime =
+        Builder::new_multi_thread().worker_threads(threads).thread_name("peers").enable_all().build();
+    runtime.expect("the operating system must allow another thread")
+});
 
 /// The links to the other members.
 pub(crate) struct PeerNetwork {
@@ -59,9 +69,8 @@ pub(crate) struct Threads {
     /// The execution thread and its queue. This thread ends last, since the other threads may still
     /// send it work. Joining it yields the open stores.
     pub(crate) execution: (Sender<ExecutionInput>, JoinHandle<Option<Stores>>),
-    /// The task that reads from peers. The network's socket stays open for as long as this task
-    /// runs.
-    pub(crate) inbound: tokio::task::JoinHandle<()>,
+    /// The tasks that serve peers. The network's socket stays open for as long as they run.
+    pub(crate) inbound: [tokio::task::JoinHandle<()>; 2],
 }
 
 /// Starts all threads.
@@ -270,7 +279,7 @@ fn spawn_state_server(
     })
 }
 
-/// Starts the task that reads from peers. At shutdown, this task may still be running after the
+/// Starts the tasks that serve peers. At shutdown, such a task may still be running after the
 /// node's threads have ended. So no thread may wait for the task to drop something, such as a
 /// channel's sender.
 fn spawn_inbound(
@@ -279,15 +288,22 @@ fn spawn_inbound(
     links: PeerLinks,
     caps: Caps,
     vote: Ed25519Signer,
-) -> tokio::task::JoinHandle<()> {
-    let (shared, core, verify) = (handles.shared.clone(), handles.core.clone(), handles.verify.clone());
-    tokio::spawn(async move {
-        let replica = marks::Running { shared: &shared, network: &links.network, vote: &vote };
+) -> [tokio::task::JoinHandle<()>; 2] {
+    let (shared, network) = (handles.shared.clone(), links.network.clone());
+    // This task waits for the state's lock, so it stays away from the links' threads.
+    let marks = tokio::spawn(async move {
+        let replica = marks::Running { shared: &shared, network: &network, vote: &vote };
         tokio::select! {
-            () = inbound::run(events, (&shared, &core), &links, caps, &verify) => {}
+            () = shared.ended() => {}
             () = shared.marks.run(&replica) => {}
         }
-    })
+    });
+    let (shared, core, verify) = (handles.shared.clone(), handles.core.clone(), handles.verify.clone());
+    [
+        marks,
+        PEER_RUNTIME
+            .spawn(async move { inbound::run(events, (&shared, &core), &links, caps, &verify).await }),
+    ]
 }
 
 fn cores(configured: usize) -> usize {

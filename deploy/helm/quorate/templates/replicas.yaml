@@ -39,6 +39,8 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
+            # A quorum makes a member ready. It needs up to 4 s for its other links, before the next may go.
+            successThreshold: 2
             periodSeconds: 5
             timeoutSeconds: 5
         {{- with $.Values.proxy.ports }}

@@ -92,7 +92,8 @@
  * @typedef {{ height: bigint, sides: Side[], }} TwoResults
  * @typedef {{ members: number[], }} Side
  * @typedef {{ member: number, name: string, connected: boolean, rttUs: bigint, unreachable: string, rivals: string[],
- *   }} PeerStatus
+ *   traffic: Traffic | null, }} PeerStatus
+ * @typedef {{ bytesPerSecond: bigint, lossPpm: number, fullPpm: number, }} Traffic
  * @typedef {{ }} GetWaitsRequest
  * @typedef {{ status: Status | null, requests: bigint, oldestMs: bigint | null, slot: SlotWait | null,
  *   viewChange: ViewChangeWait | null, hello: MembersWait | null, checkpoint: MembersWait | null,
@@ -135,7 +136,7 @@
  *   ClientRights: ClientRights, AccessClient: AccessClient, AccessOperator: AccessOperator,
  *   GetStatusRequest: GetStatusRequest, Status: Status, PairStatus: PairStatus, Predecessor: Predecessor,
  *   ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults, Side: Side,
- *   PeerStatus: PeerStatus, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
+ *   PeerStatus: PeerStatus, Traffic: Traffic, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
  *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
  *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
  *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis,

@@ -44,3 +44,27 @@ async fn connections_close_when_the_server_ends() {
     // connection.
     tcp.read_to_end(&mut Vec::new()).await.unwrap();
 }
+
+#[tokio::test]
+async fn cancelled_calls_do_not_end_their_connection() {
+    const HEADERS: u8 = 1;
+    const GOAWAY: u8 = 7;
+    let frame = |kind: u8, flags: u8, stream: u32, body: &[u8]| {
+        [&[0, 0, u8::try_from(body.len()).unwrap(), kind, flags], &stream.to_be_bytes()[..], body].concat()
+    };
+    // `GET /`, from HPACK's static table.
+    let call = |stream| frame(HEADERS, 5, stream, &[0x82, 0x86, 0x84]);
+    let mut sent = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, &[])].concat();
+    sent.extend((1..200).step_by(2).flat_map(|id| [call(id), frame(3, 0, id, &[0, 0, 0, 8])].concat()));
+    sent.extend(call(201));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut tcp = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    tcp.write_all(&sent).await.unwrap();
+    tokio::spawn(serve(Limited::new(listener, 1), Router::new(), pending()));
+    let mut head = [0; 9];
+    while (head[3], head[8]) != (HEADERS, 201) {
+        tcp.read_exact(&mut head).await.unwrap();
+        assert_ne!(head[3], GOAWAY);
+        tcp.read_exact(&mut vec![0; usize::from(head[2])]).await.unwrap();
+    }
+}

@@ -33,7 +33,9 @@ impl Metrics {
         for gauge in [&self.peer_connected, &self.peer_send_queue, &self.peer_rivals] {
             gauge.remove(&label);
         }
-        self.peer_rtt.remove(&label);
+        for gauge in [&self.peer_rtt, &self.peer_loss, &self.peer_full] {
+            gauge.remove(&label);
+        }
         for counter in [&self.evidence, &self.bad_messages, &self.dropped_messages] {
             counter.remove(&label);
         }
@@ -64,6 +66,8 @@ impl Metrics {
         if let Some(rtt) = rtt {
             self.peer_rtt.get_or_create(&label).set(rtt.as_secs_f64());
         }
+        self.peer_loss.get_or_create(&label).set(f64::from(stats.traffic.loss_ppm) / 1e6);
+        self.peer_full.get_or_create(&label).set(f64::from(stats.traffic.full_ppm) / 1e6);
         let waiting = i64::try_from(stats.frames_waiting).unwrap_or(i64::MAX);
         self.peer_send_queue.get_or_create(&label).set(waiting);
         raise(&self.peer_unsent.get_or_create(&label), stats.frames_dropped);

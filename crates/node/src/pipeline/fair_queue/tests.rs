@@ -18,6 +18,24 @@ fn fill(queue: &FairQueue<u32>, source: Source, count: u32) {
     }
 }
 
+/// Reports an invalid signature of a client that is still connected.
+fn offend(queue: &FairQueue<u32>, source: Source, took: Duration) {
+    queue.state().clients.lanes.entry(source).or_default();
+    queue.report_invalid(source, took);
+}
+
+#[test]
+fn closed_connections_leave_their_items_in_one_lane() {
+    let queue = FairQueue::new();
+    for client in (1..=3).map(Source::Client) {
+        fill(&queue, client, 1);
+        queue.depart(client);
+        queue.report_invalid(client, Duration::ZERO);
+    }
+    assert_eq!(taken(&queue, 256), [Source::DEPARTED; 3]);
+    assert_eq!(queue.state().clients.lanes.len(), 1);
+}
+
 #[test]
 fn a_source_that_floods_gets_no_more_than_its_share() {
     let queue = FairQueue::new();
@@ -95,7 +113,7 @@ fn an_item_that_exceeds_a_batch_goes_alone() {
 #[test]
 fn a_source_on_probation_shares_no_batch_until_it_has_sent_enough_valid_items() {
     let queue = FairQueue::new();
-    queue.report_invalid(CLIENT, Duration::ZERO);
+    offend(&queue, CLIENT, Duration::ZERO);
     let mut alone = 0;
     while alone < PROBATION_ITEMS {
         fill(&queue, PEER, 3);
@@ -111,7 +129,7 @@ fn a_source_on_probation_shares_no_batch_until_it_has_sent_enough_valid_items() 
     fill(&queue, CLIENT, 3);
     let both = taken(&queue, 256);
     assert!(both.contains(&PEER) && both.contains(&CLIENT), "probation is over: {both:?}");
-    queue.report_invalid(CLIENT, Duration::ZERO);
+    offend(&queue, CLIENT, Duration::ZERO);
     queue.forget(CLIENT);
     assert!(queue.state().clients.lanes.is_empty());
 }
@@ -119,13 +137,13 @@ fn a_source_on_probation_shares_no_batch_until_it_has_sent_enough_valid_items() 
 #[test]
 fn only_sources_on_probation_rest() {
     let queue = FairQueue::new();
-    queue.report_invalid(CLIENT, Duration::from_secs(20));
+    offend(&queue, CLIENT, Duration::from_secs(20));
     fill(&queue, CLIENT, 3);
     fill(&queue, OTHER, 3);
     assert_eq!(taken(&queue, 256), [OTHER; 3]);
     assert!(queue.state().resting().is_some(), "the other source does not wait for the end of the rest");
     let start = Instant::now();
-    queue.report_invalid(CLIENT, Duration::from_millis(20));
+    offend(&queue, CLIENT, Duration::from_millis(20));
     assert_eq!(taken(&queue, 256), [CLIENT; 3]);
     assert!(
         start.elapsed() >= Duration::from_millis(20) * REST_FACTOR,
@@ -137,7 +155,7 @@ fn only_sources_on_probation_rest() {
 fn a_new_connection_after_an_invalid_signature_begins_on_probation() {
     let queue = FairQueue::new();
     let again = Source::Client(8);
-    queue.report_invalid(CLIENT, Duration::ZERO);
+    offend(&queue, CLIENT, Duration::ZERO);
     fill(&queue, CLIENT, 100);
     queue.forget(CLIENT);
     assert_eq!(queue.len(), 0, "the items of the client are dropped");
@@ -151,7 +169,7 @@ fn a_new_connection_after_an_invalid_signature_begins_on_probation() {
     for _ in 0..MAX_ITEMS_ON_PROBATION {
         let _ = queue.push(CLIENT, weight(1), 0);
     }
-    queue.report_invalid(CLIENT, Duration::ZERO);
+    offend(&queue, CLIENT, Duration::ZERO);
     assert_eq!(queue.push(CLIENT, weight(1), 0), Err(0), "few items may wait on probation");
 }
 
@@ -180,7 +198,7 @@ fn new_streams_alternate_with_offenders_which_get_small_batches() {
     let queue = FairQueue::new();
     let new = [Source::Client(8), Source::Client(9)];
     for offender in [CLIENT, Source::Client(10)] {
-        queue.report_invalid(offender, Duration::ZERO);
+        offend(&queue, offender, Duration::ZERO);
         fill(&queue, offender, 100);
     }
     for source in new {
