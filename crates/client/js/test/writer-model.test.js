@@ -134,7 +134,7 @@ test("callers that write again at once stay in one transaction", async () => {
   assert.deepEqual(model.sent, [20, 20, 20, 20, 20]);
 });
 
-test("drain bounds the queue, and at most a block's bytes are in flight", async () => {
+test("drain bounds the queue, and at most 4 MiB are in flight", async () => {
   const model = held({ room: 250_000 });
   const writer = new Writer(model);
   let handed = 0;
@@ -143,7 +143,7 @@ test("drain bounds the queue, and at most a block's bytes are in flight", async 
   })();
   await idle();
   assert.equal(handed, 42);
-  assert.ok(model.sent.reduce((sum, count) => sum + count) <= 10, `${model.sent}`);
+  assert.ok(model.sent.reduce((sum, count) => sum + count) <= 41, `${model.sent}`);
   await assert.rejects(writer.drain({ signal: AbortSignal.abort() }), { name: "AbortError" });
   model.open();
   await loop;

@@ -92,7 +92,10 @@ impl Gateway {
             .origin(gateway.clone())
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE)
-            .keep_alive_while_idle(true);
+            .keep_alive_while_idle(true)
+            // Each current read cancels its call to the slowest member. h2 counts the late answers as errors,
+            // and would close a healthy connection after 1,024 of them.
+            .http2_max_local_error_reset_streams(None);
         let connector = Connector { gateway, certificates: certificates.clone(), refusal: refusal.clone() };
         let channel = || endpoint.connect_with_connector_lazy(connector.clone());
         Ok(Self {

@@ -156,7 +156,7 @@ impl VerifiedBlock {
 /// Reads the block at `height` from the first gateway that sends a valid answer. If `height` is 0,
 /// reads the newest block.
 pub(crate) fn read_block(pool: &Pool, height: u64) -> BoxFuture<'_, Result<VerifiedBlock, ClientError>> {
-    Box::pin(async move { read_fitting(pool, height, |_| true).await })
+    Box::pin(read_fitting(pool, height, |_| true))
 }
 
 /// Reads the block whose `header` is proven already.
@@ -164,7 +164,7 @@ pub(crate) fn read_block_with<'a>(
     pool: &'a Pool,
     header: &'a Header,
 ) -> BoxFuture<'a, Result<VerifiedBlock, ClientError>> {
-    Box::pin(async move { read_fitting(pool, header.height.get(), |found| found == header).await })
+    Box::pin(read_fitting(pool, header.height.get(), move |found| found == header))
 }
 
 async fn read_fitting(

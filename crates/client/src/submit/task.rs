@@ -21,8 +21,10 @@ use tokio::time::Instant;
 /// How long the client waits for the first gateway before also sending to a second one. Until the
 /// client has measured a latency, the delay is [`MAX_FIRST_DELAY`]. Afterwards it is
 /// [`FIRST_DELAY_LATENCIES`] times the latency of the fastest gateway, but at least
-/// [`MIN_FIRST_DELAY`] and at most [`MAX_FIRST_DELAY`].
+/// [`MIN_FIRST_DELAY`] and at most [`MAX_FIRST_DELAY`]. If transactions usually take longer, copies
+/// would only load slow links further. The delay is then up to twice that time, within [`MAX_SLOW_DELAY`].
 const MAX_FIRST_DELAY: Duration = Duration::from_secs(1);
+const MAX_SLOW_DELAY: Duration = Duration::from_secs(4);
 const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
 /// One in this many transactions is a sample: the client sends it to a non-preferred gateway first.
@@ -69,6 +71,8 @@ pub(crate) struct SubmitTask {
     /// The submissions of each transaction. Several callers may submit the same transaction.
     submissions: HashMap<TransactionId, Vec<Submission>>,
     preferred: usize,
+    /// The smoothed time from the first attempt to the outcome. A gateway that is asked second seems faster.
+    usual: Duration,
     /// How many transactions were submitted so far.
     submitted: u64,
     /// How many samples the client has sent. A sample is a transaction that the client uses to
@@ -106,6 +110,7 @@ impl SubmitTask {
             routes,
             submissions: HashMap::new(),
             preferred,
+            usual: Duration::ZERO,
             submitted: 0,
             samples: 0,
             next_sample: Instant::now(),
@@ -220,6 +225,7 @@ impl SubmitTask {
         match outcome_from(receipt, &self.trust, &first.attempts.transaction, id, supersedes) {
             Ok(outcome) => {
                 let now = Instant::now();
+                self.usual = (self.usual * 3 + (now - first.attempts.started)) / 4;
                 // Record the latency of the gateway that answered. For a gateway that has not
                 // answered, the time waited so far is a lower bound on its latency. Record that
                 // bound only if it exceeds the gateway's known latency.
@@ -312,8 +318,10 @@ impl SubmitTask {
     /// How long the client waits for the first gateway before also sending to a second one.
     fn first_delay(&self) -> Duration {
         let fastest = self.routes.iter().filter_map(|route| route.latency).min();
-        let delay =
-            |latency: Duration| (latency * FIRST_DELAY_LATENCIES).clamp(MIN_FIRST_DELAY, MAX_FIRST_DELAY);
+        let delay = |latency: Duration| {
+            (latency * FIRST_DELAY_LATENCIES)
+                .clamp(MIN_FIRST_DELAY, (self.usual * 2).clamp(MAX_FIRST_DELAY, MAX_SLOW_DELAY))
+        };
         fastest.map_or(MAX_FIRST_DELAY, delay)
     }
 

@@ -21,9 +21,9 @@ use tokio::sync::{oneshot, watch};
 
 /// The most transactions in flight.
 const MAX_IN_FLIGHT: usize = 32;
-/// The most bytes of operations in flight. That fills a block, and is what a request pool holds for
-/// one sender while others are active.
-const MAX_BYTES_IN_FLIGHT: usize = limits::MAX_BATCH_BYTES as usize;
+/// The most bytes of operations in flight. A gateway lets that much of one sender wait, and a long link
+/// needs several blocks under way.
+const MAX_BYTES_IN_FLIGHT: usize = limits::POOL_BYTES_PER_SENDER;
 /// The size of the count of operations with which a payload begins.
 const COUNT_BYTES: usize = 4;
 

@@ -139,12 +139,12 @@ async fn repeated_keys_do_not_hold_back_the_next_transaction() {
 }
 
 #[tokio::test]
-async fn at_most_a_block_is_in_flight() {
+async fn at_most_4_mib_are_in_flight() {
     let (model, writer) = Model::start(0, 0, ROOM);
     model.hold(true);
     (0..100).for_each(|key| drop(writer.put(key.to_string(), vec![0; 100_000])));
     until("transactions leave", || !model.state().sent.is_empty()).await;
-    assert_eq!(model.state().sent, [2; 4]);
+    assert_eq!(model.state().sent, [2; 20]);
 }
 
 #[tokio::test]

@@ -16,8 +16,8 @@ import { NotSentError, WriteError } from "./results.js";
 /** @import { Doubt } from "./sending.js" */
 
 const MAX_IN_FLIGHT = 32;
-// This fills a block, and is what a request pool holds for one sender while others are active.
-const MAX_BYTES_IN_FLIGHT = 1 << 20;
+// A gateway lets this much of one sender wait, and a long link needs several blocks under way.
+const MAX_BYTES_IN_FLIGHT = 4 << 20;
 // The queue is full when its unfinished writes take this many bytes, each with some more for its promise.
 const QUEUE_BYTES = 4 << 20;
 const WRITE_OVERHEAD_BYTES = 256;
