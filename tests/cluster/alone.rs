@@ -4,3 +4,4 @@ mod budgets;
 mod old_image;
 mod rates;
 mod two_results;
+mod wide;

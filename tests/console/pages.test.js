@@ -75,6 +75,11 @@ test("search finds each kind of thing", async () => {
   await shows(page, ".card:has(.verified)", "The key has no value");
 });
 
+test("each link shows its round trip, rate and loss", async () => {
+  await go(page, "members");
+  await shows(page, ".hearing", /[\d.]+ ms\s*[\d.]+ Mbit\/s\s*[\d.]+% loss/);
+});
+
 test("the keyboard alone leads from the search to a proof", async () => {
   await go(page, "members");
   await page.keyboard.press("/");

@@ -23,6 +23,19 @@ pub(crate) fn size(text: &str) -> Result<usize, String> {
     text.parse::<usize>().map_err(|_| format!("{text:?} is not a number of bytes"))
 }
 
+/// Reads a link's rate as bytes per second, written as `1250000` or `10Mbit`.
+pub(crate) fn link_rate(text: &str) -> Result<u64, String> {
+    let lower = text.to_ascii_lowercase();
+    let of_unit = |(unit, bytes)| {
+        lower.trim_end_matches("/s").strip_suffix(unit)?.trim().parse::<u64>().ok()?.checked_mul(bytes)
+    };
+    let rate =
+        [("", 1), ("kbit", 125), ("mbit", 125_000), ("gbit", 125_000_000)].into_iter().find_map(of_unit);
+    rate.ok_or_else(|| {
+        "write a whole number of bytes per second, or of bits like 2500kbit or 10Mbit".to_owned()
+    })
+}
+
 /// Reads a percentage, written as `2%` or `2`.
 pub(crate) fn percent(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix('%').unwrap_or(text);

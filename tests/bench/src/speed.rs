@@ -50,6 +50,9 @@ impl Case<'_> {
             Self::Reopen => reopen::seconds(program, plan.keys).map(time),
             Self::Contracts { token } => {
                 let report = contracts::run(program, &contracts::Plan::once(token, plan.runs.seconds))?;
+                if let Some(why) = report.broken.first() {
+                    return Err(why.clone());
+                }
                 Ok(vec![
                     ("transfers/s", Better::Higher, report.transfers_per_second),
                     ("honest p99 in a flood, ms", Better::Lower, report.honest_p99_ms),

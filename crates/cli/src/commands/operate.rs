@@ -77,7 +77,11 @@ pub(crate) enum Command {
         after_help = "Exit codes: 0 normal, 10 works but tolerates no further fault, 7 no quorum. For a pair: 0 in step, \
                       10 the primary commits alone, 7 the primary is away or hands over"
     )]
-    Status,
+    Status {
+        /// Also show each link's round trip, loss and rate
+        #[arg(long)]
+        links: bool,
+    },
     /// Check that a replica accepts transactions. With --deep, also check that the ledger commits
     /// and that the replicas agree
     #[command(after_help = "Exit codes: 0 healthy, 7 not healthy, 6 replicas contradict each other. --deep \
@@ -93,7 +97,11 @@ pub(crate) enum Command {
         after_help = "Exit codes: 0 nothing is wrong, 10 the ledger works but something is wrong, 7 the ledger \
                       cannot commit"
     )]
-    Why,
+    Why {
+        /// Also show each link's round trip, loss and rate
+        #[arg(long)]
+        links: bool,
+    },
     /// Examine recordings of what a replica did
     #[command(subcommand)]
     Debug(debug::Debug),
@@ -122,8 +130,10 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
 impl Command {
     pub(super) fn key_use(&self) -> KeyUse {
         match self {
-            Self::Status | Self::Health { deep: false } | Self::Node(Node::Status { .. }) => KeyUse::Nothing,
-            Self::Why
+            Self::Status { .. } | Self::Health { deep: false } | Self::Node(Node::Status { .. }) => {
+                KeyUse::Nothing
+            }
+            Self::Why { .. }
             | Self::Member(member::Command::List | member::Command::Request { .. })
             | Self::Client(Access::List { .. } | Access::Show { .. })
             | Self::Operator(Operators::List)
@@ -168,9 +178,9 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         }
         Command::Reopen(command) => reopen::run(context, &command),
         Command::Verify(command) => verify::run(context, &command),
-        Command::Status => return online(status::run(context)),
+        Command::Status { links } => return online(status::run(context, links)),
         Command::Health { deep } => return online(health::run(context, deep)),
-        Command::Why => return online(why::run(context)),
+        Command::Why { links } => return online(why::run(context, links)),
         Command::Debug(command) => debug::run(context, &command),
     };
     done.map(|()| 0)

@@ -69,6 +69,8 @@ fn diagnose(cluster: &Arc<Cluster>, past: &mut Past) -> Option<Value> {
     if past.connecting.is_some_and(|at| at.elapsed() < CONNECT_LIMIT) {
         diagnosis.omit_links();
     }
+    // The page has the links in each status already.
+    diagnosis.document.as_object_mut()?.remove("links");
     Some(diagnosis.document)
 }
 

@@ -17,6 +17,7 @@ use crate::diagnosis::clocks::Clocks;
 use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults, tone_of};
 use crate::diagnosis::survey::{Report, Roster, Survey};
+use crate::diagnosis::traffic::Link;
 use crate::failure::Result;
 pub(crate) use links::CONNECT_LIMIT;
 use quorate_client::ErrorCode;
@@ -54,6 +55,7 @@ pub(crate) struct Diagnosis {
     /// The document `quorate.why.v1`.
     pub(crate) document: Value,
     pub(crate) lines: Vec<Line>,
+    pub(crate) links: Vec<Link>,
     /// The exit code of `quorate why`.
     pub(crate) exit: u8,
     /// Whether a replica has just started, and still lacks a link.
@@ -105,6 +107,8 @@ pub(crate) fn compare(
         Some(results) => format!("nothing commits: {}", results.text()),
         None => now.pair_verdict(commits).unwrap_or_else(|| verdict(commits, present, now.quorum)),
     };
+    findings.extend(now.of_traffic());
+    let links = Vec::from_iter(now.statuses().flat_map(Link::all_of));
     let document = json!({
         "schema": "quorate.why.v1",
         "ledger": trust.ledger().to_string(),
@@ -120,6 +124,7 @@ pub(crate) fn compare(
         "two_results": now.two_results.as_ref().map(TwoResults::document),
         "arithmetic": trust.members().quorums().explain(),
         "findings": findings.iter().map(|finding| now.document(finding)).collect::<Vec<_>>(),
+        "links": links.iter().map(Link::document).collect::<Vec<_>>(),
         "not_seen": now.not_seen(),
         "last_resort": now.last_resort(&findings),
     });
@@ -127,12 +132,17 @@ pub(crate) fn compare(
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
         (_, present) if present < now.quorum => NO_QUORUM_EXIT,
         // A panic in the application does not affect the exit code: only one transaction fails, and
-        // the ledger keeps working.
-        _ if findings.iter().any(|finding| finding.phase != APPLICATION) => DEGRADED_EXIT,
+        // the ledger keeps working. Nor does a full link, since any bulk load fills one.
+        _ if findings
+            .iter()
+            .any(|finding| finding.phase != APPLICATION && finding.phase != links::BANDWIDTH) =>
+        {
+            DEGRADED_EXIT
+        }
         _ => 0,
     };
     let lines = now.lines(Line::new(tone_of(exit), verdict), &findings);
-    Diagnosis { document, lines, exit, is_connecting: now.is_connecting() }
+    Diagnosis { document, lines, links, exit, is_connecting: now.is_connecting() }
 }
 
 fn verdict(commits: Commits, present: usize, quorum: usize) -> String {

@@ -7,11 +7,13 @@ use crate::diagnosis::clocks::{Clocks, WrongClock};
 use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters, cause_of, tone_of};
 use crate::diagnosis::survey::{Report, Survey};
+use crate::diagnosis::traffic::{COLUMNS, Link, bottleneck};
 use crate::failure::{Result, unreachable_fix};
 use crate::governance::council::has_roles;
 use crate::governance::raising::reports::not_raised;
 use crate::names::words;
 use crate::options::KeyUse;
+use crate::output::Output;
 use crate::schema::Document;
 use quorate_client::v1;
 use quorate_node::certificate_warning;
@@ -37,13 +39,23 @@ const BUDGET_LIMIT: Duration = Duration::from_secs(2);
 /// ledger would still have a quorum after one more replica fails. It is 10 if the ledger has a
 /// quorum but no replica to spare. It is 7 if there is no quorum, or if replicas disagree on a
 /// block's result. For a pair, the codes stand for in step, alone, and stopped.
-pub(crate) async fn run(context: &Context) -> Result<u8> {
+pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
     let survey = Survey::take_or_no_quorum(context).await?;
     let exit = show(context, &survey);
+    if links {
+        show_links(context.output, &Vec::from_iter(survey.statuses().flat_map(Link::all_of)));
+    }
     if exit != NO_QUORUM_EXIT && !context.output.quiet && lacks_budgets(context, &survey).await {
         context.output.note(NO_BUDGET);
     }
     Ok(exit)
+}
+
+/// Prints the table for `--links`. A command's JSON has the links anyway.
+pub(super) fn show_links(output: Output, links: &[Link]) {
+    if !output.is_json() {
+        output.table(&Value::Null, &COLUMNS, &Vec::from_iter(links.iter().map(|link| link.cells().to_vec())));
+    }
 }
 
 /// Whether the ledger has several operators, and could limit its clients but does not. Returns `false`
@@ -115,6 +127,7 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
         "spare_operator_keys": spare,
         "wrong_clocks": clocks.wrong.iter().map(WrongClock::document).collect::<Vec<_>>(),
         "nodes": documents,
+        "links": statuses().flat_map(Link::all_of).map(|link| link.document()).collect::<Vec<_>>(),
         "not_asked": survey.not_asked(),
         "change": change.map(|(what, from)| json!({ "what": what, "effective_from": from })),
     });
@@ -202,7 +215,13 @@ fn remarks(report: &Report, is_stuck: bool) -> Vec<String> {
     let lost = status.peers.iter().filter(|peer| !peer.unreachable.is_empty());
     let lost = lost.map(|peer| format!("cannot connect to {}: {}", peer.name, peer.unreachable));
     let why = Some(why).filter(|why| !why.is_empty());
-    why.into_iter().chain(status.alarms.clone()).chain(expiry).chain(rivals).chain(lost).collect()
+    why.into_iter()
+        .chain(status.alarms.clone())
+        .chain(expiry)
+        .chain(rivals)
+        .chain(lost)
+        .chain(bottleneck(status))
+        .collect()
 }
 
 /// Whether a replica is connected to `peer`. It takes a few seconds to notice that a peer is `down`.
@@ -324,5 +343,6 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("not_asked?", "strings"),
         ("change?", "any"),
         ("pair?", "any"),
+        ("links?", "objects"),
     ],
 )];

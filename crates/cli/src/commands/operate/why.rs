@@ -6,7 +6,7 @@ use crate::failure::Result;
 use crate::schema::Document;
 use quorate_types::ErrorCode;
 
-pub(crate) async fn run(context: &Context) -> Result<u8> {
+pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
     let diagnosis = diagnose(context).await.map_err(|failure| match failure.code {
         ErrorCode::NoQuorum => failure.with_default_fix().fix(
             "as a last resort, if too many disks are lost, start a new ledger from the directories and backups \
@@ -15,6 +15,9 @@ pub(crate) async fn run(context: &Context) -> Result<u8> {
         _ => failure,
     })?;
     context.output.lines(&diagnosis.document, &diagnosis.lines);
+    if links {
+        super::status::show_links(context.output, &diagnosis.links);
+    }
     if let Some(dir) = context.whole_network()
         && diagnosis.document.to_string().contains("quorate reopen all")
     {
@@ -35,5 +38,5 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         ("arithmetic", "string"),
         ("findings", "objects"),
     ],
-    &[("not_seen?", "strings"), ("pair?", "any"), ("last_resort?", "any")],
+    &[("not_seen?", "strings"), ("pair?", "any"), ("last_resort?", "any"), ("links?", "objects")],
 )];

@@ -89,8 +89,8 @@ pub(crate) enum Command {
         /// Percentage of packets to send twice
         #[arg(long, value_parser = percent, default_value = "0%", value_name = "PERCENT")]
         duplicate: f64,
-        /// Largest number of bytes per second; 0 means no limit
-        #[arg(long, default_value_t = 0, value_name = "BYTES")]
+        /// Limit in bytes per second, or with a unit like 10Mbit. 0 means no limit
+        #[arg(long, default_value_t = 0, value_parser = crate::options::link_rate)]
         rate: u64,
         /// Let the links share --rate, as they would share the replica's one uplink
         #[arg(long, requires = "rate")]

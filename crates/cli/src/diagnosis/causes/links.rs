@@ -4,6 +4,7 @@ use super::Finding;
 use super::members::finding;
 use super::snapshot::{Round, Snapshot, index};
 use crate::diagnosis::survey::Survey;
+use crate::diagnosis::traffic::bottleneck;
 use quorate_client::v1;
 use quorate_proof::TrustRoot;
 use std::collections::BTreeMap;
@@ -17,6 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The phases of the findings about a replica without links, and about a single link.
 pub(super) const ISOLATED: &str = "isolated";
 pub(super) const LINK: &str = "link";
+/// The phase of a finding about a full link.
+pub(super) const BANDWIDTH: &str = "bandwidth";
 
 /// Collects the status of every member. If a replica has just started, this function first waits
 /// for its peers to connect. Otherwise the diagnosis would mistake the missing connections for a
@@ -67,6 +70,15 @@ impl Snapshot<'_> {
         findings
     }
 
+    pub(super) fn of_traffic(&self) -> Vec<Finding> {
+        let action = "write less, or use a faster link or one with less loss; if the view changes too, raise \
+                      view-timeout to suit max-tx-bytes (docs/operate/network.md)";
+        let of = |status: &v1::Status| {
+            Some(finding(index(status.member), BANDWIDTH, bottleneck(status)?, action.to_owned()))
+        };
+        self.statuses().filter_map(of).collect()
+    }
+
     /// Findings about members whose keys are in use on two nodes.
     pub(super) fn of_rivals(&self) -> Vec<Finding> {
         let mut findings: BTreeMap<usize, Finding> = BTreeMap::new();
@@ -104,13 +116,13 @@ impl Snapshot<'_> {
     }
 
     /// Reports that members `a` and `b` are not connected. `a` must be the lower index: of any two
-    /// members, the one with the lower index opens the connection.
+    /// members, the one with the lower index says why it cannot connect.
     fn disconnected(&self, a: usize, b: usize) -> Finding {
         let (name, other) = (self.names[a], self.names[b]);
         let why = self.why_unreachable(|from, to| (from, to) == (a, b));
         let cause = format!("{name} and {other} run, but messages between them are lost{why}");
         let action = format!(
-            "check the network between {name} and {other}: {name} connects to the peer port of {other} over \
+            "check the network between {name} and {other}: one must reach the other's peer port over \
              UDP, and answers must come back"
         );
         finding(a, LINK, cause, action)

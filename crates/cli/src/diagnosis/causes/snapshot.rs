@@ -183,7 +183,11 @@ impl<'n> Snapshot<'n> {
         };
         let something_waits = |snapshot: &Self| {
             let mut waiting = snapshot.answered().filter(|(member, _)| takes_part(snapshot, *member));
-            waiting.any(|(_, waits)| waits.requests > 0 || waits.slot.is_some())
+            // Nor does a member hold the ledger up that is still fetching what a quorum has certified.
+            let certified = snapshot.statuses().map(|status| status.certified).max();
+            waiting.any(|(_, waits)| {
+                waits.slot.as_ref().map_or(waits.requests > 0, |slot| Some(slot.seq) > certified)
+            })
         };
         if self.two_results.is_some() || self.uncertified.is_some() {
             Commits::Blocked

@@ -505,3 +505,12 @@ fn the_largest_numbers_of_a_liar_do_not_overflow() {
     let results = crate::diagnosis::quorum::TwoResults { height: 9, sides: vec![vec!["node0"]] };
     assert_eq!(snapshot.of_results(&results).phase, "results");
 }
+
+#[test]
+fn a_member_that_lags_does_not_block_the_ledger() {
+    let mut snapshot = healthy();
+    snapshot.slot(3, "body", &[]);
+    assert_eq!(snapshot.commits_since(&snapshot), Commits::Blocked);
+    snapshot.of(0).status.as_mut().unwrap().certified = 60;
+    assert_eq!(snapshot.commits_since(&snapshot), Commits::Idle);
+}
