@@ -24,6 +24,9 @@ impl<S: Signer> Replica<S> {
         self.apply_pending_work(pending_work, out);
         self.batch_timer.note_executed(self.pool.count_under_way());
         if let Some(batch) = self.pool.batch_of(seq) {
+            // C6: behind a backlog, a key's next request takes longer to appear.
+            let horizons = if self.progress.committed() > seq { 16 } else { 0 };
+            self.lane.senders.expire(now.monotonic, self.horizon() * horizons);
             let until = now.monotonic.plus(self.horizon());
             self.lane.senders.note_executed(batch.batch(), self.on_the_links(), now.monotonic, until);
         }

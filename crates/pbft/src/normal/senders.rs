@@ -3,6 +3,7 @@
 use crate::normal::weight::Weight;
 use quorate_types::{Batch, Monotonic, PublicKey};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// What the active keys divide among themselves.
 const SHARED: Weight = Weight { bytes: 512 << 10, work: 30_000 };
@@ -26,9 +27,13 @@ pub(crate) struct Senders {
 }
 
 impl Senders {
+    /// Forgets the keys whose time has been over for `grace`. Call [`Self::note_executed`] next.
+    pub(crate) fn expire(&mut self, now: Monotonic, grace: Duration) {
+        self.active.retain(|_, key| key.until.plus(grace) > now);
+    }
+
     /// The keys of `batch` are active `until` then. Each may have `extra` on top of its share.
     pub(crate) fn note_executed(&mut self, batch: &Batch, extra: Weight, now: Monotonic, until: Monotonic) {
-        self.active.retain(|_, key| key.until > now);
         for signed in &batch.transactions {
             let (key, weight) =
                 (self.active.entry(signed.transaction.sender).or_default(), Weight::of(signed));
@@ -78,6 +83,7 @@ mod tests {
             let of_key = |(key, &count)| (0..count).map(move |number| transaction(key, number));
             let batch =
                 Batch { time: LedgerTime(0), transactions: (1..).zip(loads).flat_map(of_key).collect() };
+            senders.expire(Monotonic(at), Duration::ZERO);
             senders.note_executed(&batch, Weight::default(), Monotonic(at), Monotonic(at + 10));
             (senders.share(Some(&flooder)).work, senders.is_in_debt(&flooder, Monotonic(at)))
         };

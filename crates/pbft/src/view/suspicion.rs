@@ -144,8 +144,13 @@ impl<S: Signer> Replica<S> {
         if !self.may_time_primary() {
             return None;
         }
-        // If only a higher slot has a proposal, the primary may have skipped this one.
         let (next, view) = (self.progress.committed().next(), self.view.number());
+        // A committed slot after a checkpoint waits until this replica has executed that checkpoint.
+        let is_executing = self.progress.executed() < self.progress.committed();
+        if is_executing && self.slots.get(&next).is_some_and(|slot| slot.committed.is_some()) {
+            return None;
+        }
+        // If only a higher slot has a proposal, the primary may have skipped this one.
         let is_proposed = |slot: &Slot| {
             slot.pre_prepares.iter().any(|proposed| proposed.view == view)
                 || slot.prepared.as_ref().is_some_and(|prepared| prepared.view == view)

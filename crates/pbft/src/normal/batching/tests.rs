@@ -78,7 +78,11 @@ fn c6_a_greedy_sender_gets_its_share_but_its_backlog_is_not_held_for_long() {
     send(&mut cluster, 0..CLIENTS, 1);
     (0..200).for_each(|number| cluster.request(0, transaction(CLIENTS, number)));
     let pool = &cluster.nodes[0].replica.as_ref().unwrap().pool;
-    assert_eq!(pool.count_under_way(), usize::from(CLIENTS) + 100, "10 ms of work");
+    assert_eq!(
+        pool.count_under_way(),
+        usize::from(CLIENTS) + 15 + 2,
+        "a twentieth of 30 ms, and twice another key's load"
+    );
     let mut waited = Duration::ZERO;
     while cluster.status(0).pool_requests > 0 {
         cluster.deliver_all();
