@@ -111,8 +111,9 @@ async fn x7_reads_share_a_round_only_if_they_came_before_it() {
         let mut late = pin!(gateway.marks.caught_up());
         assert!(late.as_mut().now_or_never().is_none());
         (1..3).for_each(|member| gateway.answer(member, first, 5));
+        // The round for the late read may begin as soon as the first ends, so count before that.
+        assert_eq!(gateway.signed.get(), 1, "twenty reads take one round");
         early.await;
-        assert_eq!(gateway.signed.get(), 1, "twenty reads took one round");
         let mut second = first;
         while second == first {
             second = gateway.asked().await;
