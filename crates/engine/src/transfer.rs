@@ -69,9 +69,11 @@ pub(crate) struct Transfer {
     /// next one.
     next: u16,
     /// Controls the backoff of the answer timeout. This counter goes up by one when a peer times
-    /// out, and down by one when an answer arrives. The timeout doubles `overdue / peers` times, up
-    /// to its maximum.
+    /// out, and down by one for an answer that half the timeout would easily have allowed. The timeout
+    /// doubles `overdue / peers` times, up to its maximum.
     overdue: usize,
+    /// When the parts were requested that have arrived since the last call of `ask`.
+    answered: Vec<Monotonic>,
     /// The most peers that were connected at once. With the present number instead, the timeout would
     /// leap whenever a peer left.
     peers: usize,
@@ -177,6 +179,10 @@ impl Transfer {
     }
 
     fn expire(&mut self, now: Monotonic) {
+        for asked in std::mem::take(&mut self.answered) {
+            let is_quick = now.since(asked) < self.answer_timeout() / 3;
+            self.overdue = self.overdue.saturating_sub(is_quick.into());
+        }
         let answer_timeout = self.answer_timeout();
         let late = |asked: Monotonic| now >= asked.plus(answer_timeout);
         let asked = self.leaves_asked.values().chain(&self.parts_asked);
@@ -277,9 +283,8 @@ impl Transfer {
     /// Records a verified answer for part `index`.
     fn keep(&mut self, from: ReplicaId, index: usize, answer: Message) -> Taken {
         // A late answer shows a slow link, so the timeout stays long, and the peer is not silent.
-        if self.leaves_asked.remove(&index).is_some_and(|(asked, _)| asked == from) {
-            self.overdue = self.overdue.saturating_sub(1);
-        }
+        let asked = self.leaves_asked.remove(&index).filter(|(peer, _)| *peer == from);
+        self.answered.extend(asked.map(|(_, at)| at));
         self.silent.remove(&from);
         self.records.push(TransferRecord::Add(answer));
         Taken::Used

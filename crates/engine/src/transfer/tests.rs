@@ -23,8 +23,12 @@ struct Source {
 
 impl Source {
     fn of(height: u64, changed: u32) -> Self {
+        Self::with_keys(2_000, height, changed)
+    }
+
+    fn with_keys(keys: u32, height: u64, changed: u32) -> Self {
         let value = |key: u32| vec![u8::from(key < changed); 200];
-        let leaves: Vec<_> = (0..2_000u32).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();
+        let leaves: Vec<_> = (0..keys).map(|key| (key.to_be_bytes().to_vec(), value(key))).collect();
         let tree = Tree::from_leaves(leaves);
         let header =
             Header { state_root: tree.root(), ..Header::for_tests(LedgerId([1; 32]), Seq::new(height)) };
@@ -113,6 +117,23 @@ fn t2_a_part_that_comes_after_its_timeout_counts() {
         assert_eq!(twice, [Taken::Used, Taken::Unasked]);
     }
     assert_eq!(transfer.progress().unwrap().1, MAX_PARALLEL_PARTS);
+}
+
+#[test]
+fn t2_a_slow_downlink_carries_few_parts_twice() {
+    let source = Source::with_keys(40_000, 9, 0);
+    let (mut transfer, peers) = (Transfer::default(), [id(1), id(2), id(3)]);
+    let (mut link, mut carried) = (std::collections::VecDeque::new(), 0);
+    // The parts that are requested together need 1.7 s.
+    while transfer.finish().is_none() {
+        let asked = transfer.ask(at(carried * 210), EXECUTED, (&peers, 2));
+        link.extend(asked.iter().filter_map(|(peer, request)| Some((*peer, source.answer(request)?))));
+        let (peer, answer) = link.pop_front().unwrap();
+        take(&mut transfer, peer, answer);
+        carried += 1;
+    }
+    let parts = source.parts.parts.len() as u64;
+    assert!(parts >= 100 && carried <= parts + 16, "{carried} answers for {parts} parts");
 }
 
 #[test]
