@@ -1,6 +1,7 @@
 // Each kind of lie is named and survived. If all gateways tell it, the call returns nothing false.
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { u64 } from "../src/format/layout.js";
 import { statementBytes } from "../src/format/statement.js";
 import { ClientError, TooOldError, fromUtf8, hex, loadKey, op, parseGenesis, utf8 } from "../src/node.js";
@@ -177,6 +178,16 @@ test("a silent gateway is passed over, and not called a liar", async () => {
   const { ledger, named } = await deceived(1, lies);
   assert.ok((await value(ledger)) && (await fails(ledger)));
   assert.deepEqual([ledger.gateways[0].isSilent, named], [true, []]);
+});
+
+test("writes that are always slow go to one gateway each", async () => {
+  const { ledger } = await deceived(4, { SubmitAndWait: () => setTimeout(1_300) });
+  const submissions = () => proxies.flatMap(({ calls }) => calls).filter((name) => name === "SubmitAndWait").length;
+  await until(async () => {
+    const earlier = submissions();
+    await ledger.put("slow", "1");
+    return submissions() === earlier + 1;
+  });
 });
 
 test("one gateway cannot set the client's time, but a clock that is far off is named", async () => {

@@ -66,6 +66,9 @@ _KV = "kv"
 # How long the client waits for an outcome before it also sends the transaction to another gateway.
 # The delay doubles with each attempt, up to `_MAX_RETRY_DELAY_S`.
 _RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 1.0, 8.0
+# If transactions usually take longer, copies would only load slow links further. The first delay is
+# then twice that time, up to this limit.
+_MAX_FIRST_DELAY_S = 4.0
 # How long the client keeps retrying when gateways say that a transaction's number is out of range.
 # Retrying can help, because a lagging gateway refuses even a valid number until it has executed the
 # session's earlier transactions.
@@ -131,6 +134,8 @@ class AsyncClient(Registry):
         self._last_used = time.monotonic()
         # The highest block in which it has seen one.
         self._own_height = 0
+        # The smoothed seconds from a transaction's first attempt to its outcome.
+        self._usual_s = 0.0
         self._joiners: WeakSet[Joiner] = WeakSet()
         self._is_closed = False
         # Whether the ledger is known to run `kv`, and why the last attempt to find out failed.
@@ -415,6 +420,8 @@ class AsyncClient(Registry):
 
     async def _send(self, submission: _Submission) -> Outcome:
         loop = asyncio.get_running_loop()
+        begun = loop.time()
+        submission.delay = min(max(2 * self._usual_s, _RETRY_DELAY_S), _MAX_FIRST_DELAY_S)
         while True:
             if loop.time() >= submission.next_attempt:
                 self._send_to_another(submission, loop.time())
@@ -426,6 +433,7 @@ class AsyncClient(Registry):
             for task in done:
                 outcome = await self._on_answer(submission, submission.waiting.pop(task), task)
                 if outcome is not None:
+                    self._usual_s += (loop.time() - begun - self._usual_s) / 4
                     return outcome
 
     async def _settle_expired(self, signed: SignedTransaction, refused: Outcome) -> Outcome:

@@ -1,4 +1,4 @@
-"""Tests reads through slow links, and through gateways that are slow on purpose."""
+"""Tests calls through slow links, and through gateways that are slow on purpose."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ import pytest
 from conftest import Net
 
 from quorate_client import AsyncClient, Client, ClientError, Genesis, Unknown
+from quorate_client.gateway import Gateway
 
 _LARGE = ("GetBlock", "GetOutcome", "ProveState", "ReadLocal", "Subscribe")
 
@@ -106,3 +107,23 @@ def test_an_endless_answer_holds_no_read(net: Net, newest: int) -> None:
         assert (streamed.header.height, listed, type(outcome)) == (1, {b"a": b"1"}, Unknown)
 
     through(net, [1_000], work)
+
+
+def test_writes_that_are_always_slow_go_to_one_gateway_each(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
+    call, submissions = Gateway.call, []
+
+    async def slowly(gateway: Gateway, method: str, *others: Any) -> Any:
+        if method == "SubmitAndWait":
+            submissions.append(gateway)
+            await asyncio.sleep(1.3)
+        return await call(gateway, method, *others)
+
+    async def run() -> None:
+        async with await AsyncClient.connect(net.directory / "genesis.toml", key=net.directory / "keys/client.pem") as client:
+            monkeypatch.setattr(Gateway, "call", slowly)
+            async with asyncio.timeout(50):
+                while len(submissions) != 1:
+                    submissions.clear()
+                    (await client.put("a", "1")).committed()
+
+    asyncio.run(run())

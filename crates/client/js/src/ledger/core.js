@@ -71,6 +71,8 @@ export function blame(
 export class Core {
   /** The highest block that this client has verified. */
   height = 0n;
+  /** The smoothed time from a transaction's first attempt to its outcome. */
+  usualMs = 0;
   clock = new Clock(this);
   readIndex = new ReadIndex(this);
   #lifetime = new Scope();

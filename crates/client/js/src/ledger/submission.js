@@ -15,6 +15,9 @@ import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
 
 // How long the client waits for an outcome before it tries another gateway too. The delay doubles each time.
 const [MIN_DELAY_MS, MAX_DELAY_MS] = [1_000, 8_000];
+// If transactions usually take longer, copies would only load slow links further. The first delay is then twice
+// that time, up to this limit.
+const MAX_FIRST_DELAY_MS = 4_000;
 // A gateway that is behind refuses even a valid number, so the client doubts such a refusal for this long.
 const WINDOW_DOUBT_MS = 2_000;
 const MAX_PAUSE_MS = 1_000;
@@ -31,7 +34,7 @@ export class Submission {
   #failures = /** @type {Map<Gateway, Error>} */ (new Map());
   #begun = performance.now();
   #nextAttempt = 0;
-  #delayMs = MIN_DELAY_MS;
+  #delayMs;
   #core;
   #signed;
 
@@ -39,6 +42,7 @@ export class Submission {
   constructor(core, signed) {
     this.#core = core;
     this.#signed = signed;
+    this.#delayMs = Math.min(Math.max(2 * core.usualMs, MIN_DELAY_MS), MAX_FIRST_DELAY_MS);
   }
 
   /**
@@ -54,7 +58,9 @@ export class Submission {
         if (performance.now() >= this.#nextAttempt) this.#sendToAnother(scope.signal);
         const result = await this.#inbox.next(this.#nextAttempt - performance.now(), signal);
         const outcome = result && this.#onResult(result);
-        if (outcome) return outcome;
+        if (!outcome) continue;
+        this.#core.usualMs += (performance.now() - this.#begun - this.#core.usualMs) / 4;
+        return outcome;
       }
     } catch (error) {
       if (!signal.aborted) throw error;
