@@ -3,12 +3,15 @@
 //! The primary owes a request to a member whose state or clock may be ahead. So it refuses only what that member
 //! drops too, once it has executed the same blocks. But a number above its session's window stays unused, and
 //! a faulty member could fill blocks with it again and again. No correct member's request ends that way, since
-//! a window only moves up.
+//! a window only moves up until an eviction, and admission foresees that.
 
-use quorate_crypto::HashedTransaction;
-use quorate_ledger::{Admission, AdmissionControl, SealedBlock};
+use quorate_crypto::{CheckedMessage, HashedTransaction, Verified};
+use quorate_ledger::{Admission, AdmissionControl, ExecutedBlock, SealedBlock};
 use quorate_types::{ReplicaId, TransactionId, TransactionResult, VoidReason, Wall};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// How much of one member's handovers may wait for their senders' registration. The oldest go first.
+const EARLY_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HandedOver {
@@ -16,6 +19,13 @@ pub(crate) struct HandedOver {
     doubtful: BTreeMap<ReplicaId, BTreeSet<TransactionId>>,
     /// The members whose requests must pass a client's checks.
     distrusted: BTreeSet<ReplicaId>,
+    /// Each member's requests from unknown senders, with their size. That member may have executed their registration.
+    early: BTreeMap<ReplicaId, (usize, VecDeque<Verified<CheckedMessage>>)>,
+}
+
+fn size(forward: &CheckedMessage) -> usize {
+    let CheckedMessage::Forward(requests) = forward else { return 0 };
+    requests.iter().map(|one| one.signed().size()).sum()
 }
 
 impl HandedOver {
@@ -31,6 +41,35 @@ impl HandedOver {
         let verdict = admission.check(asked, now);
         let is_owed = || !self.distrusted.contains(&member) && admission.may_still_execute(asked, now);
         (verdict == Admission::Ok || is_owed()).then_some(verdict)
+    }
+
+    /// Keeps the requests in `forward` whose senders are unknown here.
+    pub(crate) fn keep_early(
+        &mut self,
+        member: ReplicaId,
+        forward: &Verified<CheckedMessage>,
+        admission: &AdmissionControl,
+    ) {
+        let is_early = |one: &HashedTransaction| !admission.may_send(&one.signed().transaction.sender);
+        if !matches!(&**forward, CheckedMessage::Forward(requests) if requests.iter().any(is_early)) {
+            return;
+        }
+        let early = forward.clone().retain_transactions(is_early);
+        let (bytes, kept) = self.early.entry(member).or_default();
+        *bytes += size(&early);
+        kept.push_back(early);
+        while *bytes > EARLY_BYTES {
+            *bytes -= kept.pop_front().map_or(*bytes, |oldest| size(&oldest));
+        }
+    }
+
+    /// Returns all that [`Self::keep_early`] has kept, if `block` may have registered a sender.
+    pub(crate) fn take_early(&mut self, block: &ExecutedBlock) -> Vec<(ReplicaId, Verified<CheckedMessage>)> {
+        if self.early.is_empty() || !AdmissionControl::changes_senders(block) {
+            return Vec::new();
+        }
+        let all = std::mem::take(&mut self.early).into_iter();
+        all.flat_map(|(member, (_, kept))| kept.into_iter().map(move |forward| (member, forward))).collect()
     }
 
     pub(crate) fn doubt(&mut self, member: ReplicaId, requests: impl Iterator<Item = TransactionId>) {

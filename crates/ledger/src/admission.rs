@@ -138,6 +138,11 @@ impl AdmissionControl {
         block.own_changes.contains_key(&StateKey::Registry.to_bytes())
     }
 
+    /// Whether `block` may change who can send transactions.
+    pub fn changes_senders(block: &ExecutedBlock) -> bool {
+        Self::changes_mode(block) || block.own_changes.keys().any(|key| concerned_sender(key).is_some())
+    }
+
     /// Whether `sender` may send transactions at the current ledger time. Ledger time can lag
     /// behind the wall clock, so the result can be `true` for a key that has just expired.
     pub fn may_send(&self, sender: &PublicKey) -> bool {
@@ -230,6 +235,12 @@ impl AdmissionControl {
         sessions::check_validity(transaction, time, &config.parameters)?;
         let session = sessions::session(leaves, transaction.sender, transaction.session);
         sessions::check_number(session.as_ref(), transaction.number, &config.parameters)?;
+        // An eviction moves the window back to zero. A number must stay in it for as long as the transaction may wait.
+        let evicted_at =
+            session.as_ref().map(|leaf| leaf.last_activity.plus_millis(config.parameters.evict_after_ms));
+        if evicted_at.is_some_and(|at| at <= transaction.valid_until) {
+            sessions::check_number(None, transaction.number, &config.parameters)?;
+        }
         let count = sessions::session_count(leaves, transaction.sender);
         // Do not enforce the limit on sessions if the next block is due to evict idle sessions,
         // because the eviction may make room for the new session. A ledger without transactions

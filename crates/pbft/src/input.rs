@@ -55,8 +55,8 @@ pub struct ExecutedSlot {
     pub header_hash: Digest,
     /// The block's time (N11).
     pub time: LedgerTime,
-    /// The sender, session and number of each transaction that used up its number in this block. No
-    /// other transaction can be executed under those numbers (C1).
+    /// The sender, session and number of each transaction that used up its number in this block, in
+    /// the block's order. No other transaction can be executed under those numbers (C1).
     pub consumed: Vec<TransactionNonce>,
     /// The ledger time, if any, at which a block is due even without new transactions (K6). After a
     /// membership change, this field also holds the epoch's last slot (G1).

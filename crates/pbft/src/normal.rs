@@ -23,4 +23,5 @@ pub(crate) mod request_pool;
 mod requests;
 mod senders;
 pub(crate) mod slot;
+mod uplink;
 pub(crate) mod weight;

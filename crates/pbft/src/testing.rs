@@ -13,8 +13,8 @@ use quorate_crypto::{
 use quorate_test_signer::{TestSigner, TestVerifier};
 use quorate_types::{
     Block, BlockCertificate, CertifiedBlock, Digest, Epoch, Header, LedgerId, LedgerTime, Member, Members,
-    Message, Monotonic, Now, Number, Parameters, PendingWork, PublicKey, Record, ReplicaId, Reservation, Seq,
-    SessionId, SignedStatement, SignedTransaction, Statement, Transaction, Wall,
+    Message, Monotonic, Notice, Now, Number, Parameters, PendingWork, PublicKey, Record, ReplicaId,
+    Reservation, Seq, SessionId, SignedStatement, SignedTransaction, Statement, Transaction, Wall,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -389,8 +389,11 @@ impl Cluster {
         verify_one(&self.members, &TestVerifier, &self.cache, message).expect("the signatures must be valid")
     }
 
-    /// Hands a message to member `to` as if `from` had sent it.
+    /// Hands a message to member `to` as if `from` had sent it. Answers a PING, as the host would.
     pub(crate) fn hand(&mut self, from: u16, to: u16, message: Message) -> Verdict {
+        if let Message::Notice(Notice::Ping { number }) = message {
+            self.send(to, id(from), Message::Notice(Notice::Pong { number }));
+        }
         let message = self.verified(message);
         self.input(to, Input::Message { from: id(from), message })
     }

@@ -100,6 +100,9 @@ impl<S: Signer> Host<S> {
         output: &mut Output,
     ) {
         let (leads, mut doubtful) = (self.status.active && self.status.primary == self.status.me, Vec::new());
+        if leads {
+            self.handed_over.keep_early(from, &message, &self.admission);
+        }
         let message = message.retain_transactions(|one| {
             match self.handed_over.takes(from, one, &self.admission, now.wall) {
                 Some(Admission::Ok) => return true,
@@ -212,6 +215,9 @@ impl<S: Signer> Host<S> {
         self.input(now, Input::Executed(execution), output);
         for member in self.handed_over.judge(&block, |id| self.replica.has_request(id)) {
             output.outbox.report(Report::VoidHandover { member });
+        }
+        for (member, forward) in self.handed_over.take_early(&block) {
+            self.on_forward(now, member, forward, output);
         }
         if !removed.is_empty() {
             let _ = self.core(now, Input::SendersRemoved(removed), output);

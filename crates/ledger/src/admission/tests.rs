@@ -62,6 +62,16 @@ fn c1_a_full_sender_is_admitted_when_the_next_block_evicts() {
     assert!(ledger.block(idle, vec![signed]).results[0].is_outcome());
 }
 
+#[test]
+fn c2_a_number_is_refused_if_an_eviction_could_put_it_above_the_window() {
+    let mut ledger = Ledger::new();
+    ledger.run((1, 0, 0), vec![]);
+    let idle = ledger.time() + EVICT;
+    let of = |number, valid_until| admission(&ledger, (1, 0, number), valid_until, idle - 2);
+    assert_eq!([of(WINDOW, idle - 1), of(WINDOW - 1, idle)], [Admission::Ok; 2]);
+    assert_eq!(of(WINDOW, idle), Admission::AboveWindow);
+}
+
 /// Measures the shortest time to admit a transaction, and the shortest time to recheck the
 /// transaction during execution. The ledger has `clients` additional clients.
 #[allow(clippy::disallowed_types, reason = "the test measures, admission does not")]
@@ -113,7 +123,7 @@ proptest! {
         let mut ledger = Ledger::new();
         let mut control = ledger.machine.state().admission_control();
         for place in places {
-            let signed = ledger.transaction(place, vec![]);
+            let signed = ledger.valid_until(place, ledger.time(), vec![]);
             let predicted = control.check(&signed.transaction, Wall(0));
             let block = ledger.block(ledger.time(), vec![signed]);
             let result = &block.results[0];

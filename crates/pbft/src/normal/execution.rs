@@ -28,7 +28,11 @@ impl<S: Signer> Replica<S> {
             let horizons = if self.progress.committed() > seq { 16 } else { 0 };
             self.lane.senders.expire(now.monotonic, self.horizon() * horizons);
             let until = now.monotonic.plus(self.horizon());
-            self.lane.senders.note_executed(batch.batch(), self.on_the_links(), now.monotonic, until);
+            // Void entries cost their senders nothing, since a faulty primary can repeat anybody's old requests.
+            let mut nonces = consumed.iter().peekable();
+            let all = batch.batch().transactions.iter();
+            let executed = all.filter(|one| nonces.next_if_eq(&&one.transaction.nonce()).is_some());
+            self.lane.senders.note_executed(executed, self.on_the_links(), now.monotonic, until);
         }
         self.pool.release(seq, &consumed);
         if self.pool.len() < waiting || self.view.suspicion() == Some(Suspicion::RequestTimeout) {

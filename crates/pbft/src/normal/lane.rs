@@ -3,12 +3,14 @@
 
 use crate::normal::request_pool::Source;
 use crate::normal::senders::Senders;
+use crate::normal::uplink::Uplink;
 use crate::normal::weight::{Weight, crossing_time};
 use crate::outbox::Outbox;
 use crate::recovery::copies::Item;
 use crate::replica::Replica;
 use crate::timers::Timer;
 use quorate_crypto::Signer;
+use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Message, Monotonic, Now, ReplicaId, Seq, SignedTransaction, limits};
 use std::time::Duration;
 
@@ -27,8 +29,7 @@ pub(crate) struct Lane {
     pub(crate) senders: Senders,
     /// An executed block that no quorum has attested, and when this replica noticed it.
     unproven: Option<(Seq, Monotonic)>,
-    /// Withdrawn bytes that may still be on the link, and when they were withdrawn.
-    withdrawn: Option<(usize, Monotonic)>,
+    pub(crate) uplink: Uplink,
     /// Whether this replica has pleaded since it began to doubt the primary.
     pleaded: bool,
 }
@@ -61,21 +62,14 @@ impl<S: Signer> Replica<S> {
         *unproven = unproven.or((executed > done).then_some((executed, now)));
     }
 
-    /// C6: frees the credit of withdrawn requests once they have left the link. Otherwise a client could
-    /// flood the link with requests that expire at once.
-    fn free_withdrawn(&mut self, now: Monotonic, out: &mut Outbox) {
-        if self.pool.flow.withdrawn == 0 {
-            self.lane.withdrawn = None;
-            return;
-        }
-        let (bytes, since) = *self.lane.withdrawn.get_or_insert((self.pool.flow.withdrawn, now));
-        if self.is_primary()
-            || now.since(since) >= crossing_time(bytes, self.view.timeout())
-            || self.copies.forwards_arrived(self.primary(), since, now, out)
-        {
-            self.pool.flow.withdrawn = self.pool.flow.withdrawn.saturating_sub(bytes);
-            self.lane.withdrawn = None;
-        }
+    fn confirm_forwards(&mut self, now: Monotonic, out: &mut Outbox) {
+        let (primary, times) = (self.primary(), (self.horizon(), self.view.timeout()));
+        self.lane.uplink.confirm(now, times, |since| self.copies.forwards_arrived(primary, since, now, out));
+    }
+
+    /// C6: the bytes that have left the lane, but may still delay it on the link to the primary.
+    pub(crate) fn stray_bytes(&self) -> usize {
+        self.lane.uplink.beside(self.pool.lane_bytes())
     }
 
     /// C6: the weight that fills the links. A key may have that under way on top of its share. More would form
@@ -90,7 +84,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn hand_over(&mut self, now: Now, out: &mut Outbox) {
         let now = now.monotonic;
         self.free_credit(now);
-        self.free_withdrawn(now, out);
+        self.confirm_forwards(now, out);
         let (on_the_links, readings, timeout) =
             (self.on_the_links(), self.turnaround.readings(now), self.view.timeout());
         // A debt holds a key back only while the ledger has other work, or is about to.
@@ -105,15 +99,20 @@ impl<S: Signer> Replica<S> {
             Source::Plea(_) => senders.share(None) + on_the_links,
         };
         let sends = self.view.is_active() && !self.is_primary();
-        let mut handed = Vec::new();
-        while let Some(request) =
-            self.pool.hand_over(now, share, |bytes| readings.after(crossing_time(bytes, timeout)))
+        let (mut handed, stray) = (Vec::new(), self.stray_bytes());
+        while (!sends || self.lane.uplink.is_open() || mutant(Mutant::HandOverEverything))
+            && let Some(request) =
+                self.pool.hand_over(now, share, |bytes| readings.after(crossing_time(bytes + stray, timeout)))
         {
-            handed.extend(sends.then(|| request.signed().clone()));
+            if sends {
+                self.lane.uplink.send(request.signed().size());
+                handed.push(request.signed().clone());
+            }
         }
         if !handed.is_empty() {
             self.copies.note_forward(self.primary(), now);
             self.forward(self.primary(), handed, out);
+            self.confirm_forwards(now, out);
         }
     }
 

@@ -53,8 +53,6 @@ pub(crate) struct Flow {
     pub(crate) credit: Credit<Source>,
     /// Limits the primary's proposals. A backup counts them too, to know when the primary may pause.
     pub(crate) pace: Credit<()>,
-    /// The bytes of requests that left the lane without a proposal. They may still be on the link.
-    pub(crate) withdrawn: usize,
     /// The own requests that the last input removed without an outcome.
     pub(crate) dropped: Vec<HashedTransaction>,
 }
@@ -186,16 +184,15 @@ impl RequestPool {
     }
 
     /// C6: moves the next request from the waiting room into the lane, if the credit is open. A source may
-    /// have no more under way than `share` says. `readings` gets the bytes that must cross the link
-    /// until this request has.
+    /// have no more under way than `share` says. `readings` gets the bytes of the lane with this request.
     pub(crate) fn hand_over(
         &mut self,
         now: Monotonic,
         share: impl Fn(&Source) -> Weight,
         readings: impl FnOnce(usize) -> Readings,
     ) -> Option<&HashedTransaction> {
-        let Flow { credit, withdrawn, .. } = &mut self.flow;
-        let is_open = (credit.under_way() + Weight { bytes: *withdrawn, work: 0 }).is_below(credit.limit());
+        let credit = &mut self.flow.credit;
+        let is_open = credit.under_way().is_below(credit.limit());
         let unlimited = mutant(Mutant::HandOverEverything);
         if !is_open && !unlimited {
             return None;
@@ -205,7 +202,7 @@ impl RequestPool {
         self.tickets += 1;
         self.ready.insert(None, self.tickets, id, request.weight);
         request.queued.push((None, self.tickets));
-        (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1 + *withdrawn)));
+        (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1)));
         credit.take(request.own?.0, request.weight);
         Some(&request.transaction)
     }
@@ -221,10 +218,7 @@ impl RequestPool {
             (None, ..) => _ = self.forget(id),
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
             (Some((source, _)), Some(_), Some(seq)) => self.flow.credit.place(seq, source, request.weight),
-            (Some((source, _)), Some(_), None) => {
-                self.flow.credit.cancel(source, request.weight);
-                self.flow.withdrawn += request.weight.bytes;
-            }
+            (Some((source, _)), Some(_), None) => self.flow.credit.cancel(source, request.weight),
         }
     }
 
@@ -289,7 +283,6 @@ impl RequestPool {
             self.seat(&id);
         }
         self.unassign_above(committed);
-        self.flow.withdrawn = 0;
         self.flow.credit.restart(committed);
         self.flow.pace.restart(committed);
         left
@@ -380,6 +373,10 @@ impl RequestPool {
     pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Readings)> {
         let requests = self.ready.of(None).map(|id| &self.requests[id]);
         requests.filter_map(|request| Some((&request.transaction, request.handed?)))
+    }
+
+    pub(crate) fn lane_bytes(&self) -> usize {
+        self.ready.held_by(None).1
     }
 
     /// When the oldest request that waits for a proposal was handed over.

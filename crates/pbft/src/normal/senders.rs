@@ -1,7 +1,7 @@
 //! The keys whose requests were executed lately, and how much one may have under way beside the others (C6).
 
 use crate::normal::weight::Weight;
-use quorate_types::{Batch, Monotonic, PublicKey};
+use quorate_types::{Monotonic, PublicKey, SignedTransaction};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -32,9 +32,15 @@ impl Senders {
         self.active.retain(|_, key| key.until.plus(grace) > now);
     }
 
-    /// The keys of `batch` are active `until` then. Each may have `extra` on top of its share.
-    pub(crate) fn note_executed(&mut self, batch: &Batch, extra: Weight, now: Monotonic, until: Monotonic) {
-        for signed in &batch.transactions {
+    /// The keys of a block's `executed` requests are active `until` then. Each may have `extra` on top of its share.
+    pub(crate) fn note_executed<'b>(
+        &mut self,
+        executed: impl Iterator<Item = &'b SignedTransaction>,
+        extra: Weight,
+        now: Monotonic,
+        until: Monotonic,
+    ) {
+        for signed in executed {
             let (key, weight) =
                 (self.active.entry(signed.transaction.sender).or_default(), Weight::of(signed));
             let before = if key.until == until { key.weight } else { Weight::default() };
@@ -74,17 +80,15 @@ impl Senders {
 mod tests {
     use super::*;
     use crate::testing::transaction;
-    use quorate_types::LedgerTime;
 
     #[test]
     fn c6_a_flood_gets_little_beside_light_keys_and_all_once_they_have_left() {
         let (mut senders, flooder) = (Senders::default(), transaction(1, 0).transaction.sender);
         let mut share_after = |at: u64, loads: &[u64]| {
             let of_key = |(key, &count)| (0..count).map(move |number| transaction(key, number));
-            let batch =
-                Batch { time: LedgerTime(0), transactions: (1..).zip(loads).flat_map(of_key).collect() };
+            let batch = Vec::from_iter((1..).zip(loads).flat_map(of_key));
             senders.expire(Monotonic(at), Duration::ZERO);
-            senders.note_executed(&batch, Weight::default(), Monotonic(at), Monotonic(at + 10));
+            senders.note_executed(batch.iter(), Weight::default(), Monotonic(at), Monotonic(at + 10));
             (senders.share(Some(&flooder)).work, senders.is_in_debt(&flooder, Monotonic(at)))
         };
         let one = Weight::of(&transaction(1, 0)).work;

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 /// A smaller message costs little more than the fence that would save it.
 pub(crate) const LARGE_BYTES: usize = 2_048;
+/// While a fence has no answer.
 const FENCE_INTERVAL: Duration = Duration::from_millis(100);
 /// After a copy has arrived, the peer gets this long to verify it. The time doubles with each further copy.
 const FIRST_GAP: Duration = Duration::from_millis(150);
@@ -88,8 +89,8 @@ impl Link {
     }
 
     fn fence(&mut self, to: ReplicaId, stream: Class, now: Monotonic, out: &mut Outbox) {
-        let asked = &mut self.asked[stream as usize];
-        if asked.is_none_or(|at| now.since(at) >= FENCE_INTERVAL) {
+        let (asked, answered) = (&mut self.asked[stream as usize], self.answered[stream as usize]);
+        if asked.is_none_or(|at| now.since(at) >= FENCE_INTERVAL || (answered == Some(at) && at < now)) {
             *asked = Some(now);
             out.send(to, Signal::Fence { stream, at: now }.message());
         }

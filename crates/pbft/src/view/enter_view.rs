@@ -196,6 +196,7 @@ impl<S: Signer> Replica<S> {
         self.continue_after(reproposals.last());
         let left = self.pool.begin_view(self.progress.committed());
         self.copies.begin_view();
+        self.lane.uplink = Default::default();
         self.arrivals.begin_view(self.primary());
         self.assign_requests();
         // The gateway of these requests may have been the old primary, so the new one takes them over.

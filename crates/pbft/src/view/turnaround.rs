@@ -266,7 +266,7 @@ impl<S: Signer> Replica<S> {
             let known = self.turnaround.turn.filter(|turn| turn.of == of);
             known.filter(|turn| owed > turn.arrived).unwrap_or_else(|| {
                 let (weight, parameters) = (self.pool.weigh(request), &self.config.parameters);
-                let crossing = crossing_time(weight.bytes + self.pool.flow.withdrawn, timeout);
+                let crossing = crossing_time(weight.bytes + self.stray_bytes(), timeout);
                 let before = parameters.depth + u64::from(self.n()) * (1 + weight.batches(parameters));
                 Turn {
                     of,

@@ -1,9 +1,13 @@
-//! Tests that a client cannot depose a correct primary by moving its session's window faster than the
-//! primary executes.
+//! Tests that a client cannot depose a correct primary by moving its session's window, or using a new key,
+//! faster than the primary executes.
 
 use super::world::{World, id};
+use quorate_crypto::Signer;
 use quorate_simulator::cluster::InFlight;
-use quorate_types::{Message, Operations, Parameters, View};
+use quorate_test_signer::TestSigner;
+use quorate_types::{
+    AccessChange, AccessRequest, Message, NamedKey, Operations, Parameters, View, operation,
+};
 use std::time::Duration;
 
 /// C2: the backups admit a number that is still above the window in the primary's state.
@@ -40,4 +44,32 @@ fn c2_only_the_primary_holds_a_number_above_the_window_and_only_once() {
     for status in world.present() {
         assert_eq!((status.view, status.executed.get(), status.pool_requests), (View::ZERO, 1, 0));
     }
+}
+
+/// C2: two backups hand over the requests of a client whose registration the primary has yet to execute.
+#[test]
+fn c2_a_lagging_primary_keeps_the_requests_of_a_new_key() {
+    let (mut world, key) = (World::new(4, Parameters::default(), 1), TestSigner::named("new"));
+    world.raise_rules();
+    let changes = vec![AccessChange::AddClient(NamedKey { name: "new".to_owned(), key: key.public_key() })];
+    let operator = world.cluster.operator_key();
+    let registration = world.cluster.access_call(&operator, (1, 0), &AccessRequest::Propose { changes });
+    world.cluster.submit(id(1), registration);
+    let (height, mut votes) = (world.status(0).executed, Vec::new());
+    let mut later = |sent: &InFlight| {
+        let is_held = sent.to == id(0) && !matches!(sent.message(), Message::Forward(_));
+        votes.extend(is_held.then(|| sent.clone()));
+        !is_held
+    };
+    world.step_with(&mut later);
+    for gateway in [1, 2] {
+        let call = (operation::APP, Operations::default().to_payload());
+        let write = world.cluster.signed_with(&key, (1, gateway.into()), call);
+        world.cluster.submit(id(gateway), write);
+    }
+    world.step_with(&mut later);
+    assert_eq!((world.status(0).executed, world.status(1).pool_requests), (height, 1));
+    votes.iter().for_each(|vote| world.cluster.deliver(vote));
+    world.run(Duration::from_millis(100));
+    assert!(world.present().iter().all(|status| status.pool_requests == 0));
 }

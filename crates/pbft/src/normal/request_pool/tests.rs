@@ -59,15 +59,6 @@ fn c6_keys_take_turns_by_weight() {
 }
 
 #[test]
-fn c6_a_withdrawn_request_keeps_its_credit() {
-    let mut pool = RequestPool::default();
-    fill(&mut pool, 1, 100_000);
-    assert_eq!(hand_over(&mut pool), [(1, 0)]);
-    pool.release(FIRST, &[sized(1, 0, 1).transaction.nonce()]);
-    assert_eq!((pool.count_ready(), hand_over(&mut pool)), (0, vec![]));
-}
-
-#[test]
 fn c2_quotas_leave_room_for_a_newcomer_and_for_members() {
     let mut pool = RequestPool::default();
     assert_eq!(fill(&mut pool, 1, 1), limits::POOL_REQUESTS_PER_SENDER);

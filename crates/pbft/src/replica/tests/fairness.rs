@@ -1,8 +1,8 @@
 //! What a member or a client can gain by sending requests: no view change, and no cover for censorship.
 
 use crate::testing::{Cluster, id, members, sized, transaction};
-use crate::{Class, Ignored, Tuning, Verdict};
-use quorate_types::{Message, Notice, Parameters, View};
+use crate::{Class, ExecutedSlot, Ignored, Input, Tuning, Verdict};
+use quorate_types::{Digest, LedgerTime, Message, Notice, Parameters, PendingWork, Seq, View};
 use std::time::Duration;
 
 #[test]
@@ -85,4 +85,39 @@ fn v12_a_busy_primary_that_passes_over_a_lane_falls_within_3_s() {
         rounds += 1;
     }
     println!("the primary fell after {} ms", rounds * 50);
+}
+
+#[test]
+fn c6_copies_that_another_gateway_delivers_first_do_not_pile_up_on_a_link() {
+    let (mut cluster, mut on_the_link) = (Cluster::new(4), 0);
+    for number in 0..20 {
+        [1, 0].into_iter().for_each(|gateway| cluster.request(gateway, sized(1, number, 100_000)));
+        // Nothing that member 1 forwards arrives, for now.
+        on_the_link += cluster.queue.iter().filter(|(.., sent)| matches!(sent, Message::Forward(_))).count();
+        cluster.deliver_if(|from, _, message| from != id(1) || Class::of(message) == Class::Votes);
+        cluster.advance(Duration::from_millis(10));
+    }
+    assert_eq!((cluster.executed(1), on_the_link), (20, 1));
+    // A primary that answers no fence still gets requests.
+    cluster.request(1, transaction(2, 0));
+    assert!(cluster.run_until(Duration::from_secs(1), |cluster| cluster.executed(1) == 21));
+}
+
+#[test]
+fn c6_void_repeats_of_a_keys_requests_do_not_make_it_sit_out() {
+    let mut cluster = Cluster::new(4);
+    cluster.held = Some(Default::default());
+    let repeats = (0..200).map(|number| transaction(1, number)).chain([transaction(2, 0)]);
+    let _ = cluster.hand(3, 0, Message::Forward(repeats.collect()));
+    cluster.deliver_all();
+    let all_void = ExecutedSlot {
+        seq: Seq::new(1),
+        header_hash: Digest::ZERO,
+        time: LedgerTime(0),
+        consumed: Vec::new(),
+        pending_work: PendingWork { obligation: None, closes: None },
+    };
+    let _ = cluster.input(1, Input::Executed(all_void));
+    cluster.request(1, transaction(1, 200));
+    assert!(cluster.queue.iter().any(|(.., message)| matches!(message, Message::Forward(_))));
 }
