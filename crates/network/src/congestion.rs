@@ -131,26 +131,6 @@ impl Controller for Tolerant {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Whether a path of 80 ms counts as congested if it loses every `nth` packet, at a round trip of `millis`.
-    fn is_congested(nth: u64, millis: u64) -> bool {
-        let now = Instant::now();
-        let mut path = Path::new(now);
-        path.acknowledged(now, 1_400, [Duration::from_millis(80); 2]);
-        (0..100).any(|_| {
-            path.acknowledged(now, nth * 1_400, [Duration::from_millis(millis); 2]);
-            path.is_congested(1_400)
-        })
-    }
-
-    #[test]
-    fn only_a_little_loss_without_a_queue_is_overlooked() {
-        assert_eq!(
-            [is_congested(100, 85), is_congested(20, 85), is_congested(100, 110)],
-            [false, true, true]
-        );
-        assert!(Path::new(Instant::now()).is_congested(0));
-    }
-}
+mod bottleneck;
+#[cfg(test)]
+mod tests;
