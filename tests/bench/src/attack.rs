@@ -31,13 +31,13 @@ enum Attacker {
 
 /// An attack.
 #[derive(Clone, Copy, Debug)]
-struct Attack {
-    name: &'static str,
+pub(crate) struct Attack {
+    pub(crate) name: &'static str,
     attacker: Attacker,
 }
 
 /// All attacks. The first entry is the run without an attack.
-const ATTACKS: &[Attack] = &[
+pub(crate) const ATTACKS: &[Attack] = &[
     Attack { name: "no attack", attacker: Attacker::None },
     Attack { name: "no attack, one core busy", attacker: Attacker::Spinner },
     Attack { name: "primary delays all to 0.9 of the timeout", attacker: Attacker::Member(&[17]) },
@@ -62,10 +62,12 @@ const ATTACKS: &[Attack] = &[
     Attack { name: "client connects and disconnects", attacker: Attacker::Client(&[46]) },
 ];
 
+const LOAD: Load = Load { clients: 64, size: 128, keys: 16, appends: None, reads: None };
+
 /// The result of one run under attack.
 #[derive(Clone, Debug)]
-struct Attacked {
-    sample: Sample,
+pub(crate) struct Attacked {
+    pub(crate) sample: Sample,
     /// How many CPU cores the attacker kept busy, on average.
     attacker: f64,
 }
@@ -147,12 +149,11 @@ impl AttackerProcess {
 pub(crate) fn run(program: &Path, runs: &Runs) -> Result<String, String> {
     let wanted = |attack: &Attack| attack.name == ATTACKS[0].name || runs.wants(attack.name);
     let attacks: Vec<_> = ATTACKS.iter().copied().filter(wanted).collect();
-    let load = Load { clients: 64, size: 128, keys: 16, appends: None, reads: None };
     let mut rounds = Vec::new();
     for run in 1..=runs.runs {
         let mut round = Vec::new();
         for attack in &attacks {
-            let attacked = measure(program, attack, &load, runs.duration());
+            let attacked = measure(program, program, attack, runs.duration());
             let attacked = attacked.map_err(|why| format!("{}: {why}", attack.name))?;
             eprintln!("{run}/{} {:<48} {attacked}", runs.runs, attack.name);
             round.push(attacked);
@@ -162,14 +163,19 @@ pub(crate) fn run(program: &Path, runs: &Runs) -> Result<String, String> {
     Ok(text(&attacks, &rounds))
 }
 
-/// Measures one attack once.
+/// Measures one attack on `program` once. The attacker is the `quorate-byz` in the directory of `beside`.
 ///
 /// # Errors
 /// If a command fails, the attacker did nothing, a receipt does not verify, or the ledgers of
 /// correct members differ.
-fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> Result<Attacked, String> {
+pub(crate) fn measure(
+    program: &Path,
+    beside: &Path,
+    attack: &Attack,
+    duration: Duration,
+) -> Result<Attacked, String> {
     let net = Net::new(program, 4)?;
-    let byz = program.with_file_name("quorate-byz");
+    let byz = beside.with_file_name("quorate-byz");
     let lying_member = matches!(attack.attacker, Attacker::Member(_));
     if lying_member {
         net.run(&["testnet", "up", ".", "--only", "1,2,3", "--detach"])?;
@@ -186,7 +192,7 @@ fn measure(program: &Path, attack: &Attack, load: &Load, duration: Duration) -> 
         }
     }
     let spinner = matches!(attack.attacker, Attacker::Spinner).then(Spinner::start);
-    let sample = net.measure(load, duration)?;
+    let sample = net.measure(&LOAD, duration)?;
     drop(spinner);
     let taken = process.map(|process| process.end(net.place.path())).transpose()?;
     let honest: Vec<usize> = (usize::from(lying_member)..4).collect();

@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 const LOAD_DURATION: &str = "24h";
 const RESTART_TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// Kills the primary repeatedly under load, and returns a table of the resulting pauses. `kills` is
+/// Kills the primary repeatedly under load, and returns the resulting pauses in milliseconds. `kills` is
 /// the number of rounds, and `clients` is the number of clients that send transactions meanwhile.
 ///
 /// # Errors
 /// If a command fails, a killed member does not vote again in time, or two ledgers differ at the
 /// end.
-pub(crate) fn run(program: &Path, kills: usize, clients: u32) -> Result<String, String> {
+pub(crate) fn pauses(program: &Path, kills: usize, clients: u32) -> Result<Vec<f64>, String> {
     let net = Net::new(program, 4)?;
     net.run(&["testnet", "up", ".", "--detach"])?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -43,7 +43,7 @@ pub(crate) fn run(program: &Path, kills: usize, clients: u32) -> Result<String, 
     }
     drop(load);
     net.verify_ledgers(&[0, 1, 2, 3])?;
-    Ok(text(pauses))
+    Ok(pauses)
 }
 
 /// Commits one transaction and verifies its receipt.
@@ -54,7 +54,7 @@ async fn put(client: &Client) -> Result<(), String> {
     }
 }
 
-fn text(pauses: Vec<f64>) -> String {
+pub(crate) fn text(pauses: Vec<f64>) -> String {
     format!(
         "| kills | p50, ms | p90, ms | most, ms |\n|---|---|---|---|\n| {} | {} |\n",
         pauses.len(),

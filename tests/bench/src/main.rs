@@ -220,7 +220,7 @@ fn measure(options: &Options) -> Result<(), String> {
         Command::Attack { runs } => ("attack", attack::run(&program(options)?, runs)?),
         Command::Scale => ("scale", scale::run(&program(options)?)?),
         Command::Failover { kills, clients } => {
-            ("failover", failover::run(&program(options)?, *kills, *clients)?)
+            ("failover", failover::text(failover::pauses(&program(options)?, *kills, *clients)?))
         }
         Command::Elect { kills, ttl } => ("elect", elect::run(&program(options)?, *kills, ttl)?),
         Command::Verify { seconds, runs } => {

@@ -1,10 +1,11 @@
 //! `quorate-bench speed`: fails if this program is slower than a released one. The two take turns in one
 //! run, so the verdict holds on any processor.
 
+use crate::attack::{self, ATTACKS, Attack};
 use crate::peers::Kind;
 use crate::table::spread;
 use crate::verdict::Better;
-use crate::{Runs, absolute, clients, contracts, import, order, peers, reopen};
+use crate::{Runs, absolute, clients, contracts, failover, import, order, peers, reopen};
 use clap::{Args, value_parser};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -28,11 +29,23 @@ pub(crate) struct Plan {
 type Figure = (&'static str, Better, f64);
 
 enum Case<'p> {
-    Writes { kind: Kind, clients: usize, size: usize },
+    Writes {
+        kind: Kind,
+        clients: usize,
+        size: usize,
+    },
     Roles,
     Import,
     Reopen,
-    Contracts { token: &'p Path },
+    Contracts {
+        token: &'p Path,
+    },
+    Failover,
+    /// Both programs face the attacker that lies beside the `new` one.
+    Attack {
+        attack: &'static Attack,
+        new: &'p Path,
+    },
 }
 
 impl Case<'_> {
@@ -58,12 +71,18 @@ impl Case<'_> {
                     ("honest p99 in a flood, ms", Better::Lower, report.honest_p99_ms),
                 ])
             }
+            Self::Failover => {
+                failover::pauses(program, 5, 32).map(|pauses| vec![("ms", Better::Lower, spread(pauses).0)])
+            }
+            Self::Attack { attack, new } => {
+                attack::measure(program, new, attack, duration).map(|run| rate(run.sample.throughput))
+            }
         }
     }
 }
 
 /// The chosen cases, with their names.
-fn cases(plan: &Plan) -> Vec<(String, Case<'_>)> {
+fn cases<'p>(new: &'p Path, plan: &'p Plan) -> Vec<(String, Case<'p>)> {
     let mut cases = Vec::new();
     for (name, kind) in [("plain", Kind::Quorate), ("writer", Kind::Writer), ("proxy", Kind::Proxy)] {
         for (clients, size) in [(1, 128), (256, 128), (1_000, 128), (256, 1_024), (1_000, 1_024)] {
@@ -74,6 +93,10 @@ fn cases(plan: &Plan) -> Vec<(String, Case<'_>)> {
     cases.push((format!("import keys={}", plan.keys), Case::Import));
     cases.push((format!("reopen keys={}", plan.keys), Case::Reopen));
     cases.extend(plan.token.as_deref().map(|token| ("contracts".to_owned(), Case::Contracts { token })));
+    cases.push(("failover".to_owned(), Case::Failover));
+    cases.extend(
+        ATTACKS.iter().map(|attack| (format!("attack: {}", attack.name), Case::Attack { attack, new })),
+    );
     cases.retain(|(name, _)| plan.runs.wants(name));
     cases
 }
@@ -83,11 +106,11 @@ fn cases(plan: &Plan) -> Vec<(String, Case<'_>)> {
 /// # Errors
 /// If the plan measures nothing, or a measurement fails.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), String> {
-    let (cases, old) = (cases(plan), absolute(&plan.old)?);
+    let (cases, old) = (cases(program, plan), absolute(&plan.old)?);
     if cases.is_empty() || plan.runs.runs == 0 || plan.runs.seconds == 0 {
         return Err(
             "there is nothing to measure: --runs and --seconds must be at least 1, and --only must be part \
-                    of a case's name: plain, writer, proxy, roles, import, reopen, or contracts with --token"
+                    of a case's name: plain, writer, proxy, roles, import, reopen, failover, attack, or contracts with --token"
                 .to_owned(),
         );
     }
