@@ -104,3 +104,15 @@ async fn a_twin_that_arrives_before_the_certificate_stays_in_no_pool() {
     }
     until("the pool is empty", || net.status().1["nodes"][2]["pool_requests"] == 0);
 }
+
+#[tokio::test]
+async fn a_node_votes_while_all_threads_of_its_api_are_blocked() {
+    let place = Place::waiting(297);
+    let net = place.new_testnet(&[]);
+    place.succeed(&["testnet", "up", "net", "--detach", "--only", "0,1"]);
+    let config =
+        quorate_node::FileConfig::load(&net.dir().join("node2/quorate.toml"), std::iter::empty()).unwrap();
+    // This holds the runtime's only thread, and the write needs the votes of node2.
+    let write = |_: &_| until("a write commits", || net.run(&["kv", "put", "a", "1"]).status.success());
+    quorate_node::run(config, write, async {}).await.unwrap();
+}
