@@ -82,7 +82,9 @@ def add_the_proxy(cluster):
     pods = cluster.api.ask(f"{DEFAULT}/pods?labelSelector=app.kubernetes.io/component=replica")["items"]
     old = [pod for pod in pods if len(pod["spec"]["containers"]) == 1 and "deletionTimestamp" not in pod["metadata"]]
     assert len(old) == 4, "an upgrade restarts no pod"
-    shell(block("kubectl delete pod"))
+    # This kubelet serves no `kubectl exec`.
+    shell(block("kubectl delete pod").replace("kubectl exec", "true"))
+    until("all links are open", lambda: in_pod(cluster, "trade-dave-0", "quorate why"))
 
     first, *_, last = until(
         "the Service has four proxies", lambda: len(found := cluster.api.endpoints()["trade-proxy"]) == 4 and found
@@ -105,7 +107,7 @@ def lose_a_volume(cluster):
     bob = cluster.pods["trade-bob-0"]
     assert bob.passes("node", "startupProbe") and bob.passes("node", "livenessProbe")
     assert not bob.passes("node", "readinessProbe")
-    print(in_pod(cluster, *block("kubectl exec").removeprefix("kubectl exec ").split(" -- ")))
+    print(in_pod(cluster, *block("kubectl exec trade-bob-0").removeprefix("kubectl exec ").split(" -- ")))
     until("all vote", lambda: in_pod(cluster, "trade-bob-0", "quorate status"))
     assert "world" in in_pod(cluster, "trade-bob-0", "quorate --timeout 2m kv get hello")
 
