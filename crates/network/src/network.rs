@@ -135,7 +135,7 @@ pub struct PeerStats {
     pub frames_out: u64,
     pub bytes_out: u64,
     pub frames_waiting: usize,
-    /// Frames dropped because the queue was full.
+    /// Frames dropped because the queue was full, or they had waited too long.
     pub frames_dropped: u64,
     /// The size of the largest UDP payload that is known to reach the peer. Zero if the peer is not
     /// connected.

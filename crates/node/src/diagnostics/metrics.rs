@@ -229,7 +229,7 @@ impl Metrics {
             view_timeout: seconds(
                 r,
                 "consensus_view_timeout_seconds",
-                "how long this node waits for a view to begin or a request to execute before asking for the next view",
+                "how long this node waits for a view to begin or a proposal to commit before asking for the next view",
             ),
             view_changes: family!(
                 r,
@@ -324,7 +324,7 @@ impl Metrics {
             peer_unsent: family!(
                 r,
                 "peer_unsent_messages",
-                "messages dropped because the queue to the peer was full"
+                "messages dropped because the queue to the peer was full or too slow"
             ),
             bad_messages: family!(r, "peer_bad_messages", "invalid messages from the peer"),
             dropped_messages: family!(
