@@ -55,7 +55,18 @@ fn c6_keys_take_turns_by_weight() {
     fill(&mut pool, 1, 10_000);
     fill(&mut pool, 2, 3_000);
     submit(&mut pool, request(3, 0, 1)).unwrap();
-    assert_eq!(hand_over(&mut pool)[..6], [(3, 0), (2, 0), (2, 1), (2, 2), (1, 0), (2, 3)]);
+    assert_eq!(hand_over(&mut pool)[..8], [(3, 0), (2, 0), (2, 1), (2, 2), (2, 3), (2, 4), (1, 0), (2, 5)]);
+}
+
+#[test]
+fn c6_a_small_request_overtakes_large_ones_that_were_due_together() {
+    let mut pool = RequestPool::default();
+    (1..=3).for_each(|key| _ = fill(&mut pool, key, 250_000));
+    assert_eq!(hand_over(&mut pool), [(1, 0)]);
+    submit(&mut pool, request(4, 0, 1)).unwrap();
+    propose(&mut pool, FIRST, 1);
+    pool.flow.credit.cancel_through(FIRST);
+    assert_eq!(hand_over(&mut pool), [(4, 0), (2, 0)]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
-//! Queues whose owners take turns by the cost of their requests: self-clocked fair queueing (Golestani,
-//! INFOCOM'94).
+//! Queues whose owners take turns by the cost of their requests: fair queueing.
+//!
+//! A virtual clock counts what each queue would have got if all were served at once. A queue's first request is
+//! due when that clock has advanced by its cost. So a small request overtakes large ones, however many wait.
 
 use crate::normal::weight::Weight;
 use quorate_types::TransactionId;
@@ -26,7 +28,7 @@ impl Queue {
 pub(super) struct Turns<K> {
     queues: BTreeMap<K, Queue>,
     order: BTreeSet<((u64, u64), K)>,
-    /// The virtual time of the last turn.
+    /// The virtual clock.
     time: u64,
     len: usize,
     weight: Weight,
@@ -58,8 +60,8 @@ impl<K: Copy + Ord> Turns<K> {
     pub(super) fn next(&mut self, may_go: impl Fn(&K, &TransactionId) -> bool) -> Option<TransactionId> {
         let mut firsts =
             self.order.iter().map(|&(turn, owner)| (turn, owner, self.queues[&owner].requests[&turn.1].0));
-        let ((time, ticket), owner, id) = firsts.find(|(_, owner, id)| may_go(owner, id))?;
-        self.time = self.time.max(time);
+        let ((due, ticket), owner, id) = firsts.find(|(_, owner, id)| may_go(owner, id))?;
+        self.time += (due - self.queues[&owner].start).div_ceil(self.queues.len() as u64);
         self.take(owner, ticket, Some(self.time));
         Some(id)
     }
