@@ -26,7 +26,7 @@ pub(crate) struct Primary {
     released: Seq,
     /// An earlier run may have signed the headers up to this height.
     inherited: Seq,
-    /// When each block above `released` was executed.
+    /// When each block above `released` was executed, or became the lowest of them.
     held: BTreeMap<Seq, Monotonic>,
     /// When the last STORED came, or else when the primary began to listen for one.
     heard: Monotonic,
@@ -240,6 +240,10 @@ impl<S: Signer> Replica<S> {
         primary.released = before.max(if waits { primary.stored.min(executed) } else { executed });
         let released = primary.released;
         primary.held.retain(|seq, _| *seq > released);
+        // A block is not late while the link carries the ones before it.
+        if let Some(since) = primary.held.values_mut().next().filter(|_| released > before) {
+            *since = now.monotonic;
+        }
         let noted = primary.held.keys().next_back().copied().unwrap_or(released);
         for (seq, _) in self.headers.range(noted.max(self.progress.stable_checkpoint()).next()..) {
             primary.held.insert(*seq, now.monotonic);

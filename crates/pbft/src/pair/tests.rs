@@ -308,3 +308,22 @@ fn a_restarted_standby_gets_its_blocks_back_from_its_log_alone() {
     assert!(pair.run_until(timeout(), |pair| pair.executed(STANDBY) == 3));
     pair.assert_safe();
 }
+
+#[test]
+fn p4_a_standby_that_stores_block_after_block_stays_in_step() {
+    let mut pair = pair();
+    (0..3).for_each(|number| pair.request(PRIMARY, transaction(1, number)));
+    // The link carries one proposal in two thirds of the view timeout.
+    let sent = pair.queue.iter().map(|(.., message)| message.clone());
+    let is_vote = |_, _, message: &Message| crate::Class::of(message) == crate::Class::Votes;
+    for proposal in Vec::from_iter(sent.filter(|message| matches!(message, Message::Proposal(_)))) {
+        pair.deliver_if(is_vote);
+        pair.advance(timeout() * 2 / 3);
+        let _ = pair.hand(PRIMARY, STANDBY, proposal);
+    }
+    pair.deliver_if(is_vote);
+    assert_eq!(
+        (certified(&pair), reported(&pair, PRIMARY, |report| matches!(report, Report::Alone { .. }))),
+        (3, 0)
+    );
+}
