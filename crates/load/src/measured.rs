@@ -58,11 +58,11 @@ impl Measured {
         committed.saturating_sub(self.followers.load(Ordering::Relaxed)).max(committed.min(1))
     }
 
-    /// Records a transaction that was scheduled for `due` and has just finished. Ignores the
-    /// transaction if it was due before `self.from` or finished after `self.until`.
+    /// Records a transaction that was scheduled for `due` and has just finished. Counts only what
+    /// finishes between `self.from` and `self.until`. Behind a long backlog, all of that was due earlier.
     pub(crate) fn record(&self, due: Instant, done: Result<Done, Option<ErrorCode>>) {
         let now = Instant::now();
-        if due < self.from || now > self.until {
+        if now < self.from || now > self.until {
             return;
         }
         match done {
@@ -77,5 +77,21 @@ impl Measured {
         let micros = u64::try_from((now - due).as_micros()).unwrap_or(u64::MAX);
         let mut latencies = self.latencies.lock().unwrap_or_else(PoisonError::into_inner);
         latencies.saturating_record(micros);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_counts_if_it_finishes_after_the_warm_up() {
+        let (due, hour) = (Instant::now(), Duration::from_secs(3_600));
+        let counted = [Duration::ZERO, hour].map(|warmup| {
+            let measured = Measured::new(warmup, hour);
+            measured.record(due, Ok(Done::First));
+            measured.transactions()
+        });
+        assert_eq!(counted, [1, 0]);
     }
 }

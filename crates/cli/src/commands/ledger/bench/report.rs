@@ -161,7 +161,8 @@ fn text(document: &Value) -> String {
             document["window"]
         ),
         format!(
-            "throughput  {:.0} {}/s ({} done in {} s, {} without success)",
+            "throughput  {:.*} {}/s ({} done in {} s, {} without success)",
+            usize::from(number("/throughput") < 10.0),
             number("/throughput"),
             if unit == "transactions" { "tx" } else { unit },
             document["committed"],
