@@ -23,16 +23,16 @@ pub(crate) fn size(text: &str) -> Result<usize, String> {
     text.parse::<usize>().map_err(|_| format!("{text:?} is not a number of bytes"))
 }
 
-/// Reads a link's rate as bytes per second, written as `1250000` or `10Mbit`.
+/// Reads a link's rate as bytes per second, written as `1250000`, `2.5Mbit` or `10Mbps`.
 pub(crate) fn link_rate(text: &str) -> Result<u64, String> {
-    let lower = text.to_ascii_lowercase();
-    let of_unit = |(unit, bytes)| {
-        lower.trim_end_matches("/s").strip_suffix(unit)?.trim().parse::<u64>().ok()?.checked_mul(bytes)
+    let lower = text.replace("bps", "bit").to_ascii_lowercase();
+    let of_unit = |(unit, bytes): (&str, f64)| {
+        let number: f64 = lower.trim_end_matches("/s").strip_suffix(unit)?.trim().parse().ok()?;
+        format!("{:.0}", (number * bytes).ceil()).parse().ok()
     };
-    let rate =
-        [("", 1), ("kbit", 125), ("mbit", 125_000), ("gbit", 125_000_000)].into_iter().find_map(of_unit);
+    let rate = [("", 1.0), ("kbit", 125.0), ("mbit", 125e3), ("gbit", 125e6)].into_iter().find_map(of_unit);
     rate.ok_or_else(|| {
-        "write a whole number of bytes per second, or of bits like 2500kbit or 10Mbit".to_owned()
+        "write a number of bytes per second, or of bits like 500kbit, 2.5Mbit or 1Gbit".to_owned()
     })
 }
 
@@ -127,4 +127,17 @@ pub(crate) struct NodeFile {
     /// Configuration file; by default quorate.toml in the node's directory
     #[arg(short, long, env = "QUORATE_CONFIG")]
     pub(crate) config: Option<PathBuf>,
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_rate_may_have_a_fraction_and_a_unit_of_bits() {
+        let read =
+            ["1250000", "2.5Mbit", "10 Mbit/s", "10Mbps", "0"].map(|text| super::link_rate(text).unwrap());
+        assert_eq!(read, [1_250_000, 312_500, 1_250_000, 1_250_000, 0]);
+        for text in ["", "10MB", "10MBps", "-1", "nan", "inf", "1e30Gbit"] {
+            assert!(super::link_rate(text).is_err(), "{text}");
+        }
+    }
 }

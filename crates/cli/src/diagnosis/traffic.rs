@@ -42,11 +42,15 @@ impl Link {
             Some(self.peer.name.clone()),
             self.peer.connected.then(|| format!("{:.1} ms", self.peer.rtt_us as f64 / 1e3)),
             traffic.map(|traffic| format!("{:.1}%", f64::from(traffic.loss_ppm) / 1e4)),
-            traffic.map(|traffic| format!("{:.2} Mbit/s", traffic.bytes_per_second as f64 / 125_000.0)),
+            traffic.map(|traffic| mbits(traffic.bytes_per_second)),
             traffic.map(|traffic| format!("{}%", traffic.full_ppm / 10_000)),
         ]
         .map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
     }
+}
+
+fn mbits(bytes_per_second: u64) -> String {
+    format!("{:.2} Mbit/s", bytes_per_second as f64 / 125_000.0)
 }
 
 /// Names the full link of this replica that matters most, and says whom it delays.
@@ -67,6 +71,11 @@ pub(crate) fn bottleneck(status: &v1::Status) -> Option<String> {
     let [from, to, round_trip, loss, rate, _] = link.cells();
     let others = match (full.len(), full[0].cells()) {
         (1, _) => String::new(),
+        (count, _) if count + away == status.peers.len() => {
+            let rates = full.iter().filter_map(Link::traffic).map(|traffic| traffic.bytes_per_second);
+            let sum = mbits(rates.fold(0, u64::saturating_add));
+            format!("; all links of {from} are full, so its uplink may be the limit, at {sum}")
+        }
         (count, [_, to, .., rate, _]) => {
             format!("; {count} links of {from} are full, the slowest to {to} at {rate}")
         }
@@ -109,6 +118,7 @@ mod tests {
         );
         assert!(said(0, [Some(9), Some(2), Some(0)]).contains("to n1 holds the ledger up"));
         assert!(said(0, [Some(9), Some(2), Some(0)]).ends_with("the slowest to n2 at 2.00 Mbit/s"));
+        assert!(said(0, [Some(3); 3]).ends_with("its uplink may be the limit, at 9.00 Mbit/s"));
         assert!(said(0, [None, Some(2), Some(0)]).contains("to n2 holds the ledger up"));
         assert!(said(1, [Some(9), Some(2), Some(0)]).contains("to n1 delays the clients of n0"));
     }

@@ -86,7 +86,7 @@ impl<S: Signer> CoreThread<S> {
         let members = self.dispatcher.shared.trust.members();
         let names: Vec<&str> = members.iter().map(|(_, member)| member.name.as_str()).collect();
         let waits = self.host.waits(self.clocks.now());
-        let why = if status.phase == Phase::CatchingUp {
+        let why = if status.phase == Phase::CatchingUp || waits.fetching.is_some() {
             "this node is still fetching blocks or a state from its peers".to_owned()
         } else if let Some(obstacle) = pair::obstacle(members, &status) {
             format!("this node {obstacle}")
