@@ -278,7 +278,9 @@ impl RequestPool {
     /// Returns the batches that the old view left uncommitted.
     pub(crate) fn begin_view(&mut self, committed: Seq) -> Vec<Arc<HashedBatch>> {
         let left = self.slots.range(committed.next()..).map(|(_, batch)| batch.clone()).collect();
-        for (_, id) in std::mem::take(&mut self.by_expiry) {
+        // Requests that are still in the waiting room keep their turns.
+        let handed = self.requests.iter().filter(|(_, request)| !request.queued.is_empty());
+        for id in Vec::from_iter(handed.map(|(id, _)| *id)) {
             self.dequeue(&id, None);
             self.seat(&id);
         }

@@ -70,6 +70,18 @@ fn c6_a_small_request_overtakes_large_ones_that_were_due_together() {
 }
 
 #[test]
+fn c6_a_key_with_one_request_gets_its_turn_despite_view_changes() {
+    let mut pool = RequestPool::default();
+    (1..=3).for_each(|key| _ = fill(&mut pool, key, 100_000));
+    submit(&mut pool, request(4, 0, 100_000)).unwrap();
+    let mut view = || {
+        pool.begin_view(Seq::ZERO);
+        hand_over(&mut pool)[0].0
+    };
+    assert_eq!([(); 4].map(|()| view()), [1, 2, 3, 4]);
+}
+
+#[test]
 fn c2_quotas_leave_room_for_a_newcomer_and_for_members() {
     let mut pool = RequestPool::default();
     assert_eq!(fill(&mut pool, 1, 1), limits::POOL_REQUESTS_PER_SENDER);
