@@ -52,6 +52,8 @@ fn seeds_with_past_defects_pass() {
     must_pass(108_303);
     // A client waited for an outcome whose block the standby was going to skip.
     must_pass(109_635);
+    // A standby kept asking for pruned certificates, instead of the next blocks.
+    must_pass(179_871_000_001_869);
     // The timeout of a state transfer leapt from 4 s to 32 s when a peer left.
     must_pass(102_017);
     // A standby that got a handover from its peer had no proof of the epoch's last blocks.

@@ -77,8 +77,9 @@ impl<S: Signer> Replica<S> {
         {
             return;
         }
-        let from = if self.lacks_certificates() {
-            self.attestations.certified().next()
+        let uncertified = self.attestations.certified().next();
+        let from = if self.lacks_certificates() && !self.is_pruned(uncertified) {
+            uncertified
         } else {
             self.progress.committed().next()
         };
@@ -136,9 +137,11 @@ impl<S: Signer> Replica<S> {
         if self.is_before_epoch() {
             return self.catching_up;
         }
-        let next = self.progress.committed().next();
-        let gone = self.peers.pruned.values().filter(|first| **first > next).count();
-        self.catching_up && gone >= self.quorums().weak()
+        self.catching_up && self.is_pruned(self.progress.committed().next())
+    }
+
+    fn is_pruned(&self, block: Seq) -> bool {
+        self.peers.pruned.values().filter(|first| **first > block).count() >= self.quorums().weak()
     }
 
     /// Whether this replica lacks blocks of earlier epochs. The replica can verify only
