@@ -7,7 +7,7 @@ use crate::parallel;
 use quorate_engine::Answer;
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Cluster, LinkFaults, Setup};
-use quorate_types::{Operation, Operations, Parameters, ReplicaId};
+use quorate_types::{ErrorCode, Operation, Operations, Parameters, ReplicaId, SignedTransaction};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,8 +29,8 @@ struct Answered {
 
 struct Load {
     cluster: Cluster,
-    /// Maps the token of each unanswered call to (client, start time).
-    waiting: BTreeMap<u64, (u16, u64)>,
+    /// Maps the token of each unanswered call to (client, start time, transaction).
+    waiting: BTreeMap<u64, (u16, u64, SignedTransaction)>,
     next: Vec<u64>,
     latencies: Vec<u64>,
 }
@@ -57,16 +57,25 @@ impl Load {
         let transaction =
             self.cluster.transaction(client.into(), (1, *number), 600_000, &Operations(vec![put]));
         *number += 1;
+        self.send(client, self.cluster.now(), transaction);
+    }
+
+    fn send(&mut self, client: u16, since: u64, transaction: SignedTransaction) {
         // Member 0 may be Byzantine, so no client uses it as a gateway.
-        let token = self.cluster.submit(ReplicaId::new(1 + client % 3), transaction);
-        self.waiting.insert(token, (client, self.cluster.now()));
+        let token = self.cluster.submit(ReplicaId::new(1 + client % 3), transaction.clone());
+        self.waiting.insert(token, (client, since, transaction));
     }
 
     fn hear(&mut self) {
         while let Some((token, answer)) = self.cluster.answers.pop_front() {
-            let Some((client, since)) = self.waiting.remove(&token) else { continue };
+            let Some((client, since, transaction)) = self.waiting.remove(&token) else { continue };
             match answer {
                 Answer::Outcome(_) => self.latencies.push((self.cluster.now() - since) / 1_000),
+                // C5: a gateway that the primary leaves far behind drops its slots, and asks for their requests again.
+                Answer::Refused(refusal) if refusal.code == ErrorCode::Busy => {
+                    self.send(client, since, transaction);
+                    continue;
+                }
                 Answer::Superseded(_) | Answer::Refused(_) => {
                     panic!("client {client} got no outcome: {answer:?}")
                 }

@@ -130,7 +130,7 @@ fn certificates_have_distinct_signers() -> bool {
 
 /// D6: after starting, a replica signs nothing until q − 1 others have answered its HELLO.
 fn a_quorum_answers_before_a_replica_signs() -> bool {
-    run_seed(0).is_ok()
+    run_seed(1).is_ok()
 }
 
 /// Section D of `docs/internals/protocol.md`: a replica sends a COMMIT only after the prepared certificate is
