@@ -6,7 +6,7 @@ use super::etcd::{self, Etcd};
 use super::programs::Program;
 use super::relay;
 use super::systems::{Kind, key, unique};
-use crate::net::Net;
+use crate::net::{Net, START_TIME_LIMIT};
 use crate::table::spread;
 use crate::writers::{Sample, load_after, put, signing};
 use crate::{Runs, scrape};
@@ -161,8 +161,15 @@ impl Case {
             );
             net.run(&line.split_whitespace().collect::<Vec<_>>())?;
         }
+        // Like those of the peers, the connections must begin on these links, and not on loopback.
+        for command in ["kill", "start"] {
+            for member in &all {
+                net.run(&["testnet", command, &member.to_string()])?;
+            }
+        }
+        net.wait_until("all members vote", START_TIME_LIMIT, |net| net.run(&["status"]).is_ok())?;
         let (signers, pids) = (signing(&net).await?, Vec::from_iter(net.pids()?.into_iter().flatten()));
-        // The members have measured loopback so far.
+        // The restarted primary gives way, and the members time some commits.
         for number in 0..6 {
             put(signers[0].clone(), key(0, number), Vec::new()).await?;
         }
