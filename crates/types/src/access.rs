@@ -10,6 +10,7 @@ use crate::ids::Seq;
 use crate::layout::{LayoutError, Reader, Writer};
 use crate::limits;
 use crate::time::LedgerTime;
+use std::collections::BTreeMap;
 
 /// The tag byte that starts the payload of an operator's proposal. It differs from the tags of
 /// [`crate::Governance`] and [`crate::Raise`], so a decoder can tell these payloads apart.
@@ -157,6 +158,23 @@ pub struct PendingAccess {
     pub approvals: Vec<PublicKey>,
     /// The changes, in order.
     pub changes: Vec<AccessChange>,
+}
+
+/// The approvals that count (A4): one for each person, and none by a key that is not an operator's now.
+///
+/// `person_of` returns the person who owns a current operator's key, and `None` for any other key.
+/// The result maps each person who has approved to the first of `approvals` that counts for them.
+pub fn counted_approvals(
+    approvals: &[PublicKey],
+    person_of: impl Fn(&PublicKey) -> Option<PublicKey>,
+) -> BTreeMap<PublicKey, PublicKey> {
+    let mut counted = BTreeMap::new();
+    for key in approvals {
+        if let Some(person) = person_of(key) {
+            counted.entry(person).or_insert(*key);
+        }
+    }
+    counted
 }
 
 /// The domain tag of [`rotation_bytes`].

@@ -20,7 +20,6 @@ use quorate_types::rules::AccessRules;
 use quorate_types::{
     FailReason, KeyRecord, PendingAccess, PublicKey, Refusal, Signature, StateKey, TransactionId, access,
 };
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl GovernanceCall<'_> {
@@ -36,8 +35,8 @@ impl GovernanceCall<'_> {
         if self.active.access.is_none() {
             return approvals.len();
         }
-        let present = approvals.iter().filter(|key| is_operator(key, state));
-        present.map(|key| self.person(*key, state)).collect::<BTreeSet<_>>().len()
+        let person_of = |key: &PublicKey| is_operator(key, state).then(|| self.person(*key, state));
+        access::counted_approvals(approvals, person_of).len()
     }
 
     /// Whether `approvals` falls short of the required number.

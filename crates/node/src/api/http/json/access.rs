@@ -14,11 +14,11 @@ use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
 use quorate_ledger::State as LedgerState;
 use quorate_proof::{KeyProof, KeyRights};
+use quorate_types::access::counted_approvals;
 use quorate_types::contracts::ContractChange;
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{AccessChange, KeyRecord, NamedKey, PublicKey, StateKey, rules};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use utoipa::{IntoParams, ToSchema};
 
 #[derive(Deserialize, IntoParams)]
@@ -313,8 +313,7 @@ impl From<AccessChange> for Change {
 
 /// Counts `approvals` as the ledger does (A4).
 pub(super) fn counted(state: &LedgerState, approvals: &[PublicKey]) -> usize {
-    let present = approvals.iter().filter(|key| state.get(&StateKey::Operator(**key)).is_some());
-    present.map(|key| state.person(*key)).collect::<BTreeSet<_>>().len()
+    counted_approvals(approvals, |key| state.get(&StateKey::Operator(*key)).map(|_| state.person(*key))).len()
 }
 
 fn proposal(service: &Service, wire: v1::Proposal) -> Option<Proposal> {
