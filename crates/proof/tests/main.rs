@@ -1,5 +1,6 @@
-//! Keeps the test vectors of proofs, roles and signatures current.
+//! Keeps the test vectors of approvals, proofs, roles and signatures current.
 
+mod approvals;
 mod kept;
 mod role_vectors;
 mod signatures;

@@ -13,6 +13,7 @@ export {
   RemovedError,
   TooOldError,
 } from "./errors.js";
+export { countedApprovals } from "./format/approvals.js";
 export { escaped, fromHex, fromUtf8, hex, utf8 } from "./format/bytes.js";
 export { contractRefusal, isContractName } from "./format/contracts.js";
 export { Genesis, parseGenesis } from "./format/genesis.js";

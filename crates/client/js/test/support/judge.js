@@ -13,6 +13,13 @@ import { roles } from "./judge-roles.js";
 const filled = (byte, length = 32) => new Uint8Array(length).fill(byte);
 const HOLDER = filled(7, 16);
 
+async function approvals({ countedApprovals, fromHex }, file, expect) {
+  const operators = file.operators.map(({ key, person }) => ({ key: fromHex(key), person: fromHex(person) }));
+  for (const one of file.cases) {
+    await expect(one.what, () => countedApprovals(one.approvals.map(fromHex), operators), one.counted);
+  }
+}
+
 async function signatures({ fromHex }, file, expect) {
   for (const { what, key, message, signature, strict, zip215 } of file) {
     const claim = [key, message, signature].map(fromHex);
@@ -206,6 +213,7 @@ async function state({ fromHex }, file, expect) {
 }
 
 const JUDGES = {
+  "approvals.json": approvals,
   "blocks.json": blocks,
   "contracts.json": contracts,
   "expiries.json": (sdk, file, expect) => proofs(sdk, file, expect, ["expiry", "expiries"]),
