@@ -5,7 +5,7 @@ whether that document is correct and complete.
 """
 
 from .aio import AsyncClient
-from .blocks import Block, Blocks, BlocksError, Change, Changes, Entry
+from .blocks import Block, Blocks, Change, Changes, Entry
 from .changes import (
     AccessChange,
     AccessProposal,
@@ -38,7 +38,16 @@ from .changes import (
 )
 from .client import Client, StreamIterator
 from .contracts import AsyncContract, Contract
-from .errors import ClientError, IncompleteWarning, InputError, QuorateError, ReadDeniedError, RemovedError, TooOldError
+from .errors import (
+    BlocksError,
+    ClientError,
+    IncompleteWarning,
+    InputError,
+    QuorateError,
+    ReadDeniedError,
+    RemovedError,
+    TooOldError,
+)
 from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
 from .grants import Grant, KeyRange, Permission
@@ -69,6 +78,7 @@ from .roles import ClientRights, Role
 from .session import Session, SessionError
 from .snapshots import Items, Listing
 from .state import ProvenState, StatePath
+from .topics import Entries
 from .transaction import (
     FAIL_REASONS,
     Absent,
@@ -135,6 +145,7 @@ __all__ = [
     "DeployContract",
     "Done",
     "EndLease",
+    "Entries",
     "Entry",
     "Expire",
     "Expired",

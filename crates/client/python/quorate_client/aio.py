@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -18,6 +19,7 @@ from weakref import WeakSet
 
 from . import forks, role_proofs
 from .access import Access
+from .causes import printable
 from .certificates import TlsFiles
 from .checks import (
     as_bytes,
@@ -31,10 +33,10 @@ from .checks import (
 )
 from .contracts import AsyncContract
 from .endpoint import connect
-from .errors import ClientError, InputError, TooOldError
+from .errors import BAD_KEY, NO_APPLICATION, NO_ENDPOINT, TOO_LARGE, ClientError, InputError, TooOldError
 from .failures import is_agreed, is_silence, mistakes
 from .following import Follower
-from .gateway import Gateway, NoAnswer
+from .gateway import REQUEST_TIMEOUT_S, Gateway, NoAnswer
 from .genesis import Genesis
 from .handshake import mistake
 from .history import KeyHistory, TopicHistory
@@ -42,7 +44,6 @@ from .joining import Joiner, is_interrupt
 from .keys import Key, verify_client
 from .lease import Held, lock
 from .outcome import FINAL, OVER_BUDGET, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
-from .reading import REQUEST_TIMEOUT_S
 from .receipt import Receipt
 from .registry import Registry
 from .session import Session, SessionWindow, StoredSession
@@ -60,6 +61,7 @@ from .transaction import (
     payload,
 )
 from .trust import ProofError, Trust
+from .waiting import Line
 from .wire import message, receipt_from, transaction_to
 from .writer import AsyncWriter
 
@@ -79,7 +81,7 @@ _WINDOW_DOUBT_S = 2.0
 _MAX_REFUSAL_PAUSE_S = 1.0
 # How many transactions may be in flight at a time.
 _MAX_IN_FLIGHT = 1_024
-_OTHER_LEDGER, _TOO_LARGE, _BAD_SIGNATURE = "Q0403", "Q0404", "Q0401"
+_OTHER_LEDGER, _BAD_SIGNATURE = "Q0403", "Q0401"
 _EXPIRED, _NOT_REGISTERED = "Q0405", "Q0402"
 _BUSY, _NOT_READY, _OUTSIDE_WINDOW, _PRUNED = "Q0502", "Q0503", "Q0409", "Q0509"
 # The length of a signature. It counts towards the size of a transaction.
@@ -103,6 +105,11 @@ def _checked(app: str, payload: bytes) -> tuple[str, bytes]:
     return app, as_bytes(payload, "the payload")
 
 
+def _false_receipt(gateway: Gateway, error: ProofError) -> str:
+    gateway.caught(error)
+    return f"{gateway.address} sent a receipt that does not verify ({ProofError.code}): {error}"
+
+
 @dataclass
 class _Submission:
     """A pending transaction, and the gateways to which it was sent."""
@@ -120,6 +127,8 @@ class _Submission:
     next_attempt: float = 0.0
     delay: float = _RETRY_DELAY_S
     problem: str = "no gateway has answered"
+    # The last false answer, which later failures must not hide.
+    lie: str = ""
     started: float = field(default_factory=time.monotonic)
 
 
@@ -138,6 +147,7 @@ class AsyncClient(Registry):
         # The smoothed seconds from a transaction's first attempt to its outcome.
         self._usual_s = 0.0
         self._joiners: WeakSet[Joiner] = WeakSet()
+        self._lines: dict[bytes, Line] = {}
         self._is_closed = False
         # Whether the ledger is known to run `kv`, and why the last attempt to find out failed.
         self._has_kv, self._kv_doubt = trust.genesis.app == _KV, ""
@@ -160,7 +170,8 @@ class AsyncClient(Registry):
 
         genesis: The genesis that answers are checked against, or its file.
         key: The key that signs transactions, or its file. Without it, the client can only read.
-        endpoints: Gateways, HOST:PORT or https://HOST:PORT; by default those in the genesis.
+        endpoints: Gateways, HOST:PORT or https://HOST:PORT, as a list or one string with commas;
+            by default those in the genesis.
         sessions: A directory in which to store the session, so that later processes can continue it.
             By default, each client that writes starts a new session. A key may have 1,024 sessions at a time.
         timeout: How many seconds a call waits for an outcome.
@@ -181,10 +192,10 @@ class AsyncClient(Registry):
             milliseconds(timeout, "the timeout")
         if milliseconds(valid_for, "valid_for") <= 0:
             raise InputError(f"valid_for must be more than 0 s, not {valid_for} s")
-        addresses = [endpoints] if isinstance(endpoints, str) else list(endpoints)
+        addresses = list(filter(None, map(str.strip, endpoints.split(","))) if isinstance(endpoints, str) else endpoints)
         addresses = addresses or [member.api for member in genesis.members if member.api]
         if not addresses:
-            raise ClientError("no endpoint was given, and the genesis names none")
+            raise ClientError("no endpoint was given, and the genesis names none")._coded(NO_ENDPOINT)
         tls = TlsFiles(tls_trust, tls_identity)
         access = None if key is None else Access(key, genesis.ledger, genesis.private)
 
@@ -247,7 +258,9 @@ class AsyncClient(Registry):
 
     def _own_key(self) -> Key:
         if self._key is None:
-            raise ClientError("no key was given to sign with; create the client with key=, the path of a key file")
+            raise ClientError("no key was given to sign with; create the client with key=, the path of a key file")._coded(
+                BAD_KEY
+            )
         return self._key
 
     def _is_too_large(self, transaction: Transaction) -> bool:
@@ -278,7 +291,7 @@ class AsyncClient(Registry):
         if not self._has_kv:
             app = self._trust.genesis.app
             advice = f"use execute_payload({app!r}, …){self._kv_doubt}"
-            raise ClientError(f"this ledger runs the application {app!r}, not {_KV!r}: {advice}")
+            raise ClientError(f"this ledger runs the application {app!r}, not {_KV!r}: {advice}")._coded(NO_APPLICATION)
         return payload(operations)
 
     async def _look_for_kv(self) -> None:
@@ -303,7 +316,7 @@ class AsyncClient(Registry):
         size = len(self._build(key, data, 0, 0, app).signed_bytes()) + _SIGNATURE_BYTES
         most = self._trust.genesis.max_transaction_bytes
         if size > most:
-            raise InputError(f"the transaction has more than {most} bytes: it has {size}")
+            raise InputError(f"the transaction has more than {most} bytes: it has {size}")._coded(TOO_LARGE)
         signed = self._build(key, data, *(number or self._take()), app).sign(key)
         self._window.take(signed.transaction)
         self.session.keep(signed)
@@ -378,7 +391,7 @@ class AsyncClient(Registry):
         if inner.ledger != self._trust.ledger:
             return _OTHER_LEDGER
         if self._is_too_large(inner):
-            return _TOO_LARGE
+            return TOO_LARGE
         return None if verify_client(inner.sender, inner.signed_bytes(), signed.signature) else _BAD_SIGNATURE
 
     # Submitting.
@@ -432,7 +445,8 @@ class AsyncClient(Registry):
         refusals = [f"{address} refuses it: {code}" for address, code in submission.refused.items()]
         refusals += [f"{address} says that {OVER_BUDGET}" for address in submission.over_budget]
         is_told = any(gateway.mistake and gateway.mistake in submission.problem for gateway in self.gateways)
-        return "; ".join(dict.fromkeys(filter(None, [mistakes(self.gateways), *refusals, "" if is_told else submission.problem])))
+        causes = [submission.lie, mistakes(self.gateways), *refusals, "" if is_told else submission.problem]
+        return "; ".join(dict.fromkeys(filter(None, causes)))
 
     async def _send(self, submission: _Submission) -> Outcome:
         loop = asyncio.get_running_loop()
@@ -514,8 +528,8 @@ class AsyncClient(Registry):
             submission.problem, outcome = str(error), None
             submission.unreachable.update([gateway.address] if is_silence(error) else [])
         except ProofError as error:
-            submission.problem, outcome = f"{gateway.address} sent a receipt that does not verify: {error}", None
-            gateway.invalid_answers += 1
+            submission.problem = submission.lie = _false_receipt(gateway, error)
+            outcome = None
         now = asyncio.get_running_loop().time()
         if outcome is None:
             gateway.avoid(now, is_busy=gateway.address in submission.busy)
@@ -538,17 +552,18 @@ class AsyncClient(Registry):
             receipt = getattr(answer, kind)
             await self._learn(gateway, receipt.certificate.epoch)
             return self._outcome_from(submission, receipt_from(receipt), kind == "superseded")
-        if kind == "refused":
+        if kind == "refused" and re.fullmatch("Q[0-9]{4}", answer.refused.code):
             return await self._on_refused(submission, gateway, answer.refused)
         if kind != "unknown":
             raise ProofError("it has no outcome")
-        submission.problem = answer.unknown.why
+        submission.problem = printable(answer.unknown.why)
         return None
 
     def _outcome_from(self, submission: _Submission, receipt: Receipt, supersedes: bool) -> Outcome:
         """Checks a receipt, and returns the outcome that it proves."""
         verified = receipt.verify(self._trust)
-        receipt = Receipt(**{**vars(receipt), "handovers": self._trust.handovers[: receipt.certificate.epoch]})
+        certificate = receipt.certificate._only(verified.signers)
+        receipt = replace(receipt, certificate=certificate, handovers=self._trust.handovers[: certificate.epoch])
         if supersedes:
             ours, theirs = submission.signed.transaction, receipt.transaction.transaction
             same = (ours.sender, ours.session, ours.number) == (theirs.sender, theirs.session, theirs.number)
@@ -650,12 +665,16 @@ class AsyncClient(Registry):
         async def ask(gateway: Gateway) -> Outcome:
             answer = await gateway.call("GetOutcome", request, wait + REQUEST_TIMEOUT_S)
             if answer.WhichOneof("result") != "receipt":
-                raise NoAnswer(answer.unknown.why or f"{gateway.address} says {answer.refused.code}")
+                raise NoAnswer(printable(answer.unknown.why or f"{gateway.address} says {answer.refused.code}"))
             await self._learn(gateway, answer.receipt.certificate.epoch)
-            receipt = receipt_from(answer.receipt)
-            return self._outcome_from(_Submission(receipt.transaction, txid), receipt, supersedes=False)
+            try:
+                receipt = receipt_from(answer.receipt)
+                return self._outcome_from(_Submission(receipt.transaction, txid), receipt, supersedes=False)
+            except ProofError as error:
+                lies.append(_false_receipt(gateway, error))
+                raise
 
-        why = "no gateway has answered"
+        why, lies = "no gateway has answered", list[str]()
         asked = [asyncio.ensure_future(ask(gateway)) for gateway in self.gateways]
         # A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
         # still sending must finish by `end`, or it could hold this call.
@@ -678,7 +697,7 @@ class AsyncClient(Registry):
             for task in asked:
                 task.cancel()
             await asyncio.gather(*asked, return_exceptions=True)
-        return Unknown(txid, why)
+        return Unknown(txid, "; ".join(lies) or why)
 
     def history(self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1) -> KeyHistory:
         """Returns the writes to `key`, newest first, each with its author and time.

@@ -7,21 +7,18 @@ import heapq
 import time
 from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING
-
-import grpc
+from weakref import WeakSet
 
 from .breaks import Breaks
-from .errors import ClientError, QuorateError, RemovedError
+from .errors import BlocksError, ClientError
 from .expiring import Report, expiry_times, reports
-from .failures import first_kept, is_agreed, says_removed, summary
-from .feeds import Feeds
-from .gateway import NoAnswer
 from .layout import LayoutError
 from .resuming import ExpiryTimes, LookBack
+from .subscriptions import Cursor, Subscription
 from .transaction import (
     Append,
     Appended,
@@ -38,7 +35,8 @@ from .transaction import (
     operations,
     outputs,
 )
-from .trust import Header, ProofError
+from .trust import Header
+from .unproven import ALL, COMPLETENESS
 
 if TYPE_CHECKING:
     from .reading import Reading
@@ -48,35 +46,6 @@ if TYPE_CHECKING:
 _BEGIN_WAIT_S, _IMPLICIT_BEGIN_WAIT_S = 2.0, 0.3
 # The blocks before a stream's first may take half of the client's timeout, but at least this long.
 _MIN_LOOK_BACK_S = 5.0
-# If gateways have pruned a block, those that cannot be reached have this long to return with it.
-_REMOVED_GRACE_S = 1.0
-# The pause before all gateways are asked again.
-_RETRY_DELAY_S = 0.2
-# Errors for which retrying the same gateway is useless. For example, the gateway has pruned the
-# block, or the client's key has no right to read.
-_LASTING = (
-    grpc.StatusCode.OUT_OF_RANGE,
-    grpc.StatusCode.UNAUTHENTICATED,
-    grpc.StatusCode.PERMISSION_DENIED,
-    grpc.StatusCode.UNIMPLEMENTED,
-)
-
-
-class BlocksError(QuorateError):
-    """Raised if no gateway sends valid blocks.
-
-    `is_removed` says that no gateway that answers has the next block, and that f + 1 of them, or all
-    that the client knows, have pruned it. `code` is then Q0509. `removed_by` counts the gateways that
-    say so, and `first_kept` is the first block that one of them claims to have.
-    """
-
-    is_removed = False
-    removed_by = 0
-    first_kept: int | None = None
-
-    @property
-    def code(self) -> str | None:
-        return RemovedError.code if self.is_removed else None
 
 
 @dataclass(frozen=True)
@@ -85,7 +54,8 @@ class Change:
 
     `txid` identifies the committed transaction that made the change, and `index` is that
     transaction's zero-based position in the block. If the key expired, `expired` is true, `txid` is
-    empty and `index` is -1.
+    empty and `index` is -1. `unproven` is `["*"]` if the expiry time was set before the stream's first
+    block, and is the word of so few gateways that all of them may lie.
     """
 
     key: bytes
@@ -93,29 +63,29 @@ class Change:
     txid: bytes
     index: int
     expired: bool = False
+    unproven: list[str] = field(default_factory=list, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True)
 class Entry:
     """An entry that a committed transaction appended to a topic.
 
-    `place` is the entry's zero-based position in the topic.
+    `place` is the entry's zero-based position in the topic. `txid`, `height` and `sender` are the id of the
+    transaction, its block, and the key that signed it. `unproven` names the fields that are only a gateway's word.
     """
 
     topic: bytes
     place: int
     entry: bytes
     txid: bytes
+    height: int = field(default=0, compare=False)
+    sender: bytes = field(default=b"", compare=False)
+    unproven: list[str] = field(default_factory=list, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True)
 class Block:
-    """A block whose transactions and results match its header.
-
-    If `signers` is empty, the block came without a certificate. `Client.block` returns such a block
-    without proof that it belongs to the ledger. The stream `Client.blocks` instead holds the block
-    back until the certificate of a later block proves it.
-    """
+    """A proven block. The members in `signers` have signed it, or a later block that proves it."""
 
     header: Header
     transactions: tuple[tuple[bytes, SignedTransaction, Result], ...]
@@ -186,9 +156,10 @@ class Block:
 
     def appended(self) -> list[Entry]:
         """The entries that this block appended to topics, in order."""
+        senders = [signed.transaction.sender for _, signed, _ in self.transactions]
         return [
-            Entry(operation.topic, output.index, operation.entry, txid)
-            for _, txid, operation, output in self.committed()
+            Entry(operation.topic, output.index, operation.entry, txid, self.header.height, senders[index])
+            for index, txid, operation, output in self.committed()
             if isinstance(operation, Append) and isinstance(output, Appended)
         ]
 
@@ -199,6 +170,8 @@ class _Expiries:
     def __init__(self, prefix: bytes = b"") -> None:
         self.prefix = prefix
         self._due: dict[bytes, int] = {}
+        # The keys whose times no honest gateway need have confirmed.
+        self.hearsay: set[bytes] = set()
         # A heap of expiry times. If a key's expiry time changes, the old entry stays in the heap
         # for a while. `follow` skips an old entry, which it recognises by comparing the entry's
         # time with the key's current expiry time in `_due`.
@@ -218,10 +191,11 @@ class _Expiries:
             due, key = heapq.heappop(self._order)
             if self._due.get(key) == due:
                 del self._due[key]
-                expired.append(Change(key, None, b"", -1, expired=True))
+                expired.append(Change(key, None, b"", -1, expired=True, unproven=[ALL] if key in self.hearsay else []))
         for _, _, operation, output in chain.from_iterable(block._by_transaction()):
             if isinstance(operation, Expire) and output == Done(True):
                 self.add(operation.key, time_ms + operation.lasts_ms)
+                self.hearsay.discard(operation.key)
             elif isinstance(operation, (Put, PutIfAbsent, Cas, Delete)):
                 self._due.pop(operation.key, None)
         # An old entry may not be due for years, so rebuild the heap once most of its entries are old.
@@ -239,10 +213,19 @@ class Blocks:
     the client moves to a faster one within seconds.
     """
 
-    def __init__(self, client: Reading, start: int, *, follows_expiries: bool = True, look_back: int | None = None) -> None:
+    def __init__(
+        self,
+        client: Reading,
+        start: int,
+        *,
+        follows_expiries: bool = True,
+        look_back: int | None = None,
+        shared: WeakSet[Subscription] | None = None,
+    ) -> None:
         self._client = client
         self._start = max(start, 1)
-        self._feeds = Feeds(client, self._start)
+        self._cursor = Cursor(client, self._start, WeakSet() if shared is None else shared)
+        # The next block, while it is being decoded.
         self._proven: deque[Block] = deque()
         self._breaks = Breaks()
         # A key that was set before the stream's first block can expire during the stream. To report
@@ -264,6 +247,11 @@ class Blocks:
         """
         return self._look_back is not None and self._look_back.may_miss
 
+    @property
+    def unproven(self) -> list[str]:
+        """`["completeness"]` if the stream may miss an expiry, or the gateways could hide one."""
+        return [COMPLETENESS] if self.may_miss_expiries or (self._look_back is not None and self._look_back.is_hearsay) else []
+
     def __aiter__(self) -> Blocks:
         return self
 
@@ -281,7 +269,7 @@ class Blocks:
 
     async def _next(self) -> Block:
         if not self._proven:
-            self._proven.extend(await self._receive())
+            self._proven.append(await self._cursor.next())
         # Decoding a full block takes long. Do it now, with breaks, while the block is still queued.
         for _ in self._proven[0]._by_transaction():
             await self._breaks.take()
@@ -291,7 +279,7 @@ class Blocks:
 
     async def _read_earlier(self, look_back: LookBack) -> None:
         """Follows the blocks before the stream's first, for the expiry times that they set."""
-        while (height := self._feeds.height - len(self._proven)) < self._start:
+        while (height := self._cursor.height - len(self._proven)) < self._start:
             begun = time.monotonic()
             try:
                 await self._next()
@@ -309,34 +297,13 @@ class Blocks:
 
     def _restart(self, look_back: LookBack) -> None:
         # Forget what earlier blocks have shown, since the skipped blocks may have changed it.
-        self._feeds.move_to(look_back.first)
+        self._cursor.move_to(look_back.first)
         self._proven.clear()
         self._expiries = _Expiries(self._expiries.prefix)
         for key, due_ms in look_back.known():
             self._expiries.add(key, due_ms)
-
-    async def _receive(self) -> list[Block]:
-        """Waits for the next proven blocks."""
-        begun = time.monotonic()
-        while True:
-            failures: dict[str, NoAnswer | ProofError] = {}
-            if blocks := await self._feeds.receive(failures):
-                return blocks
-            # Nodes end all streams when the members change, and accept new streams a moment later.
-            # All gateways can therefore fail briefly at once, so the client retries until its
-            # timeout elapses.
-            whys = list(failures.values())
-            may_return = any(isinstance(why, NoAnswer) and why.code not in _LASTING for why in whys)
-            removed_by = sum(map(says_removed, whys))
-            is_removed = is_agreed(removed_by, len(whys), self._client.trust.members.faults)
-            limit = min(self._client.timeout, _REMOVED_GRACE_S) if is_removed else self._client.timeout
-            if not may_return or time.monotonic() > max(begun, self._feeds.served) + limit:
-                code = f" ({RemovedError.code})" if is_removed else ""
-                ended = BlocksError(f"no gateway sends block {self._feeds.height}{code}: {summary(whys)}")
-                ended.is_removed, ended.removed_by = is_removed, removed_by
-                ended.first_kept = first_kept(whys, self._feeds.height)
-                raise ended
-            await asyncio.sleep(_RETRY_DELAY_S)
+            if look_back.is_hearsay:
+                self._expiries.hearsay.add(key)
 
     async def begin(self) -> None:
         """Fetches the expiry times of the keys that were set before the stream's first block.
@@ -364,7 +331,7 @@ class Blocks:
         """Closes the stream. The next call of `anext` opens it again at the same block."""
         if self._asking is not None:
             self._asking.cancel()
-        self._feeds.close()
+        self._cursor.close()
 
 
 class Changes:
@@ -390,6 +357,11 @@ class Changes:
     def may_miss_expiries(self) -> bool:
         """See `Blocks.may_miss_expiries`."""
         return self._blocks is not None and self._blocks.may_miss_expiries
+
+    @property
+    def unproven(self) -> list[str]:
+        """See `Blocks.unproven`."""
+        return [] if self._blocks is None else self._blocks.unproven
 
     async def begin(self) -> Blocks:
         """Chooses the block at which the stream starts, and returns the underlying stream of blocks."""

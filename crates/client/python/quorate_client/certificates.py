@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from .errors import ClientError
+from .errors import BAD_INPUT, IO_FAILED, ClientError
 from .textfile import text_from
 
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
@@ -55,7 +55,8 @@ class TlsFiles:
             self.context = _context(trusted, self.identity)
         except (OSError, ValueError) as error:
             # Given a bad file, gRPC would only report that it cannot connect.
-            raise ClientError(f"{path} cannot be used for TLS: {error}") from error
+            code = BAD_INPUT if isinstance(error, (ValueError, ssl.SSLError)) else IO_FAILED
+            raise ClientError(f"{path} cannot be used for TLS: {error}")._coded(code) from error
 
     def current(self) -> Tls:
         """Reads the files again. A file that is missing, incomplete or invalid keeps its earlier contents."""

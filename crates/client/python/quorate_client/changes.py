@@ -12,6 +12,7 @@ from .grants import Grant, Permission
 from .layout import LayoutError, Reader, short, u8, u16, u32, u64
 from .modules import Module
 from .roles import UNLIMITED, limit_of
+from .unproven import Reported
 
 Mode = Literal["closed", "open", "private"]
 MODES: tuple[Mode, ...] = ("closed", "open", "private")
@@ -393,7 +394,7 @@ def registry_mode(leaf: bytes | None, genesis: Mode) -> Mode:
 
 
 @dataclass(frozen=True)
-class AccessProposal:
+class AccessProposal(Reported):
     """A proposal that is awaiting approvals. It expires at the ledger time `until_ms`.
 
     `approvals` holds the keys of the operators that have approved the proposal.

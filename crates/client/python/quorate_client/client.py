@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
+from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
 from pathlib import Path
@@ -33,6 +34,7 @@ from .session import Session
 from .snapshots import Items, Listing
 from .transaction import Operation, SignedTransaction
 from .trust import Trust
+from .unproven import Statuses
 from .values import Guarantee, LocalValue, ProvenValue
 from .writer import Writer
 
@@ -171,14 +173,21 @@ class _Loop:
 
 
 class StreamIterator(Iterator[_Found]):
-    """A stream of blocks or changes, in order. A `for` loop waits for the next item.
+    """A stream of blocks, changes or entries, in order. A `for` loop waits for the next item.
 
     After a `BlocksError`, calling `next` or starting a new `for` loop resumes the stream where it
     stopped.
     """
 
-    def __init__(self, loop: _Loop, stream: _Stream[_Found]) -> None:
+    def __init__(self, loop: _Loop, stream: _Stream[_Found], ready: deque[_Found] | None = None) -> None:
         self._loop, self._stream, self._is_closed = loop, stream, False
+        # The items that the stream has already. Fetching each from the loop's thread would take far longer.
+        self._ready = ready
+
+    @property
+    def unproven(self) -> list[str]:
+        """`["completeness"]` if a gateway could have withheld an item. Items have an `unproven` of their own."""
+        return getattr(self._stream, "unproven", [])
 
     @property
     def may_miss_expiries(self) -> bool:
@@ -203,6 +212,8 @@ class StreamIterator(Iterator[_Found]):
     def __next__(self) -> _Found:
         if self._is_closed:
             raise StopIteration
+        if self._ready:
+            return self._ready.popleft()
         try:
             return self._loop.run(self._stream.__anext__())
         except StopAsyncIteration:
@@ -304,7 +315,7 @@ class Client:
         """See `AsyncClient.endpoints`."""
         return self._client.endpoints
 
-    def status(self) -> dict[str, Any]:
+    def status(self) -> Statuses:
         """See `AsyncClient.status`."""
         return self._loop.run(self._client.status())
 
@@ -400,9 +411,14 @@ class Client:
         """See `AsyncClient.topics`."""
         return self._loop.run(self._client.topics(prefix))
 
-    def entries(self, topic: str | bytes, start: int = 0) -> list[Entry]:
+    def entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> list[Entry]:
         """See `AsyncClient.entries`."""
-        return self._loop.run(self._client.entries(topic, start))
+        return self._loop.run(self._client.entries(topic, start, authors=authors))
+
+    def iter_entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> StreamIterator[Entry]:
+        """See `AsyncClient.iter_entries`."""
+        entries = self._client.iter_entries(topic, start, authors=authors)
+        return StreamIterator(self._loop, entries, entries._found)
 
     def get_local(self, key: str | bytes) -> LocalValue:
         """See `AsyncClient.get_local`."""

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import grpc
 
 from .certificates import Tls, TlsFiles
-from .errors import ClientError, InputError
+from .errors import BAD_INPUT, ClientError, InputError
 
 # This limit must be large enough for the largest answer, which is a block with the outputs of its
 # transactions.
@@ -63,7 +63,7 @@ def connect(address: str, tls: Tls | TlsFiles) -> tuple[str, Callable[[], grpc.a
     scheme, _, host = address.strip().rpartition("://")
     host = host.rstrip("/")
     if not host or " " in host or not _has_good_port(host) or scheme not in ("", "http", "https"):
-        raise ClientError(f"{address!r} is not of the form HOST:PORT, http://HOST:PORT or https://HOST:PORT")
+        raise ClientError(f"{address!r} is not of the form HOST:PORT, http://HOST:PORT or https://HOST:PORT")._coded(BAD_INPUT)
     if scheme != "https":
         host = host if scheme else _with_port(host)
         return host, lambda: grpc.aio.insecure_channel(host, options=_OPTIONS)
@@ -71,7 +71,7 @@ def connect(address: str, tls: Tls | TlsFiles) -> tuple[str, Callable[[], grpc.a
         raise ClientError(
             f"no certificates are trusted for {address}: set tls_trust to a PEM file with the authority "
             "that issued the gateway's certificate, or for a public authority to the system's PEM file"
-        )
+        )._coded(BAD_INPUT)
 
     def secure() -> grpc.aio.Channel:
         # Create the credentials for each connection, so that they are freed with it. gRPC stays

@@ -2,13 +2,27 @@
 
 from __future__ import annotations
 
+from typing import Self
+
+# The codes that have no class of their own.
+NO_ENDPOINT, BAD_INPUT, IO_FAILED, WRONG_CLOCK, BAD_KEY, WRONG_LEDGER = "Q0104", "Q0106", "Q0204", "Q0206", "Q0301", "Q0303"
+TOO_LARGE, NO_APPLICATION, UNKNOWN, NOT_FOUND = "Q0404", "Q0414", "Q0504", "Q0506"
+INVALID_RECEIPT, UNREADABLE_PROOF = "Q0601", "Q0605"
+
 
 class QuorateError(Exception):
-    """The base of all exceptions of this package.
+    """The base of all exceptions of this package. `code` is an error code, which `quorate explain` explains.
 
     Operating system errors for files or the network are not wrapped. They keep their own class,
     such as `FileNotFoundError`.
     """
+
+    code = "Q0505"
+
+    def _coded(self, code: str) -> Self:
+        """Gives this error another code than that of its class."""
+        self.code = code
+        return self
 
 
 class ClientError(QuorateError):
@@ -24,6 +38,8 @@ class InputError(ClientError, ValueError, TypeError):
     The client has not signed or sent anything.
     """
 
+    code = "Q0415"
+
 
 class TooOldError(ClientError):
     """Raised if a read needs a more recent block than any gateway has.
@@ -31,18 +47,43 @@ class TooOldError(ClientError):
     This can happen on an idle ledger, because an idle ledger makes no blocks.
     """
 
+    code = "Q0510"
+
 
 class RemovedError(ClientError):
-    """Raised if a read needs a block that the gateways have pruned. `code` is its error code."""
+    """Raised if a read needs a block that the gateways have pruned.
+
+    `first_kept` is the first block that one of them claims to have, if they name one.
+    """
 
     code = "Q0509"
+    first_kept: int | None = None
 
 
 class ReadDeniedError(ClientError):
-    """Raised if the gateways of a private ledger refuse a read, because the client's roles lack a right."""
+    """Raised if the gateways of a private ledger refuse a read.
+
+    Either the key is not registered, or its roles lack a right. `missing_right` names it, if the gateways do.
+    """
+
+    code = "Q0304"
+    missing_right: str | None = None
 
     def __str__(self) -> str:
         return f"the gateways refuse the read: {super().__str__()}"
+
+
+class BlocksError(QuorateError):
+    """Raised if no gateway sends valid blocks. If one has sent a false block, this is a `ProofError` too.
+
+    Otherwise `is_removed` says that no gateway that answers has the next block, and that f + 1 of them, or all
+    that the client knows, have pruned it. `code` is then Q0509. `removed_by` counts the gateways that
+    say so, and `first_kept` is the first block that one of them claims to have.
+    """
+
+    is_removed = False
+    removed_by = 0
+    first_kept: int | None = None
 
 
 class IncompleteWarning(RuntimeWarning):

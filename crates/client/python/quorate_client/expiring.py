@@ -19,6 +19,7 @@ import grpc
 from .errors import ClientError
 from .gateway import Gateway, NoAnswer
 from .layout import LayoutError, Reader
+from .racing import cancel
 from .resuming import LOOK_BACK, Claim, ExpiryTimes
 from .state import kv_key
 from .trust import Header, ProofError
@@ -32,8 +33,7 @@ _PAGE, _PAGE_TIMEOUT_S = 1_000, 2.0
 _MAX_BYTES = 128 << 20
 # How long a gateway may be behind, and the pause before it is asked again.
 _BEHIND_LIMIT_S, _RETRY_DELAY_S = 2.0, 0.05
-# How far the client looks for a block with a certificate of its own, and how many blocks before its
-# start a new watch would rather read than ask again.
+# How many blocks before its start a new watch would rather read than ask again.
 _NEAR = 16
 # A proof includes the keys' values, which can be large.
 _KEYS_AT_ONCE = 8
@@ -54,21 +54,24 @@ class Report:
 
 
 async def reports(reading: Reading, prefix: bytes, since: Header | None = None) -> list[Report]:
-    """The reports of the first f + 1 gateways, or of fewer if no more come within the client's timeout."""
-    asked = [asyncio.ensure_future(_report(reading, gateway, prefix, since)) for gateway in reading.gateways]
-    found: list[Report] = []
+    """The reports of the first f + 1 gateways, or of fewer if no page comes within the client's timeout.
+
+    Once a report is complete, only the pages of f + 1 gateways prolong the wait, since a liar's may never end.
+    """
+    found, heard = list[Report](), dict[str, float]()
+    end = (begun := time.monotonic()) + reading.timeout
+    asked = left = {asyncio.ensure_future(_report(reading, gateway, prefix, since, heard)) for gateway in reading.gateways}
     try:
-        with contextlib.suppress(TimeoutError):
-            for next_one in asyncio.as_completed(asked, timeout=reading.timeout):
+        while left and len(found) < _witnesses(reading) and (pause := end - time.monotonic()) > 0:
+            done, left = await asyncio.wait(left, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
                 with contextlib.suppress(NoAnswer, ProofError):
-                    found.append(await next_one)
-                if len(found) == _witnesses(reading):
-                    break
+                    found.append(task.result())
+            latest = sorted(heard.values())[-(_witnesses(reading) if found else 1) :]
+            end = max(end, min(latest, default=begun) + reading.timeout)
     finally:
-        for task in asked:
-            task.cancel()
-        await asyncio.gather(*asked, return_exceptions=True)
-    return found
+        await cancel(asked)
+    return found[: _witnesses(reading)]
 
 
 async def expiry_times(reading: Reading, prefix: bytes, start: int, early: Awaitable[list[Report]] | None) -> ExpiryTimes:
@@ -89,9 +92,10 @@ async def expiry_times(reading: Reading, prefix: bytes, start: int, early: Await
                     base = None
     except (ClientError, ProofError, LayoutError, TimeoutError):
         base = None
-    if since is not None and since.height == start - 1:
-        return ExpiryTimes(claims, base, since.time_ms)
-    return ExpiryTimes(claims, base, min((one.time_ms for one in found), default=0))
+    if claims and since is None:
+        since = await _certified_before(reading, start)
+    time_ms = min((one.time_ms for one in found), default=0) if since is None else since.time_ms
+    return ExpiryTimes(claims, base, time_ms, _witnesses(reading) <= reading.trust.members.faults)
 
 
 def _witnesses(reading: Reading) -> int:
@@ -105,17 +109,15 @@ def _base(reading: Reading, found: list[Report], start: int, most: int) -> int |
 
 
 async def _certified_before(reading: Reading, start: int) -> Header | None:
-    """The header of a block shortly before `start`, with a certificate that proves its time."""
+    """The proven header of the block before `start`, if a gateway has it."""
     with contextlib.suppress(ClientError, ProofError, TimeoutError):
         async with asyncio.timeout(reading.timeout):
-            for height in range(start - 1, max(start - 1 - _NEAR, 0), -1):
-                header, signers = await reading._header(height)
-                if signers:
-                    return header
+            return await reading._header(start - 1)
     return None
 
 
-async def _report(reading: Reading, gateway: Gateway, prefix: bytes, since: Header | None) -> Report:
+async def _report(reading: Reading, gateway: Gateway, prefix: bytes, since: Header | None, heard: dict[str, float]) -> Report:
+    """One gateway's report. Notes the time of its last page in `heard`."""
     report, after, size, end = Report(), b"", 0, time.monotonic() + _BEHIND_LIMIT_S
     heights, may_lack = list[int](), False
     while True:
@@ -126,6 +128,7 @@ async def _report(reading: Reading, gateway: Gateway, prefix: bytes, since: Head
             await asyncio.sleep(_RETRY_DELAY_S)
             continue
         heights.append(page.height)
+        heard[gateway.address] = time.monotonic()
         report.time_ms, may_lack, size = report.time_ms or page.block_time_ms, may_lack or lacks, size + page.ByteSize()
         report.claims.update(Claim(one.key, one.height, one.expires_ms) for one in page.entries if one.key.startswith(prefix))
         if not page.next:

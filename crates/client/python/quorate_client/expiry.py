@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any
 
+from .errors import INVALID_RECEIPT
 from .genesis import Genesis
 from .layout import LayoutError, Reader
 from .portable import (
@@ -51,11 +52,15 @@ class Expiry:
 
     def verify(self, trust: Trust) -> VerifiedExpiry:
         """Checks the proof. Raises `ProofError` if a check fails."""
-        trust = trust.follow(self.handovers)
-        check_signed(self.transaction, trust)
-        transaction, header = self.transaction.transaction, self.state.header
-        signers = self.state.verify(trust, [session_key(transaction.sender, transaction.session)])
-        _check_never(transaction, header.time_ms, self.state.leaves[0][0], trust.genesis)
+        try:
+            trust = trust.follow(self.handovers)
+            check_signed(self.transaction, trust)
+            transaction, header = self.transaction.transaction, self.state.header
+            signers = self.state.verify(trust, [session_key(transaction.sender, transaction.session)])
+            _check_never(transaction, header.time_ms, self.state.leaves[0][0], trust.genesis)
+        except ProofError as error:
+            error.code = INVALID_RECEIPT
+            raise
         return VerifiedExpiry(transaction.id, header.height, header.time_ms, tuple(signers))
 
     @classmethod

@@ -2,16 +2,66 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import TYPE_CHECKING
 
 import grpc
 
+from .causes import BLOCK_PRUNED, ENTRY_PRUNED
+from .errors import NOT_FOUND, BlocksError, ClientError, QuorateError, ReadDeniedError, RemovedError, TooOldError
 from .gateway import Gateway, NoAnswer
+from .trust import ProofError
 
-# How a node says which blocks it still has.
-_FIRST_KEPT = re.compile(r"it has the blocks from (\d{1,20}) on")
-_REMOVED = re.compile(r"has removed block [1-9]")
+if TYPE_CHECKING:
+    from .reading import Reading
+
+
+class BehindError(NoAnswer):
+    """The gateway has not yet executed or certified the block that the read requires."""
+
+
+class BadAnswerError(ProofError, ClientError):
+    """A false answer to a call whose failures programs catch as `ClientError`."""
+
+
+class _BadOrOldError(ProofError, TooOldError):
+    """One gateway has lied, and another has no block that is new enough. The lie must not hide that from callers."""
+
+
+class _BadBlocksError(ProofError, BlocksError):
+    """A false block, for which no gateway sends the true one."""
+
+
+def conclusion(reading: Reading, what: str, errors: Sequence[Exception], lie: type[ProofError] = BadAnswerError) -> QuorateError:
+    """The error of a read that has failed at each gateway. A caught lie outweighs whatever the others say."""
+
+    def agree(says: Callable[[Exception], bool]) -> bool:
+        return (count := sum(map(says, errors))) > 0 and is_agreed(count, len(errors), reading.trust.members.faults)
+
+    why, is_old = summary(errors), any(isinstance(error, (BehindError, TooOldError)) for error in errors)
+    causes = [error.cause for error in errors if isinstance(error, NoAnswer)]
+    if any(isinstance(error, ProofError) for error in errors):
+        return (_BadOrOldError if is_old else lie)(why)
+    if agree(says_removed):
+        removed = RemovedError(f"no gateway has the block ({RemovedError.code}): {why}")
+        removed.first_kept = first_kept(errors, 0)
+        return removed
+    if agree(says_denied):
+        denied = ReadDeniedError(why)
+        denied.missing_right = next((cause.right for cause in causes if cause.right), None)
+        return denied
+    if agree(lambda error: isinstance(error, NoAnswer) and error.code is grpc.StatusCode.NOT_FOUND):
+        return ClientError(f"no gateway has it: {why}")._coded(NOT_FOUND)
+    return TooOldError(f"no gateway has a block that is new enough: {why}") if is_old else ClientError(f"{what}: {why}")
+
+
+def blocks_error(reading: Reading, height: int, errors: Sequence[Exception]) -> BlocksError:
+    """The `conclusion` for a stream that does not get the block at `height`."""
+    code = conclusion(reading, "", errors).code
+    is_removed, kind = code == RemovedError.code, _BadBlocksError if code == ProofError.code else BlocksError
+    error = kind(f"no gateway sends block {height}{f' ({code})' if is_removed else ''}: {summary(errors)}")._coded(code)
+    error.is_removed, error.removed_by, error.first_kept = is_removed, sum(map(says_removed, errors)), first_kept(errors, height)
+    return error
 
 
 def is_agreed(count: int, gateways: int, faults: int) -> bool:
@@ -25,29 +75,24 @@ def is_silence(error: Exception) -> bool:
 
 
 def says_removed(error: Exception) -> bool:
-    """Whether a gateway has refused a block because it has pruned it, or joined after it."""
-    if not isinstance(error, NoAnswer):
-        return False
-    is_missing = error.code is grpc.StatusCode.NOT_FOUND
-    return error.code is grpc.StatusCode.OUT_OF_RANGE or (is_missing and _REMOVED.search(str(error)) is not None)
+    """Whether a gateway has refused a block or an entry because it has pruned it, or joined after it."""
+    return isinstance(error, NoAnswer) and error.cause.reason in (BLOCK_PRUNED, ENTRY_PRUNED)
 
 
 def says_denied(error: Exception) -> bool:
-    """Whether a gateway has refused a read because the client's roles lack a right."""
-    return (
-        isinstance(error, NoAnswer) and error.code is grpc.StatusCode.UNAUTHENTICATED and "roles lack the right to" in str(error)
-    )
+    """Whether a gateway has refused a read because of the client's key or roles."""
+    return isinstance(error, NoAnswer) and error.code is grpc.StatusCode.UNAUTHENTICATED
 
 
 def first_kept(errors: Iterable[Exception], removed: int) -> int | None:
     """The lowest height after `removed` at which a gateway says that its blocks begin."""
-    said = (_FIRST_KEPT.search(str(error)) for error in errors if says_removed(error))
-    return min((int(one[1]) for one in said if one and int(one[1]) > removed), default=None)
+    said = (error.cause.first_kept for error in errors if isinstance(error, NoAnswer) and says_removed(error))
+    return min((one for one in said if one is not None and one > removed), default=None)
 
 
 def summary(errors: Iterable[Exception]) -> str:
-    """The gateways' errors in one line, with the answers before the silences."""
-    return _grouped(map(str, sorted(errors, key=is_silence)))
+    """The gateways' errors in one line, with the lies first and the silences last."""
+    return _grouped(map(str, sorted(errors, key=lambda error: (not isinstance(error, ProofError), is_silence(error)))))
 
 
 def mistakes(gateways: Iterable[Gateway]) -> str:

@@ -10,10 +10,12 @@ from __future__ import annotations
 
 import asyncio
 import time
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import grpc
 
+from .causes import cause_of
 from .failures import lockout, says_removed
 from .gateway import DOWNLOAD_LIMIT_S, Gateway, NoAnswer, describe
 from .layout import LayoutError
@@ -97,9 +99,7 @@ class _Feed:
         try:
             return await self._proven()
         except grpc.aio.AioRpcError as error:
-            ended = NoAnswer(f"{self.gateway.address}: {describe(error)}")
-            ended.code = error.code()
-            return ended
+            return NoAnswer(f"{self.gateway.address}: {describe(error)}", error.code(), cause_of("Subscribe", error))
         except NoAnswer as error:
             return error.with_traceback(None)
         except (ProofError, LayoutError) as error:
@@ -118,9 +118,9 @@ class _Feed:
             if self._parent and self._parent != block.header.parent:
                 raise ProofError(f"its block {self._height} does not follow the previous one")
             self._height, self._parent = self._height + 1, block.header.hash
-            found.append(block)
             if block.signers:
-                return found
+                return [*(replace(one, signers=block.signers) for one in found), block]
+            found.append(block)
         raise ProofError("it sends blocks without certificates")
 
 
@@ -174,11 +174,6 @@ class Feeds:
         for feed in self._feeds:
             feed.close()
         self._feeds, self._statuses = [], None
-
-    def move_to(self, height: int) -> None:
-        """Continues with the block at `height`."""
-        self.close()
-        self.height, self._parent = height, b""
 
     def _open(self, gateway: Gateway) -> _Feed:
         self._opened[gateway.address] = time.monotonic()

@@ -5,16 +5,21 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
 import grpc
 
 from .access import PERSONAL_METHODS, PUBLIC_METHODS, Access
+from .causes import Cause, cause_of, printable
 from .connections import Connection, Connections
 from .errors import QuorateError
+from .trust import ProofError
 from .wire import SERVICE, message
 
+# How long one gateway may take to answer, or to begin an answer that can be large.
+REQUEST_TIMEOUT_S = 2.0
 # How long a gateway is avoided after a failure. The time doubles with each failure.
 MIN_AVOIDANCE_S, MAX_AVOIDANCE_S = 0.05, 8.0
 # A write that has no other gateway to turn to avoids one for at most this long, unless it is busy.
@@ -22,7 +27,7 @@ _MAX_LAST_RESORT_S = 1.0
 # The methods whose answers can be as large as other clients make them. Their timeout covers only the
 # wait until the answer begins. A faulty gateway can draw the rest out, so a caller must ask other
 # gateways meanwhile.
-_DOWNLOADS = ("GetBlock", "GetOutcome", "ProveState", "QueryContract", "ReadList", "ReadLocal")
+_DOWNLOADS = ("GetAccess", "GetBlock", "GetHeaders", "GetOutcome", "ProveState", "QueryContract", "ReadList", "ReadLocal")
 # How long a block or another large answer may take to arrive. gRPC does not tell how much of a
 # message has arrived, so this limit must suit a slow link.
 DOWNLOAD_LIMIT_S = 300.0
@@ -32,27 +37,34 @@ _DRAIN_S = 30.0
 _GAP_S = 1.0
 # A connection with a download is more likely slow than dead, and a second download would slow it further.
 _DOWNLOAD_PATIENCE_S = 15.0
-# How much of a gateway's error message is kept.
-_MAX_DETAILS_CHARS = 400
 
 # The status codes that suggest that a gateway's machine or process is down.
 _SILENCE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
-class NoAnswer(QuorateError):
-    """A gateway did not answer, or its answer cannot be decoded."""
+@dataclass
+class Meter:
+    """Counts the bytes of answers."""
 
-    code: grpc.StatusCode | None = None
+    size: int = 0
+
+
+# Measures the calls of a task and of the tasks that it starts.
+METER = ContextVar[Meter | None]("meter", default=None)
+
+
+class NoAnswer(QuorateError):
+    """A gateway did not answer, or its answer cannot be decoded. `code` is gRPC's, so public calls never raise this."""
+
+    code: Any
+
+    def __init__(self, text: str, code: grpc.StatusCode | None = None, cause: Cause | None = None) -> None:
+        super().__init__(text)
+        self.code, self.cause = code, cause or Cause()
 
 
 class _BrokenError(NoAnswer):
     """A connection that used to work has broken. A new one may work."""
-
-
-def _no_answer(text: str, code: grpc.StatusCode | None, kind: type[NoAnswer] = NoAnswer) -> NoAnswer:
-    error = kind(text)
-    error.code = code
-    return error
 
 
 async def _download(connection: Connection, call: Any, timeout: float, begun: asyncio.Event) -> Any:
@@ -101,6 +113,8 @@ class Gateway:
     is_primary: bool = field(default=False, kw_only=True)
     # From when a write may use this gateway although it is avoided, because all others are too.
     last_resort_from: float = 0.0
+    # The `time.monotonic` of the gateway's last false answer, and what was wrong with it.
+    last_lie: tuple[float, str] = field(default=(0.0, ""), init=False)
     _avoidance: float = MIN_AVOIDANCE_S
     _connections: Connections = field(init=False)
 
@@ -117,6 +131,12 @@ class Gateway:
         self.avoid_until = now + self._avoidance
         self.last_resort_from = self.avoid_until if is_busy else now + min(self._avoidance, _MAX_LAST_RESORT_S)
         self._avoidance = min(2 * self._avoidance, MAX_AVOIDANCE_S)
+
+    def caught(self, why: Exception | str) -> ProofError:
+        """Records a false answer, and returns the error that names this gateway."""
+        self.invalid_answers += 1
+        self.last_lie = time.monotonic(), f"{self.address}: {why}"
+        return ProofError(self.last_lie[1])
 
     def record_success(self) -> None:
         """Resets the backoff. Call this after the gateway has sent an outcome."""
@@ -159,7 +179,7 @@ class Gateway:
     async def _connection(self, *, for_streams: bool = False) -> Connection:
         if not self._connections.is_closed and (why := await self._connections.obstacle(for_streams)):
             self.silent = True
-            raise _no_answer(f"{self.address}: {why}", grpc.StatusCode.UNAVAILABLE)
+            raise NoAnswer(f"{self.address}: {why}", grpc.StatusCode.UNAVAILABLE)
         return self._connections.take(for_streams=for_streams)
 
     async def _call(self, method: str, request: Any, timeout: float) -> Any:
@@ -195,7 +215,7 @@ class Gateway:
 
     async def _attempt(self, connection: Connection, method: str, request: Any, timeout: float, begun: asyncio.Event) -> Any:
         if connection.channel is None:
-            raise _no_answer(f"{self.address}: the connection was closed", grpc.StatusCode.UNAVAILABLE)
+            raise NoAnswer(f"{self.address}: the connection was closed", grpc.StatusCode.UNAVAILABLE)
         described = SERVICE.methods_by_name[method]
         answer = message(described.output_type.name)
         ask = (connection.channel.unary_stream if method in _DOWNLOADS else connection.channel.unary_unary)(
@@ -212,8 +232,10 @@ class Gateway:
         except TimeoutError:
             raise await self._failure(connection, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
         except grpc.RpcError as error:
-            code = error.with_traceback(None).code() if isinstance(error, grpc.aio.AioRpcError) else None
-            raise await self._failure(connection, code, describe(error)) from error.with_traceback(None)
+            code, cause = (error.code(), cause_of(method, error)) if isinstance(error, grpc.aio.AioRpcError) else (None, None)
+            raise await self._failure(connection, code, describe(error.with_traceback(None)), cause) from error.with_traceback(
+                None
+            )
         finally:
             # Drop the references to gRPC objects. A caller may store the exception raised above,
             # and its traceback would keep these local variables alive. gRPC could then not shut
@@ -223,9 +245,13 @@ class Gateway:
         self.silent = False
         if found is None:
             raise NoAnswer(f"{self.address}: an answer that cannot be read")
+        if (meter := METER.get()) is not None:
+            meter.size += found.ByteSize()
         return found
 
-    async def _failure(self, connection: Connection, code: grpc.StatusCode | None, why: str) -> NoAnswer:
+    async def _failure(
+        self, connection: Connection, code: grpc.StatusCode | None, why: str, cause: Cause | None = None
+    ) -> NoAnswer:
         """Records a failed call, and returns its error."""
         self.silent, kind = code in _SILENCE, NoAnswer
         if code is grpc.StatusCode.DEADLINE_EXCEEDED:
@@ -234,7 +260,7 @@ class Gateway:
             connection.hear()
         else:
             why, kind = await self._connections.failed(connection, why), _BrokenError if connection.has_answered else NoAnswer
-        return _no_answer(f"{self.address}: {why}", code, kind)
+        return kind(f"{self.address}: {why}", code, cause)
 
     def stream(self, method: str, request: Any) -> Stream:
         """Returns a streaming call. Await its `read()` to get the next answer."""
@@ -306,5 +332,4 @@ class Stream:
 def describe(error: Exception) -> str:
     """The message that the server sent with an error, or else the text of the error. Safe for a terminal."""
     details = getattr(error, "details", None)
-    text = (details() if callable(details) else None) or str(error) or type(error).__name__
-    return "".join(one if one.isprintable() else repr(one)[1:-1] for one in text[:_MAX_DETAILS_CHARS])
+    return printable((details() if callable(details) else None) or str(error) or type(error).__name__)

@@ -62,6 +62,8 @@ _PARAMETERS: dict[str, tuple[Any, int]] = {
 class GenesisError(QuorateError, ValueError):
     """Why a file is not a valid genesis."""
 
+    code = "Q0103"
+
 
 @dataclass(frozen=True)
 class Member:

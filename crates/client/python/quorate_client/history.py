@@ -7,20 +7,21 @@ each entry, so the client asks directly for the receipts of those transactions.
 
 from __future__ import annotations
 
-import asyncio
 import warnings
 from collections import deque
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from .blocks import Block, Blocks, BlocksError
-from .errors import ClientError, IncompleteWarning, RemovedError
+from .authors import Authored, Authors, NoProofError
+from .blocks import Block, Blocks
+from .errors import BlocksError, IncompleteWarning, RemovedError
+from .failures import conclusion, says_removed
 from .layout import Reader
-from .lists import PartlyRemovedError, read_places, topic_key
-from .outcome import Committed
 from .predecessor import Predecessor, agreed
 from .state import kv_key
-from .transaction import Append, Appended, Cas, Delete, Done, Expire, Put, PutIfAbsent, operations, outputs
+from .topic_pages import PAGE, TopicPages, topic_key
+from .transaction import Cas, Delete, Done, Expire, Put, PutIfAbsent
+from .unproven import COMPLETENESS
 
 if TYPE_CHECKING:
     from .aio import AsyncClient
@@ -28,13 +29,8 @@ if TYPE_CHECKING:
 # The client scans blocks in chunks, and the first chunk has `_FIRST_RUN` blocks. If a chunk
 # contains no write to the key, the next chunk is twice as large, up to `_LONGEST_RUN` blocks.
 _FIRST_RUN, _LONGEST_RUN = 16, 256
-# How many entries of a topic the client asks for at once.
-_PAGE = 64
-# How many receipts the client downloads at once. Receipts can be large, and on a slow link each must
-# still get enough of the bandwidth.
-_RECEIPTS_AT_ONCE = 8
-# How long a gateway may take to find the certificate of an old block.
-_RECEIPT_WAIT_S = 2.0
+# How many entries of a topic the client asks for at first. The number doubles after a page below this size.
+_PAGE, _PAGE_BYTES = 64, 1 << 20
 _KINDS = {Put: "put", PutIfAbsent: "put-if-absent", Cas: "cas"}
 
 
@@ -155,6 +151,11 @@ class History:
         self._is_over = self.is_cut_short = False
         self.predecessor: Predecessor | None = None
 
+    @property
+    def unproven(self) -> list[str]:
+        """`["completeness"]` once the history is cut short, since only the gateways say that they lack the rest."""
+        return [COMPLETENESS] if self.is_cut_short else []
+
     def __aiter__(self) -> History:
         return self
 
@@ -262,59 +263,43 @@ class TopicHistory(History):
     def __init__(self, client: AsyncClient, topic: bytes, before: int | None) -> None:
         super().__init__(client)
         self._topic, self._before, self._page = topic, before, _PAGE
+        self._longest_page = PAGE
 
     @property
     def complete_from(self) -> int | None:
         return self._top
 
     async def _begin(self) -> int:
-        _, leaf = await self._client.newest(topic_key(self._topic))
+        height, leaf = await self._client.newest(topic_key(self._topic))
+        self._authors = Authors(TopicPages(self._client, self._topic, height))
         length = 0 if leaf is None else Reader(leaf).number(8)
         return length if self._before is None else min(length, self._before)
 
     async def _read(self, top: int) -> bool:
         if top <= 0:
             return False
-        low, inherited = max(top - self._page, 0), asyncio.Event()
-        try:
-            places = await read_places(self._client, self._topic, low, top, inherited.set)
-        except (RemovedError, PartlyRemovedError) as error:
-            # The gateways have pruned the entry at `low`, but may still have newer entries. The
-            # next attempt reads only the newer half of the page.
-            if top - low > 1:
-                self._page = (top - low) // 2
-                return True
-            if not isinstance(error, RemovedError):
-                raise
-            self.predecessor = await agreed(self._client) if inherited.is_set() else None
-            self._cut_short(f"entry {top}", error)
-            return False
-        entries: dict[int, PastWrite] = {}
-        turn = asyncio.Semaphore(_RECEIPTS_AT_ONCE)
-
-        async def read(txid: bytes) -> None:
-            async with turn:
-                outcome = await self._client.outcome(txid, _RECEIPT_WAIT_S)
-            if isinstance(outcome, Committed):
-                entries.update((one.place or 0, one) for one in appended(outcome, self._topic))
-
-        await asyncio.gather(*map(read, dict.fromkeys(places)))
-        missing = [index for index in range(low, top) if index not in entries]
-        if missing:
-            raise ClientError(f"no gateway proves entry {missing[-1]} of the topic")
-        self._found.extend(entries[index] for index in reversed(range(low, top)))
-        self._top = low
+        low, found = max(top - self._page, 0), list[Authored]()
+        while (place := low + len(found)) < top:
+            errors: list[Exception] = []
+            if not (proven := await self._authors.read(place, top, errors)):
+                return await self._on_failure(place, top, errors)
+            found += proven
+        for place, entry, (header, position, txid, sender) in reversed(found):
+            self._found.append(PastWrite("append", entry, header.height, position, header.time_ms, sender, txid, place))
+        is_small = sum(len(entry) for _, entry, _ in found) < _PAGE_BYTES
+        self._top, self._page = low, min(2 * self._page if is_small else _PAGE, self._longest_page)
         return True
 
-
-def appended(outcome: Committed, topic: bytes) -> list[PastWrite]:
-    """The entries that a transaction appended to a topic."""
-    inner, verified = outcome.receipt.transaction.transaction, outcome.verified
-    if inner.app != "kv":
-        return []
-    pairs = zip(operations(inner.payload), outputs(verified.result.output), strict=True)
-    return [
-        PastWrite("append", one.entry, verified.height, verified.index, verified.time_ms, inner.sender, verified.txid, done.index)
-        for one, done in pairs
-        if isinstance(one, Append) and one.topic == topic and isinstance(done, Appended)
-    ]
+    async def _on_failure(self, place: int, top: int, errors: list[Exception]) -> bool:
+        # The gateways may lack the block of the entry at `place`, and still have those of newer entries.
+        # The next attempt reads only the newer half.
+        if top - place > 1 and any(map(says_removed, errors)):
+            self._page = self._longest_page = (top - place) // 2
+            return True
+        error = conclusion(self._client, f"no gateway proves entry {place} of the topic", errors)
+        if not isinstance(error, RemovedError):
+            raise error
+        # Only a reopening keeps an entry without its block.
+        self.predecessor = await agreed(self._client) if any(isinstance(one, NoProofError) for one in errors) else None
+        self._cut_short(f"entry {top}", error)
+        return False

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from .errors import ClientError, InputError
+from .errors import TOO_LARGE, ClientError, InputError
 from .outcome import FINAL, Committed, Failed, Outcome, Refused, Superseded, Unknown, error_for
 from .transaction import SignedTransaction
 from .write_queue import Doubt, Run, Write, WriteQueue, stopped_by
@@ -85,7 +85,7 @@ class Joiner:
             raise InputError(
                 f"the write is too large: a transaction may have {self._most_bytes} bytes, and with this write alone it has "
                 f"{self._most_bytes - self._room + len(data)}; split the value, or store it elsewhere and write its hash"
-            )
+            )._coded(TOO_LARGE)
 
     def on_bad_input(self, error: InputError) -> None:
         if self._stop_on_failure and self._bad_input is None:

@@ -39,6 +39,8 @@ _LABEL = "PRIVATE KEY"
 class KeyFileError(QuorateError, ValueError):
     """Why a key or a key file cannot be used."""
 
+    code = "Q0301"
+
 
 def _reduced(top: int) -> int:
     """What one bech32m step XORs into the checksum when its five highest bits equal `top`."""

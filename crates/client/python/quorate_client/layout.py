@@ -11,6 +11,8 @@ from .errors import QuorateError
 class LayoutError(QuorateError, ValueError):
     """The bytes do not have the expected layout."""
 
+    code = "Q0106"
+
 
 def tag(text: str) -> bytes:
     """Encodes a domain separation tag: `text` in ASCII, followed by a zero byte."""

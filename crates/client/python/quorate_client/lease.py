@@ -20,23 +20,27 @@ import asyncio
 import contextlib
 import secrets
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
-from typing import Protocol
+from collections.abc import AsyncIterator, Callable
+from typing import TYPE_CHECKING
 
 from .checks import check_operations, milliseconds
 from .errors import InputError, QuorateError
 from .genesis import Genesis
-from .outcome import Committed, Failed, MissingRightError, Outcome, Refused, Rejected, Unknown, error_for
+from .outcome import Committed, Failed, Outcome, Refused, Rejected, Unknown, error_for
 from .transaction import Acquire, Guard, Lease, Operation, Release
-from .trust import Trust
+from .waiting import Line, line_for
+
+if TYPE_CHECKING:
+    from .aio import AsyncClient
 
 # Ledger time may run ahead of real time by up to `_SKEW_FACTOR` * `max-clock-skew`. A holder
 # therefore stops at least that long before its lease would end.
 _SKEW_FACTOR = 4
-# A process that waits for a lease asks every `_POLL_INTERVAL_S` whether the lease is free. After an
-# attempt without a final outcome, the process pauses for `_RETRY_DELAY_S`. It gives up after
+# After an attempt without a final outcome, a process pauses for `_RETRY_DELAY_S`. It gives up after
 # `_MAX_REFUSALS` refusals in a row.
-_POLL_INTERVAL_S, _RETRY_DELAY_S, _MAX_REFUSALS = 1.0, 0.2, 3
+_RETRY_DELAY_S, _MAX_REFUSALS = 0.2, 3
+# How often a holder renews within the time that the lease lasts, and how long it waits for a release.
+_RENEWALS, _RELEASE_WAIT_S = 6, 1.0
 _MAX_ABOUT_BYTES = 255
 # Every `_CLOCK_INTERVAL_S`, the holder of a lease checks whether the machine was suspended. It
 # compares two clocks, of which only one keeps running during a suspension. It cannot read both at
@@ -51,6 +55,8 @@ class LeaseHeldError(QuorateError, TimeoutError):
     `by` is that process's lease, or `None` if the client's roles lack the right to read it.
     """
 
+    code = "Q0418"
+
     def __init__(self, name: bytes, by: Lease | None) -> None:
         holder = "another process" if by is None else f"{by.about.decode(errors='replace')!r} with fence {by.fence}"
         super().__init__(f"{name!r} is held by {holder}")
@@ -64,9 +70,13 @@ class LeaseLostError(QuorateError):
     `Client` raises it only after the body of the `with` statement has run to its end.
     """
 
+    code = "Q0419"
+
 
 class LeaseTimeoutError(QuorateError, TimeoutError):
     """The `wait` time ran out before the ledger granted or refused the lease."""
+
+    code = "Q0504"
 
 
 class LeaseRefusedError(QuorateError, ValueError):
@@ -92,21 +102,10 @@ def _suspended() -> float:
     return _known_suspended_s
 
 
-class _Ledger(Protocol):
-    @property
-    def trust(self) -> Trust: ...
-
-    def now(self) -> float: ...
-
-    def _lockout(self) -> str: ...
-
-    async def execute(self, operations: Sequence[Operation], timeout: float | None = None) -> Outcome: ...
-
-
 class Held:
     """A lease that this process holds or is trying to acquire."""
 
-    def __init__(self, ledger: _Ledger, name: bytes, lasts: float, about: str) -> None:
+    def __init__(self, ledger: AsyncClient, name: bytes, lasts: float, about: str) -> None:
         least, most = max(2 * _margin(ledger.trust.genesis), 1.0), 86_400.0
         if not least <= milliseconds(lasts, "the time that a lease lasts") / 1_000 <= most:
             raise InputError(f"a lease must last {least} s to {most} s here")
@@ -114,8 +113,11 @@ class Held:
         self._until, self._suspended_before = 0.0, _suspended()
         self._ledger, self._lasts, self._holder = ledger, lasts, secrets.token_bytes(16)
         self._about = about.encode()[:_MAX_ABOUT_BYTES]
-        # Why the last renewal did not commit.
+        # Why the last renewal did not commit, and since when the present one awaits its outcome.
         self._problem = ""
+        self._renewing_since: float | None = None
+        # How many attempts to take the lease have committed, or still may.
+        self._open_attempts = 0
         check_operations([self._wanted()])
 
     @property
@@ -136,8 +138,15 @@ class Held:
         return Guard(self.name, self.fence)
 
     def _lost(self, what: str) -> LeaseLostError:
-        why = self._ledger._lockout() or self._problem
-        return LeaseLostError(f"{self.name!r} {what}: {why}" if why else f"{self.name!r} {what}")
+        return LeaseLostError(f"{self.name!r} {what}: {self._ledger._lockout() or self._problem or self._delay()}")
+
+    def _delay(self) -> str:
+        """Why the lease was not renewed, although no renewal has failed."""
+        if self._renewing_since is None or self._renewing_since >= self.until:
+            return "no renewal began in time, because this process was suspended or its event loop was blocked"
+        silent = ", ".join(gateway.address for gateway in self._ledger.gateways if gateway.silent)
+        why = f"no answer from {silent}" if silent else "the ledger is slow or has no quorum, which `quorate why` shows"
+        return f"the renewal had no known outcome after {self.until - self._renewing_since:.1f} s: {why}"
 
     def _wanted(self) -> Acquire:
         return Acquire(self.name, self._holder, int(self._lasts * 1_000), self._about)
@@ -161,49 +170,68 @@ class Held:
 
         On any error, releases the lease in case the ledger has granted it.
         """
+        end = None if wait is None else time.monotonic() + wait
         try:
-            await self._take(wait)
-        except BaseException as error:
-            # The ledger may have granted the lease despite the error, so release the lease. That
-            # needs the same right.
-            if not isinstance(error.__cause__, MissingRightError):
+            with line_for(self._ledger, self.name) as line:
+                async with contextlib.AsyncExitStack() as turn:
+                    # A task whose turn does not come in time still gets one attempt, unless the lease is held.
+                    with contextlib.suppress(TimeoutError):
+                        async with asyncio.timeout(wait):
+                            await turn.enter_async_context(line.turn)
+                    await self._take(line, end)
+        except BaseException:
+            if self._open_attempts:
                 await self.give_back()
             raise
 
-    async def _take(self, wait: float | None) -> None:
-        end = None if wait is None else time.monotonic() + wait
+    async def _take(self, line: Line, end: float | None) -> None:
         refusals = 0
         while not self.holds():
+            if line.is_held:
+                await self._wait(line, end)
+            self._open_attempts += 1
             outcome = await self._acquire()
+            self._open_attempts -= not isinstance(outcome, (Committed, Refused, Unknown))
             refusals = refusals + 1 if isinstance(outcome, Refused) else 0
-            if isinstance(outcome, Failed) and outcome.reason == "lease-held":
-                by = next((output for output in outcome.outputs if isinstance(output, Lease)), None)
-                left = _POLL_INTERVAL_S if by is None else by.expires_ms / 1_000 - self._ledger.now()
-                pause = min(max(left, 0.05), _POLL_INTERVAL_S)
-                if end is not None and time.monotonic() + pause > end:
-                    raise LeaseHeldError(self.name, by)
-                await asyncio.sleep(pause)
+            if (isinstance(outcome, Failed) and outcome.reason == "lease-held") or (
+                isinstance(outcome, Committed) and self.holds()
+            ):
+                line.note(outcome)
             elif isinstance(outcome, (Failed, Rejected)) or (isinstance(outcome, Refused) and refusals >= _MAX_REFUSALS):
-                raise LeaseRefusedError(f"the ledger refuses the lease: the transaction {outcome}") from error_for(outcome)
+                refused = LeaseRefusedError(f"the ledger refuses the lease: the transaction {outcome}")
+                raise refused._coded(outcome.code) from error_for(outcome)
             elif isinstance(outcome, Unknown) and (why := self._ledger._lockout()):
                 raise LeaseRefusedError(f"the gateways refuse the client: {why}")
-            elif not self.holds():
+            else:
                 if end is not None and time.monotonic() > end:
                     late = "the lease was granted, but by this machine's clock it is nearly over"
                     why = late if isinstance(outcome, Committed) else f"the ledger did not decide: the transaction {outcome}"
                     raise LeaseTimeoutError(why)
                 await asyncio.sleep(_RETRY_DELAY_S)
 
+    async def _wait(self, line: Line, end: float | None) -> None:
+        if end is None or time.monotonic() < end:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(None if end is None else end - time.monotonic()):
+                    return await line.wait(self._holder, self._lasts)
+        raise LeaseHeldError(self.name, line.lease)
+
     async def keep(self, renewed: Callable[[float], None]) -> None:
         """Renews the lease until it is lost. Calls `renewed` with each new deadline."""
-        pause = self._lasts / 3
+        pause = self._lasts / _RENEWALS
         while self.holds():
             await asyncio.sleep(pause)
-            outcome = await self._acquire(self.guard)
+            self._renewing_since, pause = time.monotonic(), _RETRY_DELAY_S
+            try:
+                outcome = await self._acquire(self.guard)
+            except (QuorateError, OSError) as error:
+                self._problem = f"the renewal could not be sent: {error}"
+                continue
             self._problem = "" if outcome else f"the renewal {outcome}"
             if isinstance(outcome, Failed):
                 self._until = 0.0
-            pause = self._lasts / 3 if isinstance(outcome, Committed) else _RETRY_DELAY_S
+            elif isinstance(outcome, Committed):
+                pause, self._renewing_since = self._renewing_since + self._lasts / _RENEWALS - time.monotonic(), None
             renewed(self.until)
 
     async def notice_suspensions(self, ends_sooner: Callable[[float], None]) -> None:
@@ -222,7 +250,7 @@ class Held:
         """
         self._until = 0.0
         with contextlib.suppress(Exception):
-            _ = await self._ledger.execute([Release(self.name, self._holder)], timeout=_POLL_INTERVAL_S)
+            _ = await self._ledger.execute([Release(self.name, self._holder)], timeout=_RELEASE_WAIT_S)
 
 
 def _margin(genesis: Genesis) -> float:
@@ -230,7 +258,7 @@ def _margin(genesis: Genesis) -> float:
 
 
 @contextlib.asynccontextmanager
-async def lock(ledger: _Ledger, name: bytes, lasts: float, about: str, wait: float | None) -> AsyncIterator[Held]:
+async def lock(ledger: AsyncClient, name: bytes, lasts: float, about: str, wait: float | None) -> AsyncIterator[Held]:
     """Holds the lease during an `async with` block. Cancels the block if the lease is lost."""
     held = Held(ledger, name, lasts, about)
     await held.take(wait)

@@ -1,28 +1,21 @@
-"""Reads lists of keys and the entries of topics.
+"""Reads lists of keys, topics, clients and roles.
 
 The client reads each list page by page from a single gateway. To avoid stale data, it first asks a
 quorum for the height of the ledger, and accepts pages only from a gateway that has reached that
-height. Nothing proves that a list of keys is complete. The entries of a topic are proven by the
-topic's hash in the certified state.
+height. Nothing proves such a list.
 """
 
 from __future__ import annotations
 
-import asyncio
-import time
-from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc
 
-from .blocks import Entry
-from .errors import ClientError, ReadDeniedError, RemovedError, TooOldError
-from .failures import is_agreed, says_denied, summary
+from .failures import BehindError, conclusion
 from .gateway import Gateway, NoAnswer
-from .layout import LayoutError, Reader, digest, tag, u64
-from .predecessor import named_by
+from .racing import race
 from .trust import ProofError
 from .wire import message
 
@@ -32,22 +25,11 @@ if TYPE_CHECKING:
 _PAGE = 1_000
 # How long a gateway may take to send a page.
 _PAGE_TIMEOUT_S = 5.0
-# If the gateways are behind, the client retries for up to `_BEHIND_LIMIT_S`, and pauses for
-# `_RETRY_DELAY_S` between attempts.
-_BEHIND_LIMIT_S, _RETRY_DELAY_S = 2.0, 0.05
-# If a gateway has not sent the whole list after this time, the next one is asked too.
-_PATIENCE_S = 2.0
+# The next gateway is asked too if a list stalls for this time, or is so large that it may have no end.
+_PATIENCE_S, _LARGE_BYTES = 2.0, 256 << 20
 # The newest version of the rules whose proposals this package can decode.
 _KNOWN_RULES = 7
 _Found = TypeVar("_Found")
-
-
-class _BehindError(NoAnswer):
-    """The gateway has not yet executed the block that the read requires."""
-
-
-class PartlyRemovedError(ClientError):
-    """No gateway sends an entry of a topic. Some say that they have pruned it, but too few to be believed."""
 
 
 class Pages(list[Any]):
@@ -63,74 +45,18 @@ class Pages(list[Any]):
         self.extend(entries)
 
 
-async def _race(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]], errors: list[Exception]) -> _Found | None:
-    """Returns the first valid list. If no gateway sends one, returns `None`, and `errors` says why.
-
-    A list may take long, so the client does not interrupt a gateway that is sending one. It asks
-    another gateway too, after waits that double.
-    """
-
-    async def ask_after(pause: float, gateway: Gateway) -> _Found:
-        await asyncio.sleep(pause)
-        return await ask(gateway)
-
-    waiting = deque((0.0, gateway) for gateway in reading.honest_first())
-    asked: dict[asyncio.Future[_Found], Gateway] = {}
-    patience, behind_until = _PATIENCE_S, None
-    try:
-        while waiting or asked:
-            if waiting:
-                pause, gateway = waiting.popleft()
-                asked[asyncio.ensure_future(ask_after(pause, gateway))] = gateway
-            done, _ = await asyncio.wait(asked, timeout=patience, return_when=asyncio.FIRST_COMPLETED)
-            if not done:
-                patience *= 2
-                continue
-            task = done.pop()
-            gateway = asked.pop(task)
-            try:
-                return task.result()
-            except _BehindError as error:
-                behind_until = behind_until or time.monotonic() + _BEHIND_LIMIT_S
-                if time.monotonic() < behind_until:
-                    waiting.append((_RETRY_DELAY_S, gateway))
-                else:
-                    errors.append(error)
-            except NoAnswer as error:
-                errors.append(error)
-            except (ProofError, LayoutError) as error:
-                gateway.invalid_answers += 1
-                errors.append(ProofError(f"{gateway.address}: {error}"))
-        return None
-    finally:
-        for task in asked:
-            task.cancel()
-        await asyncio.gather(*asked, return_exceptions=True)
-
-
 async def from_one(reading: Reading, ask: Callable[[Gateway], Awaitable[_Found]]) -> _Found:
     """Returns the first valid list that a gateway sends."""
     errors: list[Exception] = []
-    if (found := await _race(reading, ask, errors)) is not None:
-        return found
-    if any(isinstance(error, _BehindError) for error in errors):
-        raise TooOldError("no gateway that answers has executed the last blocks yet")
-    raise _error(reading, "no gateway sends the whole list", errors)
-
-
-def _error(reading: Reading, what: str, errors: list[Exception]) -> ClientError:
-    if (denying := sum(map(says_denied, errors))) and is_agreed(denying, len(errors), reading.trust.members.faults):
-        return ReadDeniedError(summary(errors))
-    lacking = sum(isinstance(error, NoAnswer) and error.code is grpc.StatusCode.NOT_FOUND for error in errors)
-    if lacking and is_agreed(lacking, len(errors), reading.trust.members.faults):
-        return RemovedError(f"{what} ({RemovedError.code}): {summary(errors)}")
-    return (PartlyRemovedError if lacking else ClientError)(f"{what}: {summary(errors)}")
+    if (found := await race(reading.honest_first(), ask, errors, _PATIENCE_S, most_bytes=_LARGE_BYTES)) is None:
+        raise conclusion(reading, "no gateway sends the whole list", errors)
+    return found
 
 
 async def _page(reading: Reading, gateway: Gateway, height: int, **query: Any) -> Any:
     answer = await reading.ask_local(gateway, **query)
     if answer.height < height:
-        raise _BehindError(f"{gateway.address}: its last executed block is {answer.height}, not yet {height}")
+        raise BehindError(f"{gateway.address}: its last executed block is {answer.height}, not yet {height}")
     return answer
 
 
@@ -239,34 +165,6 @@ async def read_expiring(reading: Reading, height: int, prefix: bytes = b"") -> t
     return await from_one(reading, ask)
 
 
-async def read_places(
-    reading: Reading, topic: bytes, start: int, end: int, on_inherited: Callable[[], None] = lambda: None
-) -> list[bytes]:
-    """For each entry from `start` to `end - 1`, the id of the transaction that appended it.
-
-    The ids come from a single gateway, without a proof. Raises `RemovedError` or `PartlyRemovedError`
-    if gateways lack the entry at `start`. An entry from before a reopening has no receipt, so a gateway
-    that sends one counts as lacking it, and `on_inherited` is called.
-    """
-
-    async def ask(gateway: Gateway) -> list[bytes]:
-        found: list[bytes] = []
-        while start + len(found) < end:
-            place = start + len(found)
-            answer = await _page(reading, gateway, 0, topic_read={"topic": topic, "from": place, "limit": end - place})
-            if not answer.topic_entries:
-                raise NoAnswer(f"{gateway.address}: it lacks entry {place}")
-            if not found and (old := await named_by(gateway)) and answer.topic_entries[0].height <= old.end_height:
-                on_inherited()
-                lack = NoAnswer(f"{gateway.address}: entry {place} was appended before the ledger was reopened")
-                lack.code = grpc.StatusCode.NOT_FOUND
-                raise lack
-            found += [one.txid for one in answer.topic_entries]
-        return found
-
-    return await from_one(reading, ask)
-
-
 async def access_pages(gateway: Gateway, kind: str | None, name: str, height: int) -> list[Any]:
     """Reads all pages of a list of clients, operators, proposals or roles from one gateway. The pages
     come from a state at `height` or later.
@@ -285,7 +183,7 @@ async def access_pages(gateway: Gateway, kind: str | None, name: str, height: in
                 raise NoAnswer(f"{gateway.address}: its version has no such lists") from error
             raise
         if page.height < height:
-            raise _BehindError(f"{gateway.address}: its last executed block is {page.height}, not yet {height}")
+            raise BehindError(f"{gateway.address}: its last executed block is {page.height}, not yet {height}")
         pages.append(page)
         if not page.next:
             return pages
@@ -294,46 +192,13 @@ async def access_pages(gateway: Gateway, kind: str | None, name: str, height: in
         after = page.next
 
 
-async def read_access(reading: Reading, kind: str | None, name: str, height: int) -> list[Any]:
-    """Like `access_pages`, from the first gateway that sends all pages."""
-    return await from_one(reading, lambda gateway: access_pages(gateway, kind, name, height))
+async def read_access(reading: Reading, kind: str | None, name: str, height: int, check: Callable[[Any], object]) -> list[Any]:
+    """Like `access_pages`, from the first gateway whose pages all pass `check`."""
 
-
-def topic_key(topic: bytes) -> bytes:
-    """The key under which the state stores a topic's number of entries and their running hash."""
-    return b"\2kv\2" + topic
-
-
-def running_hash(entries: list[bytes]) -> bytes:
-    """The hash that covers all entries of a topic."""
-    found = bytes(32)
-    for index, entry in enumerate(entries):
-        found = digest(tag("quorate/topic/v1") + found + u64(index) + digest(entry))
-    return found
-
-
-async def read_topic(reading: Reading, topic: bytes, start: int, leaf: bytes, height: int) -> list[Entry]:
-    """Reads a topic from index `start` to its end.
-
-    `leaf` is the topic's record in the state, which says how many entries the topic has.
-    """
-    reader = Reader(leaf)
-    length, proven = reader.number(8), reader.fixed(32)
-
-    async def ask(gateway: Gateway) -> list[Entry]:
-        found: list[Entry] = []
-        while start + len(found) < length:
-            place = start + len(found)
-            answer = await _page(reading, gateway, height, topic_read={"topic": topic, "from": place, "limit": _PAGE})
-            if not answer.topic_entries:
-                raise NoAnswer(f"{gateway.address}: it lacks entry {place}, since it removed old blocks or joined later")
-            for one in answer.topic_entries:
-                if one.index != start + len(found):
-                    raise ProofError("it sends other entries than requested")
-                found.append(Entry(topic, one.index, one.entry, one.txid))
-        del found[length - start :]
-        if start == 0 and running_hash([one.entry for one in found]) != proven:
-            raise ProofError("its entries do not match the certified state")
-        return found
+    async def ask(gateway: Gateway) -> list[Any]:
+        pages = await access_pages(gateway, kind, name, height)
+        for page in pages:
+            check(page)
+        return pages
 
     return await from_one(reading, ask)

@@ -369,6 +369,7 @@ class Refused(_NotCommitted):
     gateways: tuple[str, ...]
     why: str = field(default="", compare=False)
     over_budget: bool = field(default=False, kw_only=True)
+    unproven: list[str] = field(default_factory=lambda: ["code", "over_budget"], compare=False, kw_only=True)
 
     def __str__(self) -> str:
         reason = f"{OVER_BUDGET} ({self.code})" if self.over_budget else meaning(self.code)
@@ -386,6 +387,7 @@ class Unknown(_NotCommitted):
     txid: bytes
     why: str
     signed: SignedTransaction | None = None
+    unproven: list[str] = field(default_factory=lambda: ["why"], compare=False, kw_only=True)
     code = _UNKNOWN
 
     __repr__ = _brief

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
+from .errors import UNREADABLE_PROOF
 from .keys import verify_client
 from .layout import LayoutError
 from .textfile import TextFileError, read_text, text_from
@@ -100,9 +101,11 @@ def read_portable(text: str | bytes, what: str, parse: Callable[[Any], P]) -> P:
         proof = parse(file)
     except (KeyError, TypeError, AttributeError, ValueError, RecursionError) as error:
         missing = f"{error} is missing" if isinstance(error, KeyError) else str(error)
-        raise ProofError(f"this does not have the form of a {what}: {missing}") from error
+        raise ProofError(f"this does not have the form of a {what}: {missing}")._coded(UNREADABLE_PROOF) from error
     if json.loads(proof.to_json()) != file:
-        raise ProofError(f"this does not have the form of a {what}: it has unknown fields, or values in another spelling")
+        raise ProofError(f"this does not have the form of a {what}: it has unknown fields, or values in another spelling")._coded(
+            UNREADABLE_PROOF
+        )
     return proof
 
 
@@ -111,7 +114,7 @@ def read_proof_file(path: str | Path) -> str:
     try:
         return read_text(path)
     except TextFileError as error:
-        raise ProofError(f"{path}: {error}") from error
+        raise ProofError(f"{path}: {error}")._coded(UNREADABLE_PROOF) from error
 
 
 def chain_to_file(

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from .gateway import Gateway, NoAnswer
+from .unproven import Reported
 from .wire import message
 
 if TYPE_CHECKING:
@@ -18,7 +19,7 @@ _STATUS_TIMEOUT_S = 2.0
 
 
 @dataclass(frozen=True)
-class Predecessor:
+class Predecessor(Reported):
     """The ledger from whose last state a ledger began. Nothing proves this report.
 
     - `ledger`: the id of the old ledger.

@@ -7,13 +7,15 @@ from typing import Any
 
 import grpc
 
-from .errors import QuorateError, TooOldError
+from .errors import QuorateError
+from .failures import BehindError
 from .gateway import Gateway, NoAnswer
-from .outcome import _quoted
+from .outcome import _FAIL_CODES, _quoted
 from .payloads import json_of
 from .reading import Reading
 from .transaction import FAIL_REASONS
 from .trust import ProofError
+from .unproven import Reported
 from .wire import message
 
 # How long a gateway waits for the block that a query must see.
@@ -23,7 +25,7 @@ _TIMEOUT_S = 8.0
 
 
 @dataclass(frozen=True)
-class QueryAnswer:
+class QueryAnswer(Reported):
     """What the gateway `node` says that a call would do after the block at `height`.
 
     The answer is true in a condition if the call would commit. Otherwise `reason` is one of
@@ -52,6 +54,7 @@ class QueryFailedError(QuorateError):
     def __init__(self, answer: QueryAnswer) -> None:
         super().__init__(answer)
         self.answer = answer
+        self.code = next((_FAIL_CODES[number] for number, name in FAIL_REASONS.items() if name == answer.reason), self.code)
 
     def __str__(self) -> str:
         return f"the query failed at {self.answer.node} ({self.answer.reason}): {_quoted(self.answer.output)}"
@@ -65,7 +68,7 @@ async def query(reading: Reading, name: str, payload: bytes, at_least: int) -> Q
             answer = await gateway.call("QueryContract", request, min(_TIMEOUT_S, reading.timeout))
         except NoAnswer as error:
             if error.code is grpc.StatusCode.FAILED_PRECONDITION:
-                raise TooOldError(f"no gateway has a block that is new enough: {error}") from error
+                raise BehindError(str(error)) from error
             if error.code is grpc.StatusCode.UNIMPLEMENTED:
                 raise NoAnswer(f"{gateway.address}: its version has no contracts") from error
             raise

@@ -17,43 +17,39 @@ from weakref import WeakSet
 
 import grpc
 
-from . import snapshots
+from . import block_proofs, snapshots
 from .blocks import Block, Blocks, Changes, Entry
-from .breaks import Breaks
 from .checks import as_bytes, check_number, key_bytes, topic_bytes
 from .clocks import CLOCK_LIMIT_S, CLOCK_TOLERANCE_S, is_enough, reported_ledger_time, straggler_wait
 from .current import ReadBatcher
-from .errors import ClientError, InputError, ReadDeniedError, RemovedError, TooOldError
+from .errors import UNKNOWN, WRONG_CLOCK, WRONG_LEDGER, ClientError, InputError, TooOldError
 from .expiry import Expiry
-from .failures import is_agreed, lockout, mistakes, says_denied, says_removed, summary
+from .failures import BadAnswerError, BehindError, lockout, mistakes, summary
 from .feeds import others_with
 from .following import Follower
-from .gateway import Gateway, NoAnswer
+from .gateway import REQUEST_TIMEOUT_S, Gateway, NoAnswer
 from .helptext import HidesInternals
 from .layout import LayoutError
-from .lists import read_expiring, read_topic, topic_key
-from .merkle import root
+from .lists import read_expiring
 from .names import KEYS_AT_ONCE, name_leaves, names_in
+from .racing import first_valid
 from .snapshots import Items, Listing
 from .state import REGISTRY_LEAF, ProvenState, kv_key, session_key
-from .transaction import Result, SignedTransaction
+from .subscriptions import Subscription
+from .topics import Entries
+from .transaction import SignedTransaction
 from .trust import Header, ProofError, Trust
+from .unproven import Statuses
 from .values import Guarantee, LocalValue, ProvenValue, stored
-from .wire import certificate_from, handover_from, header_from, message, state_from, transaction_from
+from .wire import handover_from, message, state_from
 
-# How long one gateway may take to answer, or to begin an answer that can be large.
-REQUEST_TIMEOUT_S = 2.0
 # How long a gateway may delay a read while it waits for a block that is recent enough for that
 # read.
 _BLOCK_WAIT_S = 0.5
-# If a gateway has not answered a read after this time, the next one is asked too.
-_HEDGE_DELAY_S = 0.3
 # The pause before all members are asked again, when too few have answered.
 _RETRY_DELAY_S = 0.05
 # How long the client waits for a quorum to say which block is the newest, if it can do without.
 _QUORUM_WAIT_S = 2.0
-# The status codes with which a gateway says that it cannot or will not give an answer.
-_REFUSALS = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.UNAUTHENTICATED)
 # What the members of a pair say about themselves in their status.
 _PRIMARY_STATES, _STANDBY_STATES = ("in-step", "alone", "handing-over"), ("following", "primary-away")
 _Found = TypeVar("_Found")
@@ -61,6 +57,8 @@ _Found = TypeVar("_Found")
 
 class _OnlyStandbyError(ClientError):
     """The client's only gateway is a standby, which signs no marks."""
+
+    code = TooOldError.code
 
 
 @dataclass(frozen=True)
@@ -99,6 +97,7 @@ class Reading(metaclass=HidesInternals):
         self._ledger_ms = 0
         self._batcher, self._wait_for_all = ReadBatcher(self._read_index), False
         self._streams: WeakSet[Blocks] = WeakSet()
+        self._subscriptions: WeakSet[Subscription] = WeakSet()
         self._follower: Follower | None = None
 
     def _follow(self) -> None:
@@ -172,10 +171,12 @@ class Reading(metaclass=HidesInternals):
         if not ours:
             others = [f"{address} has {status.ledger_id.hex()}" for address, status in right.items()]
             why = "; ".join(others) or summary(NoAnswer(status) for status in found.values() if isinstance(status, str))
-            raise ClientError(f"no gateway of ledger {self._trust.ledger.hex()} answers: {why}")
+            code = WRONG_LEDGER if others else ClientError.code
+            raise ClientError(f"no gateway of ledger {self._trust.ledger.hex()} answers: {why}")._coded(code)
         ahead = statistics.median_high(status.wall_ms for status in ours) / 1_000 - time.time()
         if abs(ahead) > CLOCK_LIMIT_S:
-            raise ClientError(f"the clock of this machine and those of the gateways are {abs(ahead):.0f} s apart")
+            apart = f"the clock of this machine and those of the gateways are {abs(ahead):.0f} s apart"
+            raise ClientError(apart)._coded(WRONG_CLOCK)
         self._clock_ahead = ahead if abs(ahead) > CLOCK_TOLERANCE_S else 0.0
         self._clock_from_quorum = len(ours) >= self._trust.members.quorum
         for gateway in self.gateways:
@@ -183,7 +184,8 @@ class Reading(metaclass=HidesInternals):
                 gateway.access.clock_ahead = self._clock_ahead
         for gateway in self.gateways:
             if gateway.address in right:
-                await self._learn(gateway, max(status.epoch for status in ours))
+                with contextlib.suppress(NoAnswer):
+                    await self._learn(gateway, max(status.epoch for status in ours))
         await self._learn_ledger_time([status.ledger_time_ms for status in ours])
         return ours
 
@@ -226,24 +228,21 @@ class Reading(metaclass=HidesInternals):
     async def _learn(self, gateway: Gateway, epoch: int) -> None:
         """Learns the members of an epoch.
 
-        If the gateway cannot prove who the members are, the trust root stays unchanged.
+        If the gateway cannot prove who the members are, the trust root stays unchanged. If it does not
+        answer, this raises `NoAnswer`, so that its proofs of that epoch do not pass for lies.
         """
-        if epoch <= self._trust.epoch:
-            return
-        request = message("GetHandoversRequest")(from_epoch=self._trust.epoch)
-        try:
-            answer = await gateway.call("GetHandovers", request, REQUEST_TIMEOUT_S)
-            followed = self._trust.follow([handover_from(one) for one in answer.handovers])
-        except (NoAnswer, ProofError, LayoutError):
-            return
-        if followed.epoch > self._trust.epoch:
-            self._trust = followed
+        while (known := self._trust.epoch) < epoch:
+            answer = await gateway.call("GetHandovers", message("GetHandoversRequest")(from_epoch=known), REQUEST_TIMEOUT_S)
+            with contextlib.suppress(ProofError, LayoutError):
+                self._trust = self._trust.follow([handover_from(one) for one in answer.handovers])
+            if self._trust.epoch == known:
+                return
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self) -> Statuses:
         """The status that each gateway reports, or a text that says why it does not answer."""
         gateways = self.gateways
         answers = await asyncio.gather(*map(self._status_of, gateways))
-        return {gateway.address: answer for gateway, answer in zip(gateways, answers, strict=True)}
+        return Statuses((gateway.address, answer) for gateway, answer in zip(gateways, answers, strict=True))
 
     async def _status_of(self, gateway: Gateway) -> Any:
         try:
@@ -269,60 +268,7 @@ class Reading(metaclass=HidesInternals):
         return sorted(self.gateways, key=lambda gateway: (gateway.invalid_answers, gateway.silent, not gateway.is_primary))
 
     async def _first_valid(self, ask: Callable[[Gateway], Awaitable[_Found]], wait: float = 0.0) -> _Found:
-        """Asks one gateway, and asks another whenever an answer is slow or invalid.
-
-        Returns the first answer that verifies. `wait` is how long `ask` lets a gateway wait for a block.
-
-        Once all gateways have been asked and f + 1 have refused, the rest have little time to finish.
-        Otherwise a gateway that sends an endless answer could hold back the refusal.
-        """
-        why: Exception = ClientError("there is no gateway")
-        others, asked = iter(self.honest_first()), dict[asyncio.Future[_Found], Gateway]()
-        refusals, end, failed = 0, None, list[NoAnswer]()
-        try:
-            while True:
-                another = next(others, None)
-                if another is not None:
-                    asked[asyncio.ensure_future(ask(another))] = another
-                if not asked:
-                    raise why
-                pause = None if another is None else _HEDGE_DELAY_S
-                if another is None and refusals > self._trust.members.faults:
-                    end = end or time.monotonic() + wait + REQUEST_TIMEOUT_S
-                    pause = max(end - time.monotonic(), 0)
-                done, late = await asyncio.wait(asked, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
-                if not done:
-                    for task in late:
-                        asked[task].silent = True
-                    if end is not None:
-                        raise why
-                for task in done:
-                    gateway = asked.pop(task)
-                    try:
-                        return task.result()
-                    except TooOldError as error:
-                        why, refusals = error, refusals + 1
-                    except NoAnswer as error:
-                        refusals += error.code in _REFUSALS
-                        # Do not overwrite a more informative error, such as one about an invalid
-                        # answer.
-                        failed.append(error)
-                        if is_agreed(sum(map(says_removed, failed)), len(self.gateways), self._trust.members.faults):
-                            why = RemovedError(f"no gateway has the block ({RemovedError.code}): {summary(failed)}")
-                        elif is_agreed(sum(map(says_denied, failed)), len(self.gateways), self._trust.members.faults):
-                            why = ReadDeniedError(summary(failed))
-                        elif type(why) is ClientError:
-                            why = ClientError(f"no gateway answers: {summary(failed)}")
-                    except (ProofError, LayoutError) as error:
-                        gateway.invalid_answers += 1
-                        # Callers handle these two specially, so never replace them with an error
-                        # about an invalid answer.
-                        if not isinstance(why, (TooOldError, ReadDeniedError)):
-                            why = ProofError(f"{gateway.address}: {error}")
-        finally:
-            for task in asked:
-                task.cancel()
-            await asyncio.gather(*asked, return_exceptions=True)
+        return await first_valid(self, ask, wait)
 
     async def ask_local(self, gateway: Gateway, **query: Any) -> Any:
         """Sends a ReadLocal query to one node, which answers from its own copy of the ledger."""
@@ -354,8 +300,7 @@ class Reading(metaclass=HidesInternals):
 
         The list includes every write that was acknowledged before this call, and is the state after
         the block at its `height`. If the client cannot make it so, the list's `is_snapshot` is false,
-        and the client issues an `IncompleteWarning`. One gateway sends the list, and nothing proves
-        that it is complete.
+        and the client issues an `IncompleteWarning`. One gateway sends the list, and nothing proves it.
         """
         return await snapshots.items(self, "kv_list", as_bytes(prefix, "the prefix"), await self._current_height())
 
@@ -363,20 +308,28 @@ class Reading(metaclass=HidesInternals):
         """The names of all topics with this prefix, in order. See `items` for what the list guarantees."""
         return await snapshots.topics(self, as_bytes(prefix, "the prefix"), await self._current_height())
 
-    async def entries(self, topic: str | bytes, start: int = 0) -> list[Entry]:
-        """Returns a topic's entries, beginning at index `start`. The list may be empty.
+    async def entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> list[Entry]:
+        """Returns the entries of `iter_entries` as a list, which may be empty."""
+        return [entry async for entry in self.iter_entries(topic, start, authors=authors)]
 
-        The list includes every entry that was acknowledged before this call. The entries are proven
-        only if `start` is 0. Their `txid` is never proven. A node lacks old entries if it prunes
-        old blocks or joined the ledger late. If no gateway has the requested entries, this method
-        raises `RemovedError`.
+    def iter_entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> Entries:
+        """Streams a topic's entries from index `start` on, in constant memory.
+
+        The stream includes every entry that was acknowledged before this call. Receipts prove all fields
+        of each entry. If the gateways have pruned an entry, the stream raises `RemovedError`.
+
+        If the key may not read the receipt, or the entry is older than a reopening, its `unproven` names
+        `txid`, `height` and `sender`, and also `entry` unless `start` is 0. `authors=False` accepts that
+        for all entries, which is much quicker if each has a transaction of its own.
         """
         if type(start) is not int or start < 0:
             raise InputError(f"the first index must be 0 or more, not {start!r}")
-        name = topic_bytes(topic)
-        read = await self._read([topic_key(name)], await self._current_height(), 0, _BLOCK_WAIT_S)
-        ((leaf, _),) = read.state.leaves
-        return [] if leaf is None else await read_topic(self, name, start, leaf, read.state.header.height)
+        return Entries(self, topic_bytes(topic), start, authors)
+
+    async def _current_leaf(self, key: bytes) -> tuple[int, bytes | None]:
+        """Like `newest`, but fails without a quorum."""
+        state = (await self._at_read_index(lambda height: self._read([key], height, 0, _BLOCK_WAIT_S))).state
+        return state.header.height, state.leaves[0][0]
 
     async def get_local(self, key: str | bytes) -> LocalValue:
         """Reads a key from the first node that answers.
@@ -473,21 +426,24 @@ class Reading(metaclass=HidesInternals):
     async def _with_quorum(self) -> AsyncIterator[None]:
         """Wraps a read that needs a quorum of answers. Raises `ClientError` if it times out."""
         quorum = self._trust.members.quorum
-        too_few = _too_few(quorum)
+        too_few, begun = _too_few(quorum), time.monotonic()
         self._follow()
         try:
             async with asyncio.timeout(self.timeout):
                 while len(self._signers()) < self._trust.members.quorum:
                     if self._follower is None or not self._follower.may_grow:
-                        raise ClientError(f"{too_few}: connect to at least {quorum} endpoints, or read with another guarantee")
+                        advice = f"connect to at least {quorum} endpoints, or read with another guarantee"
+                        raise ClientError(f"{too_few}: {advice}")._coded(TooOldError.code)
                     await self._follower.changed()
                 yield
         except TimeoutError:
+            if lies := [gateway.last_lie[1] for gateway in self._signers() if gateway.last_lie[0] >= begun]:
+                raise BadAnswerError(f"{too_few}: {'; '.join(lies)}") from None
             silent = ", ".join(gateway.address for gateway in self._signers() if gateway.silent)
             why = mistakes(self.gateways) or (silent and f"no answer from {silent}")
             if why and len(self._signers()) < len(self._trust.members.members):
                 why += "; the ledger has more members than this client has endpoints, so add the others"
-            raise ClientError(f"{too_few}: {why}" if why else too_few) from None
+            raise ClientError(f"{too_few}: {why}" if why else too_few)._coded(TooOldError.code) from None
 
     def _lockout(self) -> str:
         """Why the gateways refuse all connections for a lasting reason. Empty if they do not."""
@@ -575,16 +531,17 @@ class Reading(metaclass=HidesInternals):
         """Asks a member for its last executed height. Returns `None` if no valid answer comes."""
         try:
             mark = await gateway.call("GetMark", message("GetMarkRequest")(nonce=nonce), REQUEST_TIMEOUT_S)
+            await self._learn(gateway, mark.epoch)
         except NoAnswer:
             return None
-        await self._learn(gateway, mark.epoch)
         if self._trust.holds_mark(mark.member, mark.epoch, nonce, mark.executed, mark.signature):
             for other in self.gateways:
                 other.is_primary = other is gateway and self._trust.members.is_pair
             return mark.member, mark.executed
         # Count the mark as invalid only if it is from the current epoch. The client cannot check a
         # mark from another epoch, which may well be honest.
-        gateway.invalid_answers += mark.epoch == self._trust.epoch
+        if mark.epoch == self._trust.epoch:
+            gateway.caught("its mark has no valid signature")
         return None
 
     async def expiry(self, signed: SignedTransaction) -> Expiry:
@@ -597,7 +554,11 @@ class Reading(metaclass=HidesInternals):
         keys = [session_key(transaction.sender, transaction.session)]
         state = (await self._read(keys, 0, transaction.valid_until_ms + 1, 0.2)).state
         expiry = Expiry(signed, state, self._trust.handovers[: state.certificate.epoch])
-        expiry.verify(self._trust)
+        try:
+            expiry.verify(self._trust)
+        except ProofError as error:
+            error.code = UNKNOWN  # The state is proven, so nobody has lied.
+            raise
         return expiry
 
     async def _read(self, keys: list[bytes], at_least: int, not_before_ms: int, wait: float) -> _Read:
@@ -614,7 +575,7 @@ class Reading(metaclass=HidesInternals):
                 answer = await gateway.call("ProveState", request, wait + REQUEST_TIMEOUT_S)
             except NoAnswer as error:
                 if error.code is grpc.StatusCode.FAILED_PRECONDITION:
-                    raise TooOldError(f"no gateway has a block that is new enough: {error}") from error
+                    raise BehindError(str(error)) from error
                 raise
             _check_echo(request, answer)
             await self._learn(gateway, answer.header.epoch)
@@ -622,29 +583,22 @@ class Reading(metaclass=HidesInternals):
             signers = state.verify(self._trust, keys)
             if state.header.height < at_least or state.header.time_ms < not_before_ms:
                 raise ProofError("its block is older than asked for")
-            return _Read(state, tuple(signers), answer.silent_ms)
+            return _Read(replace(state, certificate=state.certificate._only(signers)), tuple(signers), answer.silent_ms)
 
         return await self._first_valid(ask, wait)
 
     async def block(self, height: int = 0) -> Block:
-        """Reads one block, and checks its transactions, results and certificate.
+        """Reads one block, and proves it by its own certificate or by that of a later block.
 
         Height 0 asks for the newest block, which includes every write that was acknowledged before
-        this call. If no quorum answers, it is the block that one gateway calls the newest.
+        this call. If no quorum answers, it is the newest block that one gateway proves.
 
-        A very new block may have no certificate yet; then `signers` is empty.
+        The call waits briefly for the certificate of a very new block, and then raises `TooOldError`.
         """
-        newest = await self._current_header() if height == 0 else None
-        height = height if newest is None else newest.height
-
-        async def ask(gateway: Gateway) -> Block:
-            answer = await gateway.call("GetBlock", message("GetBlockRequest")(height=height), REQUEST_TIMEOUT_S)
-            block = await self.checked_block(gateway, answer, height)
-            if newest is not None and block.header.hash != newest.hash:
-                raise ProofError("it is another block than the certified one")
-            return block
-
-        return await self._first_valid(ask)
+        if height == 0:
+            with contextlib.suppress(ClientError):
+                height = (await self._current_header() or await self._proven_header(0)).height
+        return await self._first_valid(lambda gateway: block_proofs.proven_block(self, gateway, height))
 
     def blocks(self, start: int = 1, *, look_back: int | None = None) -> Blocks:
         """Streams every block, beginning at height `start`.
@@ -657,7 +611,7 @@ class Reading(metaclass=HidesInternals):
             raise InputError(f"the first height must be int, not {type(start).__name__}")
         if look_back is not None:
             check_number(look_back, "look_back")
-        blocks = Blocks(self, start.__index__(), look_back=look_back)
+        blocks = Blocks(self, start.__index__(), look_back=look_back, shared=self._subscriptions)
         self._streams.add(blocks)
         return blocks
 
@@ -682,7 +636,7 @@ class Reading(metaclass=HidesInternals):
         found, time_ms = await read_expiring(self, before - 1, prefix)
         if found:
             with contextlib.suppress(ClientError, ProofError):
-                time_ms = (await self._header(before - 1))[0].time_ms
+                time_ms = (await self._header(before - 1)).time_ms
         # Remove duplicates: nodes of earlier versions list a key twice if its time to live was
         # shortened.
         times = {one.key: one.expires_ms for one in found if one.height < before and one.expires_ms > time_ms}
@@ -696,44 +650,12 @@ class Reading(metaclass=HidesInternals):
         """
         return bool(others_with(self, await self.status(), gateway, height))
 
-    async def _header(self, height: int) -> tuple[Header, tuple[int, ...]]:
-        """The header of a block, and the signers of its certificate if it has one."""
-
-        async def ask(gateway: Gateway) -> tuple[Header, tuple[int, ...]]:
-            # Leave out the outputs, which can be far larger than the rest of the block.
-            request = message("GetBlockRequest")(height=height, without_outputs=True)
-            return await self._checked_header(gateway, await gateway.call("GetBlock", request, REQUEST_TIMEOUT_S), height)
-
-        return await self._first_valid(ask)
-
-    async def _checked_header(self, gateway: Gateway, answer: Any, height: int) -> tuple[Header, tuple[int, ...]]:
-        """Verifies the header of a block, and its certificate if it has one. Returns the header and the signers."""
-        await self._learn(gateway, answer.header.epoch)
-        header = header_from(answer.header)
-        if header.ledger != self._trust.ledger or height not in (0, header.height):
-            raise ProofError("it is another block than the requested one")
-        if not answer.HasField("certificate"):
-            return header, ()
-        certificate = certificate_from(answer.certificate)
-        if (certificate.height, certificate.header_hash) != (header.height, header.hash):
-            raise ProofError("the block's certificate is for another header")
-        return header, tuple(self._trust.signers(certificate))
+    async def _header(self, height: int) -> Header:
+        return await self._first_valid(lambda gateway: block_proofs.proven_header(self, gateway, height))
 
     async def checked_block(self, gateway: Gateway, answer: Any, height: int) -> Block:
-        """Verifies a block from a gateway. The block must be at `height`, unless that is 0."""
-        header, signers = await self._checked_header(gateway, answer, height)
-        found, breaks = [], Breaks()
-        for included in answer.txs:
-            await breaks.take()
-            signed = transaction_from(included.tx)
-            found.append((signed.transaction.id, signed, Result.from_leaf(included.result)[1]))
-        transactions = root([txid + signed.signature for txid, signed, _ in found])
-        if (transactions, root([result.leaf(txid) for txid, _, result in found])) != (
-            header.transactions_root,
-            header.results_root,
-        ):
-            raise ProofError("the block's transactions are not those of its header")
-        return Block(header, tuple(found), signers)
+        """Checks a block from a gateway. It must be at `height`, unless that is 0. Without `signers`, it is not proven."""
+        return await block_proofs.checked_block(self, gateway, answer, height)
 
     # The names that these methods had in the first release remain as aliases.
     _barrier, _first_that_holds = _read_index, _first_valid

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any
 
+from .errors import INVALID_RECEIPT
 from .layout import LayoutError
 from .merkle import Path
 from .portable import (
@@ -55,11 +56,15 @@ class Receipt:
 
     def verify(self, trust: Trust) -> Verified:
         """Checks the receipt. Raises `ProofError` if a check fails."""
-        trust = trust.follow(self.handovers)
-        check_signed(self.transaction, trust)
-        header = self.header
-        signers = trust.signers_of(header, self.links, self.certificate)
-        txid = self._check_contents()
+        try:
+            trust = trust.follow(self.handovers)
+            check_signed(self.transaction, trust)
+            header = self.header
+            signers = trust.signers_of(header, self.links, self.certificate)
+            txid = self._check_contents()
+        except ProofError as error:
+            error.code = INVALID_RECEIPT
+            raise
         index = self.transaction_path.index
         return Verified(txid, header.height, index, header.time_ms, self.result, tuple(signers))
 

@@ -23,6 +23,7 @@ from .roles import ClientRights, Role
 from .snapshots import Listing
 from .state import REGISTRY_LEAF
 from .trust import ProofError
+from .unproven import Reported
 
 # The built-in application that executes access changes. The first byte of its payload selects one
 # of the actions below.
@@ -36,7 +37,7 @@ _Item = TypeVar("_Item")
 
 
 @dataclass(frozen=True)
-class Settings:
+class Settings(Reported):
     """Who may do what on a ledger, as one node reports it.
 
     If `registry` is `open`, every key may send transactions and read. If it is `closed`, only
@@ -53,7 +54,7 @@ class Settings:
 
 
 @dataclass(frozen=True)
-class RegisteredClient:
+class RegisteredClient(Reported):
     """A key of a client. `record` says whether the key was ever replaced, frozen or removed."""
 
     key: bytes
@@ -62,7 +63,7 @@ class RegisteredClient:
 
 
 @dataclass(frozen=True)
-class Operator:
+class Operator(Reported):
     """A key of an operator.
 
     One person may have several operator keys. `person` is the first of these keys, and identifies
@@ -72,6 +73,12 @@ class Operator:
     key: bytes
     name: str
     person: bytes
+
+
+def _settings(wire: Any) -> Settings:
+    if wire.registry not in MODES:
+        raise ProofError("it reports an unknown registry mode")
+    return Settings(wire.height, wire.registry, wire.approvals, wire.rules)
 
 
 def _client(wire: Any) -> RegisteredClient:
@@ -90,10 +97,7 @@ class Registry(Reading):
 
     async def settings(self) -> Settings:
         """The settings of the ledger, as one node reports them."""
-        found = (await read_access(self, None, "", await self._known_height()))[0]
-        if found.registry not in MODES:
-            raise ClientError(f"a gateway reports an unknown registry mode: {found.registry!r}")
-        return Settings(found.height, found.registry, found.approvals, found.rules)
+        return _settings((await read_access(self, None, "", await self._known_height(), _settings))[0])
 
     async def clients(self, name: str = "") -> Listing[RegisteredClient]:
         """Lists the clients' keys in sorted order. With `name`, lists only clients of that name.
@@ -161,12 +165,12 @@ class Registry(Reading):
         was acknowledged before this call. The same holds for `contracts`, `roles`, `role` and `rights_of`.
         """
         added = await role_proofs.added(self, await self._known_height())
-        return Listing([self._trust.genesis.app, *(name for name, _ in added)])._at(added.height, added.is_snapshot)
+        return Listing([self._trust.genesis.app, *(name for name, _ in added)])._at(added.height, added.is_snapshot, ())
 
     async def contracts(self) -> Listing[ContractRecord]:
         """The records of all contracts, sorted by name, with a proof that none is missing."""
         added = await role_proofs.added(self, await self._known_height())
-        return Listing(record for _, record in added if record is not None)._at(added.height, added.is_snapshot)
+        return Listing(record for _, record in added if record is not None)._at(added.height, added.is_snapshot, ())
 
     async def roles(self) -> Listing[Role]:
         """All roles, sorted by name. Each is proven like the answer of `role`, but nothing proves that none is missing."""

@@ -32,12 +32,14 @@ class ExpiryTimes:
     """The keys that have an expiry time, according to the gateways.
 
     A stream that adds the blocks after `base` misses no key. `base` is `None` if keys may be missing.
-    Keys that expired by `time_ms` are no news for the stream's first block.
+    Keys that expired by `time_ms` are no news for the stream's first block. `is_hearsay` says that the
+    client knows at most f gateways, so that all of them may lie.
     """
 
     claims: list[Claim]
     base: int | None
     time_ms: int
+    is_hearsay: bool
 
 
 class LookBack:
@@ -61,6 +63,10 @@ class LookBack:
     @property
     def may_miss(self) -> bool:
         return self.first > self._needed
+
+    @property
+    def is_hearsay(self) -> bool:
+        return self._times.is_hearsay and self.first > 1
 
     def known(self) -> list[tuple[bytes, int]]:
         """The keys that were set before block `first` and are known to expire, with their expiry times."""

@@ -33,6 +33,7 @@ from .roles import (
 from .snapshots import Listing
 from .state import REGISTRY_LEAF
 from .trust import ProofError
+from .unproven import COMPLETENESS
 
 if TYPE_CHECKING:
     from .reading import Reading
@@ -78,6 +79,8 @@ async def _from_a_list(reading: Reading, prove: Callable[[Gateway], Awaitable[_F
             try:
                 return await prove(gateway)
             except ClientError as error:
+                if isinstance(error, ProofError):
+                    raise
                 # The list may claim a future block, or have keys that no gateway accepts.
                 raise NoAnswer(f"{gateway.address}: no gateway proves its list: {error}") from error
             except _MismatchError:
@@ -159,7 +162,7 @@ async def _proven(reading: Reading, listed: dict[str, tuple[Grant, ...]], height
             if count != len(listed[name]) or any(proven[grant_key(name, grant)] is None for grant in part):
                 raise _MismatchError(f"the certified state has other grants for the role {name!r}")
             found[name] = Role(name, budget, listed[name])
-    return Listing(found.values())._at(height, len(heights) == 1)
+    return Listing(found.values())._at(height, len(heights) == 1, (COMPLETENESS,))
 
 
 async def all_roles(reading: Reading, height: int) -> Listing[Role]:

@@ -26,6 +26,8 @@ from .transaction import SignedTransaction, Transaction
 class SessionError(QuorateError, ValueError):
     """Why a session file cannot be used."""
 
+    code = "Q0106"
+
 
 class Session:
     """A session that is kept only in memory."""

@@ -7,25 +7,36 @@ import warnings
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from .blocks import Block, Blocks, BlocksError
-from .errors import IncompleteWarning
+from .blocks import Block, Blocks
+from .errors import BlocksError, ClientError, IncompleteWarning
 from .lists import Pages, read_access, read_all
+from .state import REGISTRY_LEAF
 from .transaction import Cas, Delete, Done, Expire, Put, PutIfAbsent
+from .trust import ProofError
+from .unproven import ALL
 
 if TYPE_CHECKING:
     from .reading import Reading
 
 # How often a list of clients, operators or proposals is read, at most.
 _ACCESS_READS = 4
+# How long the block of a list's last page may wait for its certificate.
+_CERTIFICATE_WAIT_S = 10.0
 _Item = TypeVar("_Item")
 
 
 class _Moment:
     height = 0
     is_snapshot = True
+    _unproven: tuple[str, ...] = (ALL,)
 
-    def _at(self, height: int, is_snapshot: bool) -> Self:
-        self.height, self.is_snapshot = height, is_snapshot
+    @property
+    def unproven(self) -> list[str]:
+        """`["*"]` if the list is one gateway's word, and `["completeness"]` if it only could have left items out."""
+        return list(self._unproven)
+
+    def _at(self, height: int, is_snapshot: bool, unproven: tuple[str, ...] = (ALL,)) -> Self:
+        self.height, self.is_snapshot, self._unproven = height, is_snapshot, unproven
         return self
 
 
@@ -95,7 +106,7 @@ async def access(reading: Reading, kind: str, name: str, height: int, decode: Ca
     """
     before = None
     for _ in range(_ACCESS_READS):
-        pages = await read_access(reading, kind, name, height)
+        pages = await read_access(reading, kind, name, height, lambda page: list(decode(page)))
         found = Listing(one for page in pages for one in decode(page))
         if found == before or pages[0].height == pages[-1].height:
             return found._at(pages[0].height, True)
@@ -108,11 +119,15 @@ async def _replay(reading: Reading, pages: Pages, apply: Callable[[Block], None]
     """Passes the verified blocks between the first and the last page to `apply`. Returns whether all arrived in time."""
     blocks = Blocks(reading, pages.lowest + 1, follows_expiries=False)
     try:
-        async with asyncio.timeout(reading.timeout):
-            for _ in range(pages.lowest, pages.highest):
+        # Without this proof, a gateway could make the client follow the ledger up to any height.
+        await reading._read([REGISTRY_LEAF], pages.highest, 0, min(reading.timeout, _CERTIFICATE_WAIT_S))
+        for _ in range(pages.lowest, pages.highest):
+            async with asyncio.timeout(reading.timeout):
                 apply(await anext(blocks))
-    except (BlocksError, TimeoutError) as error:
-        _warn(pages.lowest, pages.highest, str(error) or "the blocks between them did not arrive within the client's timeout")
+    except ProofError:
+        raise
+    except (BlocksError, ClientError, TimeoutError) as error:
+        _warn(pages.lowest, pages.highest, str(error) or "a block between them did not arrive within the client's timeout")
         return False
     finally:
         blocks.close()

@@ -21,6 +21,11 @@ def kv_key(key: bytes) -> bytes:
     return u8(2) + b"kv" + u8(1) + key
 
 
+def lease_key(name: bytes) -> bytes:
+    """The state key of the lease `name`."""
+    return u8(2) + b"kv" + u8(3) + name
+
+
 def session_key(sender: bytes, session: int) -> bytes:
     """The state key of a session. Its leaf shows which transaction numbers the sender has used."""
     return b"\0\3" + sender + u64(session)

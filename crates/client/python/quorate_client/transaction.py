@@ -293,6 +293,10 @@ class Lease:
     expires_ms: int
     about: bytes
 
+    @classmethod
+    def decode(cls, reader: Reader) -> Lease:
+        return cls(reader.number(8), reader.fixed(32), reader.fixed(16), reader.number(8), reader.short())
+
 
 @dataclass(frozen=True)
 class Free:
@@ -329,8 +333,7 @@ def outputs(data: bytes) -> list[Output]:
         elif kind == 4:
             found.append(Free())
         elif kind == 5:
-            fence, sender, holder = reader.number(8), reader.fixed(32), reader.fixed(16)
-            found.append(Lease(fence, sender, holder, reader.number(8), reader.short()))
+            found.append(Lease.decode(reader))
         else:
             raise LayoutError("unknown kind of output")
     reader.end()

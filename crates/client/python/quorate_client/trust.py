@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from .errors import QuorateError
 from .genesis import Genesis, Member, strong_quorum
@@ -19,6 +19,8 @@ _TAGS = {"attest": tag("quorate/attest/v1"), "checkpoint": tag("quorate/checkpoi
 
 class ProofError(QuorateError, ValueError):
     """Why an answer or a proof does not verify."""
+
+    code = "Q0602"
 
 
 @dataclass(frozen=True)
@@ -65,16 +67,25 @@ class Certificate:
     kind: str
     signatures: tuple[tuple[int, bytes], ...]
 
+    def _only(self, signers: Sequence[int]) -> Certificate:
+        """Drops whatever a gateway has added to the signatures that `Trust.signers` has verified."""
+        first = dict(reversed(self.signatures))
+        return replace(self, signatures=tuple((member, first[member]) for member in signers))
+
 
 @dataclass(frozen=True)
 class MemberSet:
-    """The members of an epoch. The first block that they sign has the height `after + 1`."""
+    """The members of an epoch. The first block that they sign has the height `after + 1`.
+
+    After the first epoch, their addresses come from a `Handover`, which does not prove them.
+    """
 
     after: int
     faults: int
     members: tuple[Member, ...]
     # The genesis's `standby`. The leaf does not have it, so `Trust` sets it.
     has_standby: bool = False
+    unproven: list[str] = field(default_factory=list, compare=False, kw_only=True)
 
     @classmethod
     def from_leaf(cls, data: bytes) -> MemberSet:
@@ -114,11 +125,15 @@ class MemberSet:
 
 @dataclass(frozen=True)
 class Handover:
-    """The end of an epoch: its last header, the signatures on it, and the next members."""
+    """The end of an epoch: its last header, the signatures on it, and the next members.
+
+    The signatures cover the names and keys in `next_members`, but not the addresses.
+    """
 
     header: Header
     certificate: Certificate
     next_members: bytes
+    unproven: list[str] = field(default_factory=lambda: ["next_members"], compare=False, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -247,7 +262,9 @@ class Trust:
         if of_header != (header.epoch, header.height, header.hash) or not checkpoint or certificate.kind != "checkpoint":
             raise ProofError("a handover's certificate is not for the last checkpoint of its epoch")
         self.signers(certificate)
-        following = replace(MemberSet.from_leaf(handover.next_members), has_standby=self.genesis.standby)
+        following = replace(
+            MemberSet.from_leaf(handover.next_members), has_standby=self.genesis.standby, unproven=["peer", "api"]
+        )
         most = (len(following.members) - 1) // 3
         if not following.members or following.faults > most:
             raise ProofError("a handover's members are too few for their number of faults")

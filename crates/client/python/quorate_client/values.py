@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from .layout import Reader
+from .unproven import Reported
 
 # How far the result of a read can be trusted. A `local` value is only one node's claim. A `proven`
 # value comes with a proof that the key had this value at a block that a quorum signed. A `current`
@@ -14,7 +15,7 @@ Guarantee = Literal["current", "proven", "local"]
 
 
 @dataclass(frozen=True)
-class LocalValue:
+class LocalValue(Reported):
     """The value of a key on one node. The node may be behind, and the value is not proven.
 
     `silent_ms` is how long the node says it had been out of contact with a quorum.
@@ -46,6 +47,7 @@ class ProvenValue:
     written: int | None
     silent_ms: int
     guarantee: Literal["proven", "current"] = "proven"
+    unproven: list[str] = field(default_factory=lambda: ["silent_ms"], compare=False, kw_only=True)
 
 
 def stored(leaf: bytes, time_ms: int) -> tuple[bytes | None, int | None]:

@@ -127,10 +127,13 @@ def receipt_from(wire: Any) -> Receipt:
     try:
         if len(wire.links) > _MAX_LINKS:
             raise LayoutError("the certified block is too far away")
+        signed, (txid, result) = transaction_from(wire.tx), Result.from_leaf(wire.result)
+        if txid != signed.transaction.id:
+            raise LayoutError("its result belongs to another transaction")
         return Receipt(
-            transaction=transaction_from(wire.tx),
+            transaction=signed,
             transaction_path=path(wire.tx_path),
-            result=Result.from_leaf(wire.result)[1],
+            result=result,
             result_path=path(wire.result_path),
             header=header_from(wire.header),
             certificate=certificate_from(wire.certificate),

@@ -63,11 +63,10 @@ class WriteError(QuorateError):
     """A write of a writer did not commit, or it is not known whether it did.
 
     This is either a `NotCommittedError`, which has the `outcome` of the write's transaction, or a
-    `NotSentError`. `name` is the write's key or topic, and `code` is the error code, if there is one.
+    `NotSentError`. `name` is the write's key or topic, and `code` is the error code.
     """
 
     name: bytes
-    code: str | None
 
     @property
     def may_still_commit(self) -> bool:
@@ -77,8 +76,6 @@ class WriteError(QuorateError):
 
 class WriteNotCommittedError(NotCommittedError, WriteError):
     """The transaction of a write has another outcome than `Committed`."""
-
-    code: str
 
     def __init__(self, subject: Subject, outcome: Outcome) -> None:
         assert not isinstance(outcome, Committed)
@@ -124,7 +121,7 @@ class NotSentError(WriteError):
 
     def __init__(self, subject: Subject, obstacle: Obstacle) -> None:
         super().__init__(subject, obstacle)
-        self.name, self.code, self.__cause__ = subject.name, getattr(obstacle.cause, "code", None), obstacle.cause
+        self.name, self.code, self.__cause__ = subject.name, getattr(obstacle.cause, "code", self.code), obstacle.cause
 
     def __str__(self) -> str:
         subject, obstacle = self.args

@@ -1,4 +1,4 @@
-"""Tests listing keys and topics on older nodes, which support fewer queries. Needs no ledger."""
+"""Tests older nodes, which support fewer queries, and whose errors have no details. Needs no ledger."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import grpc
 import pytest
 
 from quorate_client import ClientError
+from quorate_client.causes import BLOCK_PRUNED, Cause, cause_of
 from quorate_client.gateway import NoAnswer
 from quorate_client.lists import read_all
 from quorate_client.wire import message
@@ -73,3 +74,13 @@ def test_a_list_follows_the_cursor_past_empty_pages_and_the_empty_key() -> None:
     node = NodeWithExpiredKeys(4)
     node.names.insert(0, b"")
     assert [one.key for one in read("kv_keys", node)] == node.names[::2]
+
+
+@pytest.mark.parametrize("details", [None, b"", b"\xff", b"\x18\x01", b"\x1a\x02\x0a\x7f"])
+def test_without_usable_details_the_text_tells_of_pruning(details: bytes | None) -> None:
+    def cause(text: str) -> Cause:
+        trailers = grpc.aio.Metadata(*([] if details is None else [("grpc-status-details-bin", details)]))
+        return cause_of("GetBlock", grpc.aio.AioRpcError(grpc.StatusCode.NOT_FOUND, grpc.aio.Metadata(), trailers, text))
+
+    assert cause("this node has removed block 3; it has the blocks from 17 on") == Cause(BLOCK_PRUNED, 17)
+    assert cause("this node has no block 3") == Cause()

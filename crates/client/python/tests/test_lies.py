@@ -217,6 +217,28 @@ def test_lies_about_the_contents_of_a_block(net: Net, method: str) -> None:
     check_caught(net, method, _without_its_last_transaction, ask, "not those of its header")
 
 
+def test_later_blocks_prove_a_block_on_a_node_without_get_headers(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
+    call, shift = Gateway.call, 0
+
+    async def earlier(gateway: Gateway, method: str, *others: Any) -> Any:
+        if method == "GetHeaders":
+            raise NoAnswer("unknown method", grpc.StatusCode.UNIMPLEMENTED)
+        answer = await call(gateway, method, *others)
+        if method == "GetBlock" and answer.header.height == header.height:
+            answer.ClearField("certificate")
+            answer.header.time_ms += shift
+        return answer
+
+    with connect(net) as client:
+        header, _ = (client.put("a", value).committed().receipt.header for value in "12")
+        monkeypatch.setattr(Gateway, "call", earlier)
+        found = client.block(header.height)
+        assert found.header == header and len(found.signers) >= 3
+        shift = 1
+        with pytest.raises(ProofError, match="not in the chain"):
+            client.block(header.height)
+
+
 def test_missing_blocks_in_a_stream(net: Net) -> None:
     with connect(net) as client:
         first, second, third = (client.put("a", value).height for value in "123")

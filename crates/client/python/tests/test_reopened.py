@@ -39,6 +39,9 @@ def test_a_history_ends_at_the_opening_and_names_the_predecessor(reopened: tuple
             assert history.is_cut_short and history.predecessor is not None and history.predecessor.ledger == old
         assert log.complete_from == 2
         assert [one.entry for one in client.entries("log")] == [b"0", b"1", b"2", b"3", b"4"]
+        author = ["txid", "height", "sender"]
+        assert [one.unproven for one in client.iter_entries("log")] == [author, author, [], [], []]
+        assert [one.unproven for one in client.iter_entries("log", 1)] == [["entry", *author], [], [], []]
 
 
 def test_one_gateway_cannot_move_the_end(reopened: tuple[Net, bytes]) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import time
 from dataclasses import replace
 from typing import Any
+from weakref import WeakSet
 
 import grpc
 import pytest
@@ -15,6 +16,7 @@ from quorate_client import Block, BlocksError, Change, Delete, Expire, Header, P
 from quorate_client.blocks import Blocks, _Expiries
 from quorate_client.client import StreamIterator, _Loop
 from quorate_client.layout import u8, u32
+from quorate_client.subscriptions import Cursor, Subscription
 from quorate_client.transaction import Operation, payload
 from quorate_client.trust import ProofError
 
@@ -163,5 +165,29 @@ def test_a_change_of_the_members_is_no_error() -> None:
         with pytest.raises(BlocksError, match="it ended the stream"):
             await anext(blocks(Gateway(), timeout=0.5))
         within(5, begun, "the end of an empty stream")
+
+    asyncio.run(run())
+
+
+def test_a_stream_that_falls_behind_leaves_the_subscription_and_returns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate_client.subscriptions._KEPT_BYTES", 10_000)
+    opened: list[int] = []
+
+    class Endless(Gateway):
+        def stream(self, *arguments: Any) -> Any:
+            opened.append(arguments[1].from_height)
+            return Gateway(*range(opened[-1], 100))
+
+    async def run() -> None:
+        ledger: Any = Ledger(Endless(), 10)
+        shared = WeakSet[Subscription]()
+        quick, slow = Cursor(ledger, 1, shared), Cursor(ledger, 1, shared)
+        for cursor in (quick, slow):
+            assert [(await cursor.next()).header.height for _ in range(30)] == list(range(1, 31))
+            assert [len(one.blocks) for one in shared] == [5]
+        first, second = asyncio.ensure_future(quick.next()), asyncio.ensure_future(slow.next())
+        await asyncio.sleep(0)
+        first.cancel()
+        assert await second is await quick.next() and opened == [1, 1]
 
     asyncio.run(run())
