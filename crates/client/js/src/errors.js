@@ -1,43 +1,70 @@
 // The errors of this package, and explanations of the ledger's error codes.
+import { toJson } from "./json-form.js";
 
 /** The base of all errors of this package. */
 export class QuorateError extends Error {
+  /** The code of an error of this class that is given none. */
+  static CODE = "Q0205";
   name = "QuorateError";
+
+  /** @param {string} [message] @param {ErrorOptions & { code?: string }} [options] */
+  constructor(message, options) {
+    super(message, options);
+    /** @type {string} The same in all clients. `quorate explain` explains it. */
+    this.code = options?.code ?? new.target.CODE;
+  }
+
+  /** @returns {Record<string, unknown>} */
+  toJSON() {
+    return toJson({ ...this, message: this.message });
+  }
 }
 
 /** A client cannot connect, or a call gets no answer. */
 export class ClientError extends QuorateError {
+  static CODE = "Q0505";
   name = "ClientError";
 }
 
 /** An argument has the wrong type, or a value that the ledger would refuse. Nothing was signed or sent. */
 export class InputError extends ClientError {
+  static CODE = "Q0106";
   name = "InputError";
 }
 
 /** A read needs a more recent block than any gateway has. An idle ledger makes no blocks. */
 export class TooOldError extends ClientError {
+  static CODE = "Q0510";
   name = "TooOldError";
 }
 
 /** A read needs a block that the gateways have pruned. */
 export class RemovedError extends ClientError {
+  static CODE = "Q0509";
   name = "RemovedError";
-  code = "Q0509";
+  /** @type {bigint | null} The oldest block that a gateway says it has. */
+  firstKept = null;
+  unproven = ["firstKept"];
 }
 
 /** The gateways of a private ledger refuse a read, because the key's roles do not allow it. */
 export class ReadDeniedError extends ClientError {
+  static CODE = "Q0304";
   name = "ReadDeniedError";
+  /** @type {string | null} What a gateway says that the roles lack, such as `read the key "a"`. */
+  right = null;
+  unproven = ["right"];
 }
 
 /** A text is not a valid genesis. */
 export class GenesisError extends QuorateError {
+  static CODE = "Q0103";
   name = "GenesisError";
 }
 
 /** A key or a key file cannot be used. */
 export class KeyFileError extends QuorateError {
+  static CODE = "Q0301";
   name = "KeyFileError";
 }
 
@@ -47,6 +74,9 @@ export class KeyFileError extends QuorateError {
  *   | "members" | "statement"} ProofStep
  */
 
+/** The code of an error whose cause is a gateway's false answer. */
+export const FALSE_ANSWER = "Q0602";
+
 /** An answer or a proof does not verify. */
 export class ProofError extends QuorateError {
   name = "ProofError";
@@ -54,10 +84,10 @@ export class ProofError extends QuorateError {
   /**
    * @param {string} message
    * @param {ProofStep} [step]
-   * @param {ErrorOptions} [options]
+   * @param {ErrorOptions & { code?: string }} [options]
    */
   constructor(message, step = "form", options) {
-    super(message, options);
+    super(message, { code: step === "form" ? "Q0605" : "Q0601", ...options });
     this.step = step;
   }
 }

@@ -3,12 +3,14 @@
 import { Contract } from "./contracts/contract.js";
 import { Queries } from "./contracts/queries.js";
 import { provenContracts } from "./contracts/records.js";
-import { READ, checkOptions } from "./format/options.js";
+import { CALL, READ, checkOptions } from "./format/options.js";
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
+import { lockLedger } from "./lock/ledger.js";
 import { lock } from "./lock/lock.js";
+import { entries } from "./streams/entries.js";
 import { KeyHistory } from "./streams/history.js";
-import { blocks, watch } from "./streams/stream.js";
+import { blocks, onRelease, watch } from "./streams/stream.js";
 import { TopicHistory } from "./streams/topic-history.js";
 import { writerLedger } from "./writer/sending.js";
 import { Writer } from "./writer/writer.js";
@@ -42,6 +44,7 @@ export { grpcWeb } from "./wire/web.js";
 /** @typedef {import("./ledger/session.js").Sessions} Sessions */
 /** @typedef {import("./ledger/values.js").Value} Value */
 /** @typedef {import("./lock/lock.js").Guard} Guard */
+/** @typedef {import("./streams/entries.js").Entry} Entry */
 /** @typedef {import("./streams/follower.js").Change} Change */
 /** @typedef {import("./streams/follower.js").FollowedBlock} FollowedBlock */
 /** @typedef {import("./streams/topic-history.js").PastEntry} PastEntry */
@@ -53,6 +56,20 @@ export { grpcWeb } from "./wire/web.js";
 /** A client that talks to several gateways and trusts none of them. `connect` makes one. */
 export class Ledger extends LedgerClient {
   #queries = new Queries(this.core, this.sender.key);
+  #locks = lockLedger(this.core, this.sender, {
+    attempt: (operations, options) => this.attempt(operations, options),
+    onRelease: onRelease.bind(null, this.core),
+  });
+
+  /**
+   * A topic's entries from the index `from` on, each proven with its author unless its `unproven` says otherwise. The
+   * timeout applies to each step. `authors: false` proves no author, and the entries only from index 0.
+   * @param {BytesLike} topic @param {import("./streams/entries.js").EntryOptions} [options]
+   */
+  entries(topic, options = {}) {
+    checkOptions(options, ["from", "authors", ...CALL]);
+    return entries(this.core, topic, options);
+  }
 
   /**
    * All blocks from a height on, verified and without gaps. The stream has no end.
@@ -97,10 +114,7 @@ export class Ledger extends LedgerClient {
    * @returns {Promise<T>}
    */
   lock(name, body, options) {
-    const { trust, clock, closed } = this.core;
-    const maxClockSkewMs = Number(trust.genesis.params.maxClockSkewMs);
-    const ledger = { maxClockSkewMs, closed, nowMs: () => clock.now(), attempt: this.attempt.bind(this) };
-    return lock(ledger, name, body, options);
+    return lock(this.#locks, name, body, options);
   }
 
   /**
@@ -127,7 +141,7 @@ export class Ledger extends LedgerClient {
    */
   async contracts(options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenContracts(this.core, options, signal));
+    return this.core.result(options, (signal) => provenContracts(this.core, options, signal));
   }
 
   /** For `await using`. */

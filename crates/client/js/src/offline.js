@@ -27,6 +27,7 @@ export { describeRange, permissionsOf } from "./format/permissions.js";
 export { Result, decodeOutputs, describeFailure } from "./format/results.js";
 export { decodeStatement, viewChangeDigest } from "./format/statement.js";
 export { SignedTransaction, Transaction } from "./format/transaction.js";
+export { toJson } from "./json-form.js";
 export { Expiry } from "./proof/expiry.js";
 export { MAX_PROOF_BYTES, readProof, verifyProof } from "./proof/file.js";
 export { Receipt } from "./proof/receipt.js";

@@ -58,7 +58,8 @@ const headers = async (ledger, options) => {
   const { headers } = await ledger.headers({ from: 1, limit: Number(written.height), ...options });
   return hex(headers.at(-1).header.hash) === hex(written.receipt.header.hash);
 };
-const entries = async (ledger, options) => text((await ledger.entries("log", options).toArray())[0].entry) === "true";
+const entries = async (ledger, options) =>
+  text((await ledger.entries("log", { ...options, authors: false }).toArray())[0].entry) === "true";
 const keys = async (ledger, options) => (await ledger.keys("key", options).toArray()).map(text).join() === "key,key2";
 const supersede = (answer) => Object.assign(answer, { receipt: null, superseded: old.outcome.receipt });
 

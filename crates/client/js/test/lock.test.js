@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { lock } from "../src/lock/lock.js";
-import { InputError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError, generateKey, op } from "../src/node.js";
+import { InputError, LeaseLostError, LeaseTimeoutError, generateKey, op } from "../src/node.js";
 import { refusal } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
 import { TIMEOUT_MS, until } from "./support/testnet.js";
@@ -26,7 +26,7 @@ function scripted(...outcomes) {
     sent.push(operations.map((one) => one.kind).join());
     return (outcomes.length > 1 ? outcomes.shift() : outcomes[0])();
   };
-  return { maxClockSkewMs: 10, nowMs: () => Date.now(), attempt, sent };
+  return { maxClockSkewMs: 10, nowMs: () => Date.now(), attempt, look: async () => null, lines: new Map(), sent };
 }
 
 test("a holder that cannot renew is stopped, and told why", async () => {
@@ -107,9 +107,11 @@ test("a lock has one holder at a time, is renewed, and fences off its former hol
   await until(async () => (await second.lease("job")).lease === null, "the release");
 });
 
-test("the ledger refuses a stranger's lock", async () => {
+test("the ledger refuses a stranger's lock, also while another holds it", async () => {
   const stranger = await world.net.connect({ key: await generateKey() });
-  await assert.rejects(stranger.lock("job", assert.fail), LeaseRefusedError);
+  const refused = () => assert.rejects(stranger.lock("job", assert.fail), { name: "LeaseRefusedError", code: "Q0402" });
+  await refused();
+  await world.direct.lock("job", refused);
 });
 
 test("a writer joins writes in the order of the calls, and an invalid one fails alone", async () => {

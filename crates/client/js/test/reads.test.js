@@ -2,7 +2,19 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, before, test } from "node:test";
-import { InputError, TooOldError, connect, fromUtf8, generateKey, hex, loadKey, op, verifyProof } from "../src/node.js";
+import {
+  BlocksError,
+  InputError,
+  TooOldError,
+  connect,
+  fromUtf8,
+  generateKey,
+  hex,
+  loadKey,
+  op,
+  verifyProof,
+} from "../src/node.js";
+import { take } from "./support/relayed.js";
 import { PROGRAM, Testnet, until } from "./support/testnet.js";
 
 let net, ledger;
@@ -55,7 +67,7 @@ test("topics, leases, rights and names are proven", async () => {
     ["a", true],
     ["b", true],
   ]);
-  assert.deepEqual([await shown(1), await shown(9)], [[["b", false]], []]);
+  assert.deepEqual([await shown(1), await shown(9)], [[["b", true]], []]);
   const { lease } = await ledger.lease("job");
   assert.equal(hex(lease.sender), hex(net.key.publicKey));
   assert.equal((await until(async () => (await ledger.page("leases")).items[0])).fence, lease.fence);
@@ -68,7 +80,7 @@ test("topics, leases, rights and names are proven", async () => {
 
 test("a list shows one moment, although the ledger changes between its pages", async () => {
   await ledger.execute(["a", "b", "c"].map((name) => op.put(`list/${name}`, name)));
-  const [listing, seen] = [ledger.items("list/", { limit: 1 }), []];
+  const [listing, seen] = [ledger.items("list/", { pageSize: 1 }), []];
   for await (const { key, value } of listing) {
     seen.push(`${fromUtf8(key)}=${fromUtf8(value)}`);
     await ledger.put("list/c", "changed");
@@ -94,6 +106,48 @@ test("blocks and headers", async () => {
   assert.deepEqual((await ledger.headers({ from: height + 1n })).headers, []);
   await assert.rejects(ledger.block(height + 9n), TooOldError);
   assert.equal((await ledger.outcome(new Uint8Array(32))).kind, "unknown");
+});
+
+test("every result and error has one JSON form, and so has each of its parts", async () => {
+  function expected(part, name) {
+    if (typeof part === "bigint") return String(part);
+    if (typeof part !== "object" || part === null) return part;
+    if (name === "txid") assert.equal(`${part}`, hex(part));
+    const all = ArrayBuffer.isView(part) ? [] : part instanceof Map ? [...part] : Object.entries(part);
+    const fields = all.filter(([, one]) => typeof one !== "function").map(([name, one]) => [name, expected(one, name)]);
+    let form = Array.isArray(part) ? fields.map(([, one]) => one) : Object.fromEntries(fields);
+    if (ArrayBuffer.isView(part)) form = hex(part);
+    if (part.toFile) form = JSON.parse(part.toFile());
+    if (part instanceof Error) form.message = part.message;
+    if (part.outcome) form.outcome = expected(part.outcome);
+    assert.deepEqual(JSON.parse(JSON.stringify(part)), form, name);
+    return form;
+  }
+  const put = await ledger.execute([op.put("json", "x"), op.append("json", "x")]);
+  const failed = (call) => call.then(assert.fail, (error) => error);
+  const streams = [
+    ledger.watch("json", { from: put.height }),
+    ledger.blocks(put.height),
+    ledger.entries("json", { authors: false }),
+  ];
+  for (const name of ["keys", "items", "topics", "entries", "history", "topicHistory"])
+    streams.push(ledger[name]("json"));
+  const results = await Promise.all([
+    ...["ordered", "current", "local"].map((guarantee) => ledger.get("json", { guarantee })),
+    ...["roles", "applications", "contracts", "block", "headers", "members", "access", "status"].map((name) =>
+      ledger[name](),
+    ),
+    ...streams.map(async (stream) => (await take(stream, 1))[0]),
+    ...[ledger.topic("json"), ledger.lease("job"), ledger.rightsOf(net.key), ledger.names([net.key])],
+    ...[ledger.membersOf(0), ledger.page("leases"), ledger.sign([]), ledger.writer().put("written", "x")],
+    ledger.call(0, "GetOutcome", { txid: put.txid }),
+    ledger.lock("json", (guard) => guard),
+    verifyProof(JSON.stringify(put.receipt), net.genesis),
+    failed(ledger.cas("json", "no", "y")),
+    failed(ledger.lock("job", assert.fail, { waitMs: 0 })),
+  ]);
+  for (const result of [put, ledger.trust, new BlocksError(1n, [], false), ...streams, ...results]) expected(result);
+  assert.deepEqual(structuredClone(put.outputs), put.outputs);
 });
 
 test("polling verifies no signature twice", async (t) => {

@@ -34,6 +34,13 @@ test("a history ends at the opening, and names the predecessor", async () => {
   assert.equal(fromUtf8((await ledger.get("old")).value), "kept");
 });
 
+test("only the inherited entries of a topic lack a proven author", async () => {
+  const shown = async (from) =>
+    (await take(ledger.entries("log", { from }))).map((one) => `${one.index}:${one.unproven}`);
+  assert.deepEqual(await shown(0), ["0:txid,height,sender", "1:txid,height,sender", "2:", "3:", "4:"]);
+  assert.deepEqual(await shown(1), ["1:txid,height,sender,entry", "2:", "3:", "4:"]);
+});
+
 test("a watch works from the opening on, and says why it cannot begin earlier", async () => {
   const { openingHeight } = (await ledger.status())[0].status.predecessor;
   for (const from of [openingHeight, openingHeight + 1n, write.height]) {

@@ -55,6 +55,25 @@ test("a stream over gRPC-web gives up its one connection when its loop ends", as
   assert.equal(text(await ledger.value("web", { guarantee: "proven", atLeast: height })), "1");
 });
 
+test("a stream from the past joins the others, and one that rests holds up none", async () => {
+  const { ledger, isIdle, calls } = await world.connect();
+  const first = await world.direct.put("joined", "a");
+  const { height } = await world.direct.put("joined", "b");
+  const resting = ledger.watch("joined", { from: height })[Symbol.asyncIterator]();
+  await resting.next();
+  const past = ledger.watch("joined", { from: first.height })[Symbol.asyncIterator]();
+  assert.deepEqual(shown([(await past.next()).value, (await past.next()).value]), ["joined a", "joined b"]);
+  await world.direct.put("joined", "c");
+  assert.equal(text((await past.next()).value.value), "c");
+  const waiting = past.next();
+  await until(() => [...calls].filter(({ method }) => method === "Subscribe").length === 1);
+  await world.direct.put("joined", "d");
+  await waiting;
+  assert.equal(text((await resting.next()).value.value), "c");
+  await Promise.all([resting.return(), past.return()]);
+  await until(isIdle);
+});
+
 test("a signal and the client's close end a waiting loop", async () => {
   const { ledger, isIdle } = await world.connect();
   const stop = new AbortController();

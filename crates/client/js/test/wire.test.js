@@ -107,3 +107,17 @@ test("waiting leaves no listener, and an aborted waiter takes no turn", async ()
   await third;
   assert.equal(getEventListeners(lasting, "abort").length, 0);
 });
+
+test("the details of a status decide, and its text only without them", () => {
+  const metadata = Object.entries({ code: "Q0509", first_kept: "7" }).map(([key, value]) => ({ key, value }));
+  function details(domain) {
+    const value = encodeMessage("google.rpc.ErrorInfo", { reason: "BLOCK_PRUNED", domain, metadata });
+    const status = { details: [{ typeUrl: "type.googleapis.com/google.rpc.ErrorInfo", value }] };
+    return Buffer.from(encodeMessage("google.rpc.Status", status)).toString("base64").replace(/=/g, "");
+  }
+  const refuse = (details) => () => checkStatus("5", "it has removed block 2; it has the blocks from 4 on", details);
+  assert.throws(refuse(details("quorate")), { code: "Q0509", reason: "BLOCK_PRUNED", firstKept: 7n });
+  for (const none of [undefined, "?", details("other"), details("quorate").slice(0, 40)]) {
+    assert.throws(refuse(none), { code: "Q0509", reason: "BLOCK_PRUNED", firstKept: 4n });
+  }
+});

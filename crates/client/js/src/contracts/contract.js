@@ -84,7 +84,7 @@ export class Contract {
     const since = options.since === undefined ? null : asU64(options.since, "since");
     const lowest = async (/** @type {AbortSignal} */ signal) =>
       since ?? (await provenRecord(this.#core, this.name, {}, signal)).height;
-    return this.#core.within(options, (signal) => this.#queries.run(this.name, payload, lowest, signal));
+    return this.#core.result(options, (signal) => this.#queries.run(this.name, payload, lowest, signal));
   }
 
   /**
@@ -93,7 +93,7 @@ export class Contract {
    */
   async record(options = {}) {
     checkOptions(options, READ);
-    return this.#core.within(options, (signal) => provenRecord(this.#core, this.name, options, signal));
+    return this.#core.result(options, (signal) => provenRecord(this.#core, this.name, options, signal));
   }
 
   /**
@@ -104,6 +104,6 @@ export class Contract {
   async recentCalls(options = {}) {
     checkOptions(options, ["limit", ...CALL]);
     const limit = asLimit(options.limit ?? 20, MAX_RECENT);
-    return this.#core.within(options, (signal) => recentCalls(this.#core, this.name, limit, signal));
+    return this.#core.result(options, (signal) => recentCalls(this.#core, this.name, limit, signal));
   }
 }

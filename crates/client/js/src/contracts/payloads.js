@@ -3,6 +3,7 @@
 
 import { InputError } from "../errors.js";
 import { asBytes, fromUtf8, isBytes, typeName, utf8 } from "../format/bytes.js";
+import { hasJsonForm, withJson } from "../json-form.js";
 
 /**
  * A string or bytes are sent as they are, and anything else as JSON.
@@ -18,11 +19,13 @@ const withNumbers = (json, replace) =>
   json.replace(STRING_OR_NUMBER, (found) => (found[0] === '"' ? found : replace(found)));
 
 /** @param {unknown} request */
-function toJson(request) {
+function requestText(request) {
   /** @type {string[]} */
   const numbers = [];
-  /** @param {string} _ @param {unknown} value */
-  function replacer(_, value) {
+  /** @this {any} @param {string} name @param {unknown} converted */
+  function replacer(name, converted) {
+    // A part of a result keeps its integers, which its JSON form would turn into text.
+    const value = hasJsonForm(this[name]) ? this[name] : converted;
     if (typeof value === "bigint" || Number.isFinite(value)) return numbers.push(String(value)) - 1;
     if (PLAIN.includes(typeName(value))) return value;
     const advice = isBytes(value) ? ": use `publicKeyText` for a key, or `hex`" : "";
@@ -38,7 +41,7 @@ function toJson(request) {
 /** @param {ContractRequest} request */
 export function encodeRequest(request) {
   if (request === undefined) throw new InputError("the request is missing: pass an object, a string or a Uint8Array");
-  if (typeof request !== "string" && !isBytes(request)) return utf8(toJson(request));
+  if (typeof request !== "string" && !isBytes(request)) return utf8(requestText(request));
   const payload = asBytes(request, "the request");
   if (payload[0] === 0) throw new InputError("a contract's request must not begin with a zero byte");
   return payload;
@@ -57,7 +60,7 @@ export function decodeJson(output) {
     const rounded = JSON.parse(text);
     if (!/\d{16}/.test(text)) return rounded;
     const indexed = withNumbers(text, (number) => String(numbers.push(number) - 1));
-    return JSON.parse(indexed, (_, value) => (typeof value === "number" ? exact(numbers[value]) : value));
+    return withJson(JSON.parse(indexed, (_, value) => (typeof value === "number" ? exact(numbers[value]) : value)));
   } catch {
     return undefined;
   }

@@ -2,7 +2,8 @@
 import { ClientError, ProofError, QuorateError } from "../errors.js";
 import { quoted } from "../format/bytes.js";
 import { Result, describeFailure } from "../format/results.js";
-import { conclusion, hasStatus, isAgreed } from "../ledger/failures.js";
+import { withJson } from "../json-form.js";
+import { caughtLie, conclusion, hasStatus, isAgreed } from "../ledger/failures.js";
 import { race } from "../ledger/hedging.js";
 import { Turns } from "../wire/waiting.js";
 import { decodeJson } from "./payloads.js";
@@ -18,6 +19,7 @@ import { decodeJson } from "./payloads.js";
  * @property {bigint} fuel
  * @property {bigint} height The block whose state the call has seen.
  * @property {string} gateway
+ * @property {string[]} unproven
  */
 
 /** A gateway lets 64 queries of one key wait, and refuses more. */
@@ -34,7 +36,8 @@ export class QueryFailedError extends QuorateError {
     const result = new Result("failed", answer.output, reason);
     super(`${answer.gateway} says that the call would fail: ${describeFailure(result, contract)}`);
     this.code = String(result.code);
-    this.answer = answer;
+    this.answer = withJson(answer);
+    this.unproven = ["*"];
   }
 }
 
@@ -65,8 +68,8 @@ export class Queries {
       if ("found" in result) return result.found;
       const { gateways, faults } = this.#core;
       const missing = result.failures.filter((failure) => hasStatus(failure, "NOT_FOUND"));
-      throw isAgreed(missing.length, gateways.length, faults)
-        ? new ClientError(`the ledger has no contract ${quoted(name)}`)
+      throw isAgreed(missing.length, gateways.length, faults) && !caughtLie(result.failures)
+        ? new ClientError(`the ledger has no contract ${quoted(name)}`, { code: "Q0506" })
         : conclusion(result.failures, gateways.length, faults);
     } finally {
       this.#turns.leave();
@@ -84,7 +87,7 @@ export class Queries {
     return this.#core.judge(gateway, "QueryContract", answer, ({ reason, output, fuel, height }) => {
       if (!REASONS.includes(reason)) throw new ProofError("its reason of failure is unknown");
       if (height < request.atLeast) throw new ProofError("its block is older than the request allows", "state");
-      const found = { value: decodeJson(output), output, fuel, height, gateway: gateway.address };
+      const found = { value: decodeJson(output), output, fuel, height, gateway: gateway.address, unproven: ["*"] };
       if (reason !== 0) throw new QueryFailedError(request.name, reason, found);
       return found;
     });

@@ -5,6 +5,7 @@ import { conclusion } from "../ledger/failures.js";
 import { race } from "../ledger/hedging.js";
 import { LIST_HEDGE_MS } from "../ledger/lists.js";
 import { provenOutcome } from "../ledger/receipts.js";
+import { progress } from "../wire/waiting.js";
 
 /** @import { Core } from "../ledger/core.js" */
 /** @import { Gateway } from "../ledger/gateway.js" */
@@ -12,8 +13,9 @@ import { provenOutcome } from "../ledger/receipts.js";
 /**
  * Only each `outcome` is proven.
  * @typedef {object} RecentCalls
- * @property {{ outcome: Committed | Failed, fuel: bigint }[]} calls The newest first.
+ * @property {{ outcome: Committed | Failed, fuel: bigint, unproven: string[] }[]} calls The newest first.
  * @property {number} unproven How many more it lists without a receipt, as it does for a pruned block.
+ * @property {string[]} unprovenFields What other results have in `unproven`.
  * @property {{ committed: bigint, failed: bigint, fuel: bigint }} totals Since the gateway's start.
  * @property {{ index: number, address: string }} gateway
  */
@@ -34,8 +36,10 @@ async function reportOf(core, gateway, name, limit, signal) {
   for (const [at, { txid, fuel }] of listed.entries()) {
     const request = { txid, waitMs: at === 0 ? RECEIPT_WAIT_MS : 0 };
     await core.ask(gateway, "GetOutcome", request, signal, async ({ receipt }) => {
-      if (receipt) calls.push({ outcome: await provenOutcome(core, gateway, receipt, signal, txid), fuel });
+      if (!receipt) return;
+      calls.push({ outcome: await provenOutcome(core, gateway, receipt, signal, txid), fuel, unproven: ["fuel"] });
     });
+    progress(signal);
   }
   await core.judge(gateway, "GetContractCalls", answer, () => {
     if (new Set(listed.map(({ txid }) => hex(txid))).size < listed.length)
@@ -46,7 +50,8 @@ async function reportOf(core, gateway, name, limit, signal) {
   });
   calls.sort(({ outcome: a }, { outcome: b }) => Number(b.height - a.height) || b.index - a.index);
   const { index, address } = gateway;
-  return { calls, unproven: listed.length - calls.length, totals, gateway: { index, address } };
+  const unprovenFields = ["totals", "unproven", "completeness"];
+  return { calls, unproven: listed.length - calls.length, unprovenFields, totals, gateway: { index, address } };
 }
 
 /**

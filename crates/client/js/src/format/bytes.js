@@ -1,13 +1,14 @@
 // Byte strings, their text forms, and the checks of arguments that become bytes or numbers.
 
 import { InputError } from "../errors.js";
+import { hex, isBytes } from "../hex.js";
+
+export { hex, isBytes };
 
 /** @typedef {string | Uint8Array} BytesLike Text counts as its UTF-8 bytes. */
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-const DIGITS = ENCODER.encode("0123456789abcdef");
-const PAIRS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 export const MAX_U64 = (1n << 64n) - 1n;
 
 /**
@@ -31,20 +32,6 @@ export function fromUtf8(bytes) {
   } catch {
     return null;
   }
-}
-
-/**
- * Lower-case hexadecimal digits.
- * @param {Uint8Array} bytes
- */
-export function hex(bytes) {
-  if (bytes.length <= 64) return bytes.reduce((text, byte) => text + PAIRS[byte], "");
-  const digits = new Uint8Array(2 * bytes.length);
-  for (let at = 0; at < bytes.length; at++) {
-    digits[2 * at] = DIGITS[bytes[at] >> 4];
-    digits[2 * at + 1] = DIGITS[bytes[at] & 15];
-  }
-  return DECODER.decode(digits);
 }
 
 /**
@@ -132,15 +119,6 @@ export function asBytes(value, what) {
   }
   if (isBytes(value)) return new Uint8Array(value);
   throw new InputError(`${what} must be a string or a Uint8Array, not ${typeName(value)}`);
-}
-
-/**
- * Also recognizes the arrays of another realm, such as a frame or a test runner's sandbox.
- * @param {unknown} value
- * @returns {value is Uint8Array}
- */
-export function isBytes(value) {
-  return ArrayBuffer.isView(value) && typeName(value) === "Uint8Array";
 }
 
 /**

@@ -1,6 +1,7 @@
 // The genesis file: the first members, the parameters, and the id of the ledger.
 
 import { GenesisError, LayoutError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { concatAll, hex, quoted, utf8 } from "./bytes.js";
 import { isStrongKey } from "./curve.js";
 import { Field } from "./field.js";
@@ -60,6 +61,7 @@ export class Genesis {
     check(this);
     /** The ledger id. */
     this.id = sha256(this.canonicalBytes());
+    withJson(this);
   }
 
   /**

@@ -1,6 +1,7 @@
 // Reads the payloads and proposals of `members`, which changes members, clients, roles, contracts and rules.
 
 import { LayoutError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { readModule } from "./contracts.js";
 import { Reader } from "./layout.js";
 import { readRegistryMode } from "./leaves.js";
@@ -110,7 +111,7 @@ function readRaise(reader) {
  * @param {Uint8Array} payload
  */
 export function decodeMembersPayload(payload) {
-  return Reader.whole(payload, (reader) => {
+  const found = Reader.whole(payload, (reader) => {
     const ready = () => reader.optional(() => readReady(reader));
     const type = reader.u8();
     if (type === 1) return /** @type {const} */ ({ kind: "propose", change: readMemberChange(reader), ready: ready() });
@@ -129,6 +130,7 @@ export function decodeMembersPayload(payload) {
     if (type === 8) return /** @type {const} */ ({ kind: "upload", part: reader.rest() });
     throw new LayoutError("the payload is of an unknown kind");
   });
+  return withJson(found);
 }
 
 /** @param {Reader} reader */
@@ -145,7 +147,7 @@ function readApprovals(reader) {
  * @param {Uint8Array} leaf
  */
 export function decodeMemberProposal(leaf) {
-  return Reader.whole(leaf, (reader) => ({ change: readMemberChange(reader), ...readApprovals(reader) }));
+  return withJson(Reader.whole(leaf, (reader) => ({ change: readMemberChange(reader), ...readApprovals(reader) })));
 }
 
 /**
@@ -153,5 +155,5 @@ export function decodeMemberProposal(leaf) {
  * @param {Uint8Array} leaf
  */
 export function decodeAccessProposal(leaf) {
-  return Reader.whole(leaf, (reader) => ({ ...readApprovals(reader), changes: readAccessChanges(reader) }));
+  return withJson(Reader.whole(leaf, (reader) => ({ ...readApprovals(reader), changes: readAccessChanges(reader) })));
 }

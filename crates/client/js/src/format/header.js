@@ -1,9 +1,10 @@
 // The header of a block, the members' signatures on it, and the handover with which an epoch ends.
 
 import { LayoutError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { equal } from "./bytes.js";
 import { tag, u32, u64 } from "./layout.js";
-import { MAX_MEMBERS, MemberSet } from "./members.js";
+import { MAX_MEMBERS, MemberSet, withUnprovenAddresses } from "./members.js";
 import { atMost, exactly, present } from "./message.js";
 import { sha256 } from "./sha256.js";
 
@@ -46,7 +47,7 @@ export class Header {
     const place = [this.ledger, u64(this.epoch), u64(this.height), this.parent, u64(this.timeMs)];
     const contents = [this.batchDigest, this.transactionsRoot, this.resultsRoot, this.stateRoot, this.membersHash];
     this.hash = sha256(TAG, ...place, ...contents, u32(this.transactionCount));
-    Object.freeze(this);
+    Object.freeze(withJson(this));
   }
 
   /** @param {MaybeMessage} message */
@@ -77,6 +78,7 @@ export class Certificate {
     this.headerHash = exactly(headerHash, 32, "a certificate's header hash");
     this.kind = kind;
     this.signatures = signatures;
+    withJson(this);
   }
 
   /** @param {MaybeMessage} message */
@@ -107,7 +109,8 @@ export class Handover {
   constructor(header, certificate, next) {
     this.header = header;
     this.certificate = certificate;
-    this.next = next;
+    this.next = withUnprovenAddresses(next);
+    withJson(this);
   }
 
   /** @param {MaybeMessage} message */

@@ -1,6 +1,7 @@
 // Private keys and their files.
 
 import { InputError, KeyFileError, LayoutError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { asBytes, concat, equal, fromHex, hex, isBytes, quoted } from "./bytes.js";
 import { publicKeyText } from "./key-text.js";
 import { kindOfFile, textFrom } from "./text-file.js";
@@ -31,7 +32,7 @@ export class Key {
   constructor(secret, publicKey) {
     this.#secret = secret;
     /** @readonly */
-    this.publicKey = publicKey;
+    this.publicKey = withJson(publicKey);
   }
 
   /**

@@ -1,5 +1,6 @@
 // The members of an epoch.
 
+import { withJson } from "../json-form.js";
 import { concatAll, utf8 } from "./bytes.js";
 import { Reader, optional, short, tag, u16, u32, u64 } from "./layout.js";
 import { sha256 } from "./sha256.js";
@@ -13,6 +14,7 @@ import { sha256 } from "./sha256.js";
  * @property {Uint8Array | null} store
  * @property {string} peer
  * @property {string} api
+ * @property {string[]} [unproven] Names the addresses, if they are from a gateway or a proof.
  */
 
 export const MAX_MEMBERS = 100;
@@ -33,6 +35,16 @@ export const mostFaults = (members) => Math.floor((members - 1) / 3);
 /** @param {Member} member */
 const identity = ({ name, vote, transport, store }) => [short(utf8(name)), vote, transport, optional(store)];
 
+/**
+ * Says in each member that whoever sent it could choose its addresses.
+ * @template {{ members: readonly Member[] }} T
+ * @param {T} set
+ */
+export function withUnprovenAddresses(set) {
+  for (const member of set.members) member.unproven = ["peer", "api"];
+  return set;
+}
+
 export class MemberSet {
   /**
    * @param {bigint} after The height of the last block before the epoch.
@@ -47,6 +59,7 @@ export class MemberSet {
     /** Whether the first member is a primary that signs alone, and the second its standby. */
     this.isPair = standby && members.length === 2;
     this.quorum = this.isPair ? 1 : strongQuorum(members.length, faults);
+    withJson(this);
   }
 
   /**

@@ -2,6 +2,7 @@
 // transaction nor its number.
 
 import { InputError, LayoutError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { asBytes, asU64, concatAll, isBytes, typeName } from "./bytes.js";
 import { Reader, long, optional, short, u8, u32, u64 } from "./layout.js";
 
@@ -36,6 +37,7 @@ function bounded(value, what, least, most) {
   if (bytes.length >= least && bytes.length <= most) return bytes;
   throw new InputError(
     `${what} is ${bytes.length ? `${bytes.length} bytes` : "empty"}; ${least} to ${most} bytes are allowed`,
+    { code: "Q0415" },
   );
 }
 
@@ -71,7 +73,8 @@ const data = (what) => ({ check: (value) => asBytes(value, what), write: long, r
 const duration = (what, least, most) => ({
   check(value) {
     const found = asU64(value, what);
-    if (found < least || found > most) throw new InputError(`${what} is ${found} ms; ${least} to ${most} are allowed`);
+    if (found < least || found > most)
+      throw new InputError(`${what} is ${found} ms; ${least} to ${most} are allowed`, { code: "Q0415" });
     return found;
   },
   write: u64,
@@ -220,7 +223,9 @@ export const op = {
 export function encodeOperations(operations) {
   if (!Array.isArray(operations)) throw new InputError(`the operations must be an array, not ${typeName(operations)}`);
   if (operations.length > MAX_OPERATIONS) {
-    throw new InputError(`there are ${operations.length} operations; at most ${MAX_OPERATIONS} are allowed`);
+    throw new InputError(`there are ${operations.length} operations; at most ${MAX_OPERATIONS} are allowed`, {
+      code: "Q0415",
+    });
   }
   const encoded = Array.from(operations, (operation) => {
     const { type, parts } = layoutOf(operation);
@@ -235,6 +240,15 @@ export function encodeOperations(operations) {
  * @returns {Operation[]}
  */
 export function decodeOperations(payload) {
+  return withJson(readOperations(payload));
+}
+
+/**
+ * Like `decodeOperations`, without the cost of a JSON form.
+ * @param {Uint8Array} payload
+ * @returns {Operation[]}
+ */
+export function readOperations(payload) {
   return Reader.whole(payload, (reader) =>
     reader.list(MAX_OPERATIONS, () => {
       const layout = LAYOUTS[reader.u8() - 1];

@@ -1,5 +1,6 @@
 // Grants in the words of the command line, and the right that each operation of `kv` needs (A13).
 
+import { withJson } from "../json-form.js";
 import { compare, concat, equal, fromUtf8, hex, utf8 } from "./bytes.js";
 import { encodeGrant } from "./roles.js";
 
@@ -123,7 +124,7 @@ export function permissionsOf(grants) {
       permissions.push({ app, verb, range, text: words.filter(Boolean).join(" ") });
     }
   }
-  return { permissions: permissions.sort(inOrder), otherGrants: [...left.values()] };
+  return withJson({ permissions: permissions.sort(inOrder), otherGrants: [...left.values()] });
 }
 
 /**

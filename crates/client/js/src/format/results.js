@@ -1,6 +1,7 @@
 // The results of transactions, and the outputs of the application `kv`.
 
 import { InputError, LayoutError, meaning } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { concat, equal, fromUtf8, hex, quoted, utf8 } from "./bytes.js";
 import { contractRefusal, isContractName } from "./contracts.js";
 import { Reader, long, u8, u32 } from "./layout.js";
@@ -150,6 +151,15 @@ const OUTPUTS = [
  * @returns {Output[]}
  */
 export function decodeOutputs(bytes) {
+  return withJson(readOutputs(bytes));
+}
+
+/**
+ * Like `decodeOutputs`, without the cost of a JSON form.
+ * @param {Uint8Array} bytes
+ * @returns {Output[]}
+ */
+export function readOutputs(bytes) {
   if (!bytes.length) return [];
   return Reader.whole(bytes, (reader) =>
     reader.list(MAX_OPERATIONS, () => {

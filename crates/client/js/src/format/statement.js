@@ -1,6 +1,7 @@
 // What members sign: see docs/reference/formats.md#statements.
 
 import { LayoutError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { concat } from "./bytes.js";
 import { Reader, long, tag, u16, u64 } from "./layout.js";
 import { MAX_MEMBERS } from "./members.js";
@@ -54,11 +55,12 @@ const TAGS = /** @type {Statement["kind"][]} */ (Object.keys(READERS)).map((kind
  * @returns {Statement}
  */
 export function decodeStatement(bytes) {
-  return Reader.whole(bytes, (reader) => {
+  const found = Reader.whole(bytes, (reader) => {
     const kind = TAGS.find(({ bytes }) => reader.skip(bytes))?.kind;
     if (!kind) throw new LayoutError("these are not the bytes of a statement");
     return { kind, ledger: reader.fixed(32), epoch: reader.u64(), ...READERS[kind](reader) };
   });
+  return withJson(found);
 }
 
 /**

@@ -1,6 +1,7 @@
 // Transactions, as their senders sign them.
 
 import { InputError, LayoutError } from "../errors.js";
+import { asId, withJson } from "../json-form.js";
 import { asBytes, concat, isBytes, utf8 } from "./bytes.js";
 import { Reader, long, short, tag, u64 } from "./layout.js";
 import { exactly, present } from "./message.js";
@@ -35,7 +36,7 @@ export class Transaction {
     this.validUntilMs = fields.validUntilMs;
     this.app = fields.app;
     this.payload = fields.payload;
-    Object.freeze(this);
+    Object.freeze(withJson(this));
   }
 
   /** @param {Uint8Array} bytes */
@@ -61,7 +62,7 @@ export class Transaction {
 
   /** The transaction id: the hash of the signed bytes. */
   get id() {
-    return (this.#id ??= sha256(this.signedBytes()));
+    return (this.#id ??= asId(sha256(this.signedBytes())));
   }
 
   /** @param {import("./keys.js").Signer} key */
@@ -82,6 +83,7 @@ export class SignedTransaction {
   constructor(transaction, signature) {
     this.transaction = transaction;
     this.signature = exactly(signature, 64, "a transaction's signature");
+    withJson(this);
   }
 
   /** @param {import("./message.js").Message | null | undefined} message */

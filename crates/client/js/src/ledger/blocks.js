@@ -4,10 +4,10 @@ import { equal } from "../format/bytes.js";
 import { REGISTRY_KEY } from "../format/leaves.js";
 import { blockFromMessage } from "../proof/block.js";
 import { sleep } from "../wire/waiting.js";
+import { firstKept, saysRemoved } from "./failures.js";
 import { PATIENCE_MS } from "./gateway.js";
 import { certify, readHeaders } from "./headers.js";
-import { printableId } from "./outcome.js";
-import { currentState } from "./state.js";
+import { currentState, proveState } from "./state.js";
 
 /** @import { BlockContents } from "../proof/block.js" */
 /** @import { Block as BlockMessage } from "../wire/messages.js" */
@@ -51,38 +51,56 @@ export async function provenHeader(core, height, signal) {
 
 /**
  * The height of a block that includes every acknowledged write. If no quorum answers soon, it is the newest one that a
- * gateway proves. 0 if there is no block.
+ * gateway proves, and `isCurrent` is false. 0 if there is no block.
  * @param {Core} core @param {AbortSignal} signal
  */
-export async function newestHeight(core, signal) {
-  const newest = async () => (await readHeaders(core, { from: 0n, limit: 1 }, signal)).headers[0]?.header.height ?? 0n;
+export async function newestBlock(core, signal) {
   try {
     const timeoutMs = Math.min(PATIENCE_MS, core.timeoutMs / 2);
     const read = await core.within({ signal, timeoutMs }, (signal) => currentState(core, [REGISTRY_KEY], signal));
-    return read?.state.header.height ?? 0n;
+    return { height: read?.state.header.height ?? 0n, isCurrent: true };
   } catch (error) {
-    if (error instanceof ClientError || error instanceof ProofError) return newest();
-    throw error;
+    if (!(error instanceof ClientError || error instanceof ProofError)) throw error;
+    const [newest] = (await readHeaders(core, { from: 0n, limit: 1 }, signal).catch(orEarlierLie(error))).headers;
+    if (newest) return { height: newest.header.height, isCurrent: false };
+    // An empty page proves nothing, so the gateways must have no state either.
+    const read = await proveState(core, [REGISTRY_KEY], {}, signal).catch((later) =>
+      later instanceof TooOldError ? null : Promise.reject(later),
+    );
+    return { height: read?.state.header.height ?? 0n, isCurrent: false };
   }
+}
+
+/** @param {Error} earlier */
+const orEarlierLie = (earlier) => (/** @type {unknown} */ later) =>
+  Promise.reject(earlier instanceof ProofError && later instanceof ClientError ? earlier : later);
+
+/**
+ * One gateway's block, proven by its own certificate or a later one.
+ * @param {Core} core @param {Gateway} gateway @param {bigint} height @param {AbortSignal} signal
+ * @returns {Promise<Block>}
+ */
+export async function askBlock(core, gateway, height, signal) {
+  const answer = await gateway.call("GetBlock", { height }, signal).catch((error) => {
+    // A program that went on from such a block would never get past the gap.
+    if (saysRemoved(error)) error.firstKept = firstKept([error], height);
+    throw error;
+  });
+  return core.judge(gateway, "GetBlock", answer, async () => {
+    const block = await checkedBlock(core, gateway, answer, height, signal);
+    if (block.signers.length > 0) return block;
+    const { header, signers } = await provenHeader(core, height, signal).catch((error) => {
+      if (error instanceof ProofError) throw error;
+      throw gateway.error("FAILED_PRECONDITION", `its block has no certificate: ${error?.message}`);
+    });
+    if (equal(header.hash, block.header.hash)) return { ...block, signers };
+    throw new ProofError("it sends another block than the certified one", "links");
+  });
 }
 
 /** @param {Core} core @param {bigint} wanted 0 for the newest. @param {AbortSignal} signal @returns {Promise<Block>} */
 export async function readBlock(core, wanted, signal) {
-  const height = wanted || (await newestHeight(core, signal));
-  if (height === 0n) throw new TooOldError("the ledger has no block yet");
-  /** @param {Gateway} gateway @param {AbortSignal} signal */
-  const ask = (gateway, signal) =>
-    core.ask(gateway, "GetBlock", { height }, signal, async (answer) => {
-      const block = await checkedBlock(core, gateway, answer, height, signal);
-      if (block.signers.length > 0) return block;
-      // Another gateway's false header must not count against this one.
-      const { header, signers } = await provenHeader(core, height, signal).catch((error) => {
-        throw gateway.error("FAILED_PRECONDITION", `its block has no certificate: ${error?.message}`);
-      });
-      if (equal(header.hash, block.header.hash)) return { ...block, signers };
-      throw new ProofError("it sends another block than the certified one", "links");
-    });
-  const block = await core.firstValid(ask, signal);
-  for (const one of block.transactions) one.txid = printableId(one.txid);
-  return block;
+  const height = wanted || (await newestBlock(core, signal)).height;
+  if (height === 0n) throw new TooOldError("the ledger has no block yet", { code: "Q0506" });
+  return core.firstValid((gateway, signal) => askBlock(core, gateway, height, signal), signal);
 }

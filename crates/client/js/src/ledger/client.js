@@ -24,7 +24,9 @@ import { localValue, orderedValue, provenValue } from "./values.js";
 /** @param {Signer} key */
 export function checkSigner(key) {
   if (typeof key?.sign === "function" && isBytes(key.publicKey) && key.publicKey.length === 32) return key;
-  throw new InputError("the key must have `publicKey` and `sign`, like the result of `await loadKey(pem)`");
+  throw new InputError("the key must have `publicKey` and `sign`, like the result of `await loadKey(pem)`", {
+    code: "Q0301",
+  });
 }
 
 /**
@@ -208,7 +210,7 @@ export class LedgerClient extends LedgerReader {
     const { guarantee = "current", signal, timeoutMs } = options;
     const name = keyBytes(key);
     if (guarantee === "ordered") return orderedValue(await this.execute([op.get(name)], { signal, timeoutMs }));
-    return this.core.within(options, (signal) =>
+    return this.core.result(options, (signal) =>
       guarantee === "local"
         ? localValue(this.core, name, asU64(options.atLeast ?? 0n, "atLeast"), signal)
         : provenValue(this.core, name, { ...options, guarantee }, signal),

@@ -60,7 +60,9 @@ export class Clock {
       const ours = all.filter((one) => equal(one.ledgerId, trust.ledger));
       if (ours.length === 0 && all.length >= needed) {
         const theirs = hex(all[0].ledgerId.subarray(0, 32));
-        throw new ClientError(`the gateways have the ledger ${theirs}, but the genesis is of ${hex(trust.ledger)}`);
+        throw new ClientError(`the gateways have the ledger ${theirs}, but the genesis is of ${hex(trust.ledger)}`, {
+          code: "Q0303",
+        });
       }
       if (ours.length >= needed) this.#adopt(ours, needed);
       isSettled = ours.length >= needed;
@@ -112,7 +114,9 @@ export class Clock {
     const aheadMs = atLeast > TOLERANCE_MS ? atLeast : atMost < -TOLERANCE_MS ? atMost : 0;
     if (Math.abs(aheadMs) > LIMIT_MS) {
       const seconds = Math.round(Math.abs(aheadMs) / 1_000);
-      throw new ClientError(`the clock of this machine and those of the gateways are ${seconds} s apart: set it`);
+      throw new ClientError(`the clock of this machine and those of the gateways are ${seconds} s apart: set it`, {
+        code: "Q0206",
+      });
     }
     this.#aheadMs = aheadMs;
     // A client with fewer gateways learns the ledger's time from proofs alone.

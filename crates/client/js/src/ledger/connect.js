@@ -2,6 +2,7 @@
 import { GenesisError, InputError, ProofError } from "../errors.js";
 import { equal, fromHex, isBytes, quoted } from "../format/bytes.js";
 import { Genesis, parseGenesis } from "../format/genesis.js";
+import { withUnprovenAddresses } from "../format/members.js";
 import { Trust } from "../proof/trust.js";
 import { Scope } from "../wire/waiting.js";
 import { grpcWeb } from "../wire/web.js";
@@ -20,7 +21,8 @@ import { TimeUp, firstValid } from "./hedging.js";
  * @typedef {object} ConnectOptions
  * @property {string | Uint8Array | Genesis} genesis The contents of `genesis.toml`, or the ledger id. With the id, a
  *   gateway must be up to send the genesis.
- * @property {string | readonly string[]} [endpoints] The gateways; by default those in the genesis.
+ * @property {string | readonly string[]} [endpoints] The gateways; by default those in the genesis. A string may list
+ *   several, with commas.
  * @property {boolean} [followMembers] Whether to connect to the present members, at the addresses that the ledger
  *   proves. By default the client does, unless no endpoint is a member's own address, as with a load balancer.
  * @property {Signer} [key] Without it, the client can only read, and only a ledger that is not private.
@@ -54,8 +56,11 @@ export async function prepare(options) {
   }
   const pinned = await pin(given);
   const isId = isBytes(pinned);
-  const addresses = [endpoints ?? (isId ? [] : pinned.members.map((one) => one.api).filter(Boolean))].flat();
-  if (addresses.length === 0) throw new InputError("there is no gateway to connect to: pass `endpoints`");
+  const addresses = [endpoints ?? (isId ? [] : pinned.members.map((one) => one.api).filter(Boolean))]
+    .flat()
+    .flatMap(splitAtCommas);
+  if (addresses.length === 0)
+    throw new InputError("there is no gateway to connect to: pass `endpoints`", { code: "Q0104" });
   /** @type {Parts} */
   const parts = {
     transport,
@@ -70,6 +75,19 @@ export async function prepare(options) {
   const core = new Core(Trust.of(genesis), parts);
   if (followMembers !== false) core.following = new Following(core, { isFetched: isId, isForced: !!followMembers });
   return [core, key, { sessions, validForMs }];
+}
+
+/**
+ * Reads the form of `QUORATE_ENDPOINTS`.
+ * @param {string} text
+ */
+function splitAtCommas(text) {
+  return typeof text === "string"
+    ? text
+        .trim()
+        .split(/\s*,\s*/)
+        .filter(Boolean)
+    : [text];
 }
 
 /**
@@ -92,7 +110,7 @@ async function fetchGenesis(parts, id, outer) {
     const genesis = await parseGenesis(answer.text).catch((error) => {
       if (!(error instanceof GenesisError)) throw error;
     });
-    if (genesis && equal(genesis.id, id)) return genesis;
+    if (genesis && equal(genesis.id, id)) return withUnprovenAddresses(genesis);
     const cause = new ProofError(`its genesis is ${genesis ? "of another ledger" : "not valid"}`, "ledger");
     throw blame(parts, gateway, "GetGenesis", answer, cause);
   }

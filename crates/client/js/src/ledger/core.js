@@ -1,7 +1,8 @@
 // What all calls of a client share: the gateways, the trust root, the clock, and the rules for asking.
-import { ClientError, InputError, ProofError } from "../errors.js";
+import { ClientError, FALSE_ANSWER, InputError, ProofError } from "../errors.js";
 import { Handover } from "../format/header.js";
-import { Scope } from "../wire/waiting.js";
+import { withJson } from "../json-form.js";
+import { Scope, onProgress } from "../wire/waiting.js";
 import { Clock } from "./clock.js";
 import { Gateway } from "./gateway.js";
 import { TimeUp, firstValid, honestFirst } from "./hedging.js";
@@ -64,8 +65,10 @@ export function blame(
   const { index, address } = gateway;
   gateway.falseAnswers++;
   // An error of the listener is reported as uncaught, and does not disturb the call.
-  queueMicrotask(() => onFalseAnswer?.({ gateway: { index, address }, method, check: cause.message, answer }));
-  return new ProofError(`${address}: ${cause.message}`, cause.step, { cause });
+  queueMicrotask(() =>
+    onFalseAnswer?.(withJson({ gateway: { index, address }, method, check: cause.message, answer })),
+  );
+  return new ProofError(`${address}: ${cause.message}`, cause.step, { cause, code: FALSE_ANSWER });
 }
 
 export class Core {
@@ -144,12 +147,25 @@ export class Core {
   async within({ signal, timeoutMs = this.timeoutMs }, work) {
     asDuration(timeoutMs, "timeoutMs");
     if (signal !== undefined && !signal?.addEventListener) throw new InputError("signal must be an AbortSignal");
-    const scope = new Scope(signal, this.closed).limit(timeoutMs, () => new TimeUp(`no answer within ${timeoutMs} ms`));
+    const scope = new Scope(signal, this.closed);
+    const restart = () => scope.limit(timeoutMs, () => new TimeUp(`no answer within ${timeoutMs} ms`));
+    restart();
+    onProgress(scope.signal, restart, timeoutMs);
     try {
       return await work(scope.signal);
     } finally {
       scope.end();
     }
+  }
+
+  /**
+   * Like `within`, for work whose result goes to the program.
+   * @template T
+   * @param {CallOptions} options
+   * @param {(signal: AbortSignal) => Promise<T>} work
+   */
+  async result(options, work) {
+    return withJson(await this.within(options, work));
   }
 
   /**
@@ -190,12 +206,25 @@ export class Core {
     try {
       return await check(answer);
     } catch (error) {
-      throw error instanceof ProofError ? blame(this, gateway, method, answer, error) : error;
+      // The check may have needed another answer, which was false and has been blamed.
+      throw error instanceof ProofError && error.code !== FALSE_ANSWER
+        ? blame(this, gateway, method, answer, error)
+        : error;
     }
   }
 
   /**
-   * Follows the handovers up to `epoch`. If the gateway does not prove them, this throws a `NoAnswerError`: the answer
+   * Learns the members that must have signed a chain. One whose certificate is for another header is false without that.
+   * @param {Gateway} gateway
+   * @param {Omit<import("../proof/chain.js").Chain, "handovers">} chain
+   * @param {AbortSignal} signal
+   */
+  async learnSigners(gateway, { header, links, certificate }, signal) {
+    if (certificate.isFor(links.at(-1) ?? header)) await this.learn(gateway, certificate.epoch, signal);
+  }
+
+  /**
+   * Follows the handovers up to `epoch`. If the gateway does not send them, this throws a `NoAnswerError`: the answer
    * that names the epoch cannot be checked, but may be true.
    * @param {Gateway} gateway
    * @param {bigint | undefined} epoch
@@ -206,8 +235,6 @@ export class Core {
       await this.ask(gateway, "GetHandovers", { fromEpoch: trust.epoch }, signal, async ({ handovers }) => {
         const followed = await trust.follow(handovers.map(Handover.fromMessage));
         if (followed.epoch > this.trust.epoch) this.trust = followed;
-      }).catch((error) => {
-        if (!(error instanceof ProofError)) throw error;
       });
       if (this.trust === trust) throw gateway.error("UNKNOWN", `it does not prove the members of epoch ${epoch}`);
       this.following?.look();

@@ -1,5 +1,5 @@
 // Conclusions from the failures of several gateways, of which some may be down or lie.
-import { ClientError, ProofError, ReadDeniedError, RemovedError, TooOldError } from "../errors.js";
+import { ClientError, FALSE_ANSWER, ProofError, ReadDeniedError, RemovedError, TooOldError } from "../errors.js";
 import { NoAnswerError } from "../wire/grpc.js";
 
 /** @typedef {NoAnswerError | ProofError} Failure */
@@ -30,8 +30,20 @@ export function isAgreed(count, gateways, faults) {
  * @param {Error} error
  */
 export function saysRemoved(error) {
+  return error instanceof NoAnswerError && (error.reason === "BLOCK_PRUNED" || error.reason === "ENTRY_PRUNED");
+}
+
+/**
+ * The oldest block above `height` that a gateway which has pruned claims to have.
+ * @param {Failure[]} failures
+ */
+export function firstKept(failures, height = 0n) {
+  const kept = failures.map((one) => (one instanceof NoAnswerError && saysRemoved(one) && one.firstKept) || 0n);
   return (
-    hasStatus(error, "OUT_OF_RANGE") || (hasStatus(error, "NOT_FOUND") && /has removed block [1-9]/.test(error.message))
+    kept
+      .filter((first) => first > height)
+      .sort((a, b) => Number(a - b))
+      .at(0) ?? null
   );
 }
 
@@ -40,7 +52,7 @@ export function saysRemoved(error) {
  * @param {Error} error
  */
 export function saysReadDenied(error) {
-  return hasStatus(error, "UNAUTHENTICATED") && error.message.includes("roles lack the right to");
+  return error instanceof NoAnswerError && error.reason === "MISSING_RIGHT";
 }
 
 /**
@@ -59,24 +71,55 @@ export function summary(errors) {
 }
 
 /**
+ * The error for failures among which is a false answer, or else null. Nothing may hide a lie from a monitor.
+ * @param {Error[]} failures
+ * @param {Error} [cause] What the other failures amount to.
+ */
+export function caughtLie(failures, cause) {
+  const lie = failures.find((one) => one instanceof ProofError);
+  if (!lie) return null;
+  return new ProofError(`no gateway sends a valid answer: ${summary(failures)}`, lie.step, {
+    code: FALSE_ANSWER,
+    cause,
+  });
+}
+
+/**
+ * Whether a read has found no block that is new enough. A liar must not keep the client from trying another way.
+ * @param {unknown} error
+ */
+export function isTooOld(error) {
+  return (error instanceof ProofError ? error.cause : error) instanceof TooOldError;
+}
+
+/**
  * The error of a read for which no gateway has sent a valid answer.
  * @param {Failure[]} failures @param {number} gateways @param {number} faults
  */
 export function conclusion(failures, gateways, faults) {
+  const others = failures.filter((one) => one instanceof NoAnswerError);
+  const error = withoutLies(others, gateways, faults);
+  return caughtLie(failures, others.length > 0 ? error : undefined) ?? error;
+}
+
+/** @param {NoAnswerError[]} failures @param {number} gateways @param {number} faults */
+function withoutLies(failures, gateways, faults) {
   const why = summary(failures);
   const count = (/** @type {NoAnswerError["status"]} */ status) =>
     failures.filter((one) => hasStatus(one, status)).length;
   if (isAgreed(failures.filter(saysRemoved).length, gateways, faults)) {
-    return new RemovedError(`no gateway has the block any more (Q0509): ${why}`);
+    const error = new RemovedError(`no gateway has the block any more (Q0509): ${why}`);
+    return Object.assign(error, { firstKept: firstKept(failures) });
   }
   if (isAgreed(failures.filter(saysReadDenied).length, gateways, faults)) {
-    return new ReadDeniedError(`the gateways refuse the read: ${why}`);
+    const [{ right }] = failures.filter(saysReadDenied);
+    return Object.assign(new ReadDeniedError(`the gateways refuse the read: ${why}`), { right });
   }
   if (count("FAILED_PRECONDITION") || isAgreed(count("NOT_FOUND"), gateways, faults)) {
-    return new TooOldError(`no gateway has a block that is new enough: ${why}`);
+    const code = isAgreed(count("NOT_FOUND"), gateways, faults) ? "Q0506" : undefined;
+    return new TooOldError(`no gateway has a block that is new enough: ${why}`, { code });
   }
-  const lie = failures.find((one) => one instanceof ProofError);
-  if (lie) return new ProofError(`no gateway sends a valid answer: ${why}`, lie.step);
-  if (count("UNAUTHENTICATED")) return new ClientError(`reading needs the key of a registered client: ${why}`);
+  if (count("UNAUTHENTICATED"))
+    return new ClientError(`reading needs the key of a registered client: ${why}`, { code: "Q0304" });
   return new ClientError(`no gateway answers: ${why || "the time is up"}`);
 }

@@ -2,7 +2,7 @@
 import { ProofError } from "../errors.js";
 import { Certificate, Header } from "../format/header.js";
 import { MAX_LINKS } from "../proof/trust.js";
-import { conclusion, hasStatus } from "./failures.js";
+import { caughtLie, conclusion, hasStatus } from "./failures.js";
 import { race } from "./hedging.js";
 
 /** @import { Headers } from "../wire/messages.js" */
@@ -14,12 +14,14 @@ import { race } from "./hedging.js";
  * @property {number[]} signers Those of the certificate that proves it.
  * @property {bigint} certifiedBy The height of that certificate's block.
  * @property {bigint} blockBytes About the size of the block, by the gateway's word.
+ * @property {string[]} unproven
  */
 /**
  * @typedef {object} HeaderPage
  * @property {ProvenHeader[]} headers Ascending.
  * @property {bigint} oldest The lowest block that the gateway says it has.
  * @property {number} gateway The index of that gateway.
+ * @property {string[]} unproven The gateway can end the page early.
  */
 
 export const MAX_HEADERS = 256;
@@ -50,7 +52,10 @@ export async function readHeaders(core, { from, limit, prefer }, signal) {
   }
   const result = await race(core, ask, signal, { prefer });
   if ("failures" in result && pages.length === 0) throw conclusion(result.failures, core.gateways.length, core.faults);
-  return pages.reduce((best, page) => (top(page) > top(best) ? page : best));
+  const best = pages.reduce((best, page) => (top(page) > top(best) ? page : best));
+  const lie = "failures" in result && top(best) === 0n && pages.length <= core.faults && caughtLie(result.failures);
+  if (lie) throw lie;
+  return best;
 }
 
 /** @param {HeaderPage} page */
@@ -88,14 +93,17 @@ async function provenPage(core, gateway, from, limit, signal) {
         Certificate.fromMessage(item.certificate),
         signal,
       );
-      headers.push(...run.splice(0).map((one) => ({ ...one, signers, certifiedBy: header.height })));
+      headers.push(
+        ...run.splice(0).map((one) => ({ ...one, signers, certifiedBy: header.height, unproven: ["blockBytes"] })),
+      );
     }
   }
   for (let [next, most] = [from, limit]; ; most = LOOK_AHEAD) {
     const [method, answer] = await fetchHeaders(gateway, next, most, signal);
     await core.judge(gateway, method, answer, () => check(answer, most));
     if (run.length === 0 || headers.length >= limit || answer.headers.length === 0 || run.length > MAX_LINKS) {
-      return { headers: headers.slice(0, limit), oldest: answer.oldest, gateway: gateway.index };
+      const unproven = ["oldest", "completeness"];
+      return { headers: headers.slice(0, limit), oldest: answer.oldest, gateway: gateway.index, unproven };
     }
     next = run[run.length - 1].header.height + 1n;
   }
@@ -110,7 +118,7 @@ async function provenPage(core, gateway, from, limit, signal) {
  * @param {AbortSignal} signal
  */
 export async function certify(core, gateway, run, certificate, signal) {
-  await core.learn(gateway, certificate.epoch, signal);
+  await core.learnSigners(gateway, { header: run[0], links: run.slice(1), certificate }, signal);
   const signers = await core.trust.signersOf(run[0], run.slice(1), certificate);
   core.observe(run[run.length - 1]);
   return signers;

@@ -1,6 +1,6 @@
 // Gets one valid answer from gateways that may be down, slow or lying.
 import { ClientError } from "../errors.js";
-import { Inbox, Scope } from "../wire/waiting.js";
+import { Inbox, Scope, onProgress, progress, stepLimitMs } from "../wire/waiting.js";
 import { conclusion, hasStatus, isFailure } from "./failures.js";
 import { PATIENCE_MS } from "./gateway.js";
 
@@ -14,6 +14,8 @@ import { PATIENCE_MS } from "./gateway.js";
  */
 
 const HEDGE_MS = 300;
+/** A gateway that has delivered a part of a long answer gets this long for the next. */
+export const DELIVERING_HEDGE_MS = 5_000;
 
 /** The reason of a signal whose call has run out of time. */
 export class TimeUp extends ClientError {}
@@ -45,7 +47,7 @@ export async function firstValid(known, ask, signal, hedging) {
  * @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask
  * @param {AbortSignal} signal
  * @param {Hedging} [hedging]
- * @returns {Promise<{ found: T } | { failures: Failure[] }>}
+ * @returns {Promise<{ gateway: Gateway, found: T } | { failures: Failure[] }>}
  */
 export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_MS, waitMs = 0, prefer } = {}) {
   const [others, scope] = [honestFirst(gateways, prefer), new Scope(signal)];
@@ -55,7 +57,14 @@ export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_
   const asked = new Set();
   /** @type {Failure[]} */
   const failures = [];
-  let end = Infinity;
+  let [end, patientUntil] = [Infinity, 0];
+  // A rival needs time too before the call ends.
+  const capped = (/** @type {number} */ ms) => Math.min(ms, stepLimitMs(signal) / 2);
+  const onStep = () => {
+    patientUntil = performance.now() + capped(DELIVERING_HEDGE_MS);
+    progress(signal);
+  };
+  onProgress(scope.signal, onStep, stepLimitMs(signal));
   try {
     for (let next; (next = others.shift()) || asked.size > 0;) {
       const gateway = next;
@@ -69,13 +78,16 @@ export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_
         // Otherwise a gateway that sends an endless answer could hold back the refusal.
         end = Math.min(end, performance.now() + waitMs + PATIENCE_MS);
       }
-      const result = await inbox.next(gateway ? hedgeMs : end - performance.now(), signal);
+      let result = await inbox.next(gateway ? capped(hedgeMs) : end - performance.now(), signal);
+      while (!result && performance.now() < patientUntil)
+        result = await inbox.next(patientUntil - performance.now(), signal);
       if (!result && hedgeMs > 0) for (const late of asked) late.isSilent = true;
       if (!result && !gateway) break;
       if (!result) continue;
       if ("found" in result) return result;
       if (!isFailure(result.error)) throw result.error;
       asked.delete(result.gateway);
+      if (asked.size === 0) patientUntil = 0;
       failures.push(result.error);
     }
   } catch (error) {

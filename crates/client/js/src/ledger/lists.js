@@ -3,8 +3,10 @@ import { InputError, ProofError } from "../errors.js";
 import { asBytes, compare, quoted, startsWith } from "../format/bytes.js";
 import { Reader } from "../format/layout.js";
 import { readLease } from "../format/leaves.js";
+import { withJson } from "../json-form.js";
 import { sleep } from "../wire/waiting.js";
 import { hasStatus } from "./failures.js";
+import { DELIVERING_HEDGE_MS } from "./hedging.js";
 import { askLocal, checkEcho } from "./state.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -25,6 +27,7 @@ import { askLocal, checkEcho } from "./state.js";
  * @property {Uint8Array | null} next The `after` of the next page; null after the last one.
  * @property {bigint} height The page is from the state after this block.
  * @property {number} gateway The index of the gateway that sent it.
+ * @property {string[]} unproven
  */
 /** @typedef {{ prefix?: BytesLike, after?: BytesLike | null, limit?: number, values?: boolean }} PageOptions */
 /** @typedef {{ prefix: Uint8Array, after: Uint8Array | null, limit: number, withoutValues: boolean }} Scan */
@@ -35,20 +38,20 @@ export const LIST_HEDGE_MS = 1_000;
 const [BEHIND_LIMIT_MS, BEHIND_RETRY_MS] = [2_000, 50];
 
 /** @param {number} limit @param {number} most */
-export function asLimit(limit, most) {
+export function asLimit(limit, most, what = "limit") {
   if (Number.isInteger(limit) && limit >= 1 && limit <= most) return limit;
-  throw new InputError(`limit must be a whole number from 1 to ${most}, not ${String(limit)}`);
+  throw new InputError(`${what} must be a whole number from 1 to ${most}, not ${String(limit)}`);
 }
 
-/** @param {keyof Items} kind @param {PageOptions} options @returns {Scan} */
-export function asScan(kind, { prefix = "", after = null, limit = MAX_ITEMS, values = false }) {
+/** @param {keyof Items} kind @param {PageOptions & { pageSize?: number }} options @returns {Scan} */
+export function asScan(kind, { prefix = "", after = null, limit = MAX_ITEMS, pageSize, values = false }) {
   if (!["keys", "topics", "leases"].includes(kind)) {
     throw new InputError(`the list must be "keys", "topics" or "leases", not ${quoted(kind)}`);
   }
   return {
     prefix: asBytes(prefix, "the prefix"),
     after: after === null ? null : asBytes(after, "after"),
-    limit: asLimit(limit, MAX_ITEMS),
+    limit: asLimit(pageSize ?? limit, MAX_ITEMS, pageSize === undefined ? "limit" : "pageSize"),
     withoutValues: kind === "keys" && !values,
   };
 }
@@ -83,6 +86,7 @@ export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = 
       const check = (/** @type {ReadLocalResponse} */ page) => ({
         ...checked(kind, scan, page),
         gateway: gateway.index,
+        unproven: ["*"],
       });
       const request = { [kind]: scan, height: previous?.height, askedMs: BigInt(Date.now()) };
       try {
@@ -94,7 +98,7 @@ export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = 
       }
     });
   // Only the gateway of the previous page holds its state, so that one gets more time.
-  const hedgeMs = previous ? 5 * LIST_HEDGE_MS : LIST_HEDGE_MS;
+  const hedgeMs = previous ? DELIVERING_HEDGE_MS : LIST_HEDGE_MS;
   return core.firstValid(ask, signal, { hedgeMs, prefer: previous && core.listed[previous.gateway] });
 }
 
@@ -127,6 +131,13 @@ function entryItem(kind, scan, { key, value, height, index, expiresMs }) {
   return { key, value: scan.withoutValues ? null : value, revision: { height, index }, expiresMs };
 }
 
+/** @template T @param {AsyncIterable<T>} items */
+export async function collected(items) {
+  const all = [];
+  for await (const item of items) all.push(item);
+  return withJson(all);
+}
+
 /**
  * A whole list, which is read page by page as the program iterates. It includes every write that was acknowledged
  * before the iteration began. The timeout applies to each page.
@@ -138,6 +149,7 @@ export class Listing {
   height = 0n;
   /** Whether all pages so far are from one state. A gateway holds it for 30 s between two pages. */
   isSnapshot = true;
+  unproven = ["*"];
   #iterate;
 
   /**
@@ -149,6 +161,7 @@ export class Listing {
    */
   constructor(core, kind, scan, options, pick) {
     this.#iterate = () => this.#items(core, kind, scan, options, pick);
+    withJson(this);
   }
 
   [Symbol.asyncIterator]() {
@@ -156,9 +169,7 @@ export class Listing {
   }
 
   async toArray() {
-    const all = [];
-    for await (const item of this) all.push(item);
-    return all;
+    return collected(this.#iterate());
   }
 
   /**
@@ -185,7 +196,7 @@ export class Listing {
     };
     for (;;) {
       const { items, next } = await core.within(options, nextItems);
-      for (const item of items) yield pick(item);
+      for (const item of items) yield withJson(pick(item));
       if (!next) return;
     }
   }

@@ -67,7 +67,12 @@ export class ReadIndex {
   /** @param {string} why */
   #tooFew(why, quorum = this.#core.trust.members.quorum) {
     const few = quorum === 1 ? "too few gateways" : `fewer than ${quorum} members`;
-    return new ClientError(`${few} answered, so the read cannot be proven current: ${why}`);
+    const message = `${few} answered, so the read cannot be proven current: ${why}`;
+    const lie = this.#core.signers.map((one) => this.#failures.get(one)).find((one) => one instanceof ProofError);
+    if (!lie) return new ClientError(message, { code: "Q0510" });
+    return new ProofError(why.includes(lie.message) ? message : `${message}; ${lie.message}`, lie.step, {
+      code: lie.code,
+    });
   }
 
   /**
@@ -150,7 +155,7 @@ export class ReadIndex {
       return found;
     } catch (error) {
       const silence = gateway.error("DEADLINE_EXCEEDED", "it is silent");
-      this.#failures.set(gateway, signal.aborted ? silence : /** @type {Error} */ (error));
+      this.#failures.set(gateway, signal.aborted && !isFailure(error) ? silence : /** @type {Error} */ (error));
       return null;
     }
   }

@@ -10,6 +10,7 @@ import {
   failedOperation,
   isBusy,
 } from "../format/results.js";
+import { INSPECT, toJson, withJson } from "../json-form.js";
 
 /** @import { Operation } from "../format/operations.js" */
 /** @import { Output, Result } from "../format/results.js" */
@@ -59,11 +60,11 @@ import {
  */
 /**
  * At least f + 1 gateways, or all, refuse it. That is no proof: it may still be executed.
- * @typedef {Stopped & { kind: "refused", gateways: string[], isOverBudget: boolean }} Refused
+ * @typedef {Stopped & { kind: "refused", gateways: string[], isOverBudget: boolean, unproven: string[] }} Refused
  */
 /**
  * The call ended first. It is safe to submit `signed` again.
- * @typedef {Stopped & { kind: "unknown" }} Unknown
+ * @typedef {Stopped & { kind: "unknown", unproven: string[] }} Unknown
  */
 /** @typedef {Committed | Failed | Superseded | Expired | Rejected | Refused | Unknown} Outcome */
 /**
@@ -71,7 +72,6 @@ import {
  * @typedef {Omit<Unknown, "signed"> & { signed: null, isReadDenied: boolean }} NotFound
  */
 
-const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 /** @type {Record<string, string>} */
 const FAILURES = {
   "cas-mismatch": "the key # has another value than expected",
@@ -81,16 +81,6 @@ const FAILURES = {
 };
 
 /**
- * A copy of an id that prints as hex.
- * @param {Uint8Array} id
- * @returns {Uint8Array}
- */
-export function printableId(id) {
-  const shown = { value: () => hex(id) };
-  return Object.defineProperties(id.slice(), { toString: shown, toJSON: shown, [INSPECT]: shown });
-}
-
-/**
  * Gives an outcome a text that fits into a log line.
  * @template {Outcome | NotFound} T
  * @param {T} outcome
@@ -98,8 +88,8 @@ export function printableId(id) {
  */
 function printable(outcome) {
   const shown = { value: () => `transaction ${outcome.txid} ${describeOutcome(outcome)}` };
-  outcome.txid = printableId(outcome.txid);
-  return Object.defineProperties(outcome, { toString: shown, [INSPECT]: shown });
+  outcome.txid = outcome.txid.slice();
+  return Object.defineProperties(withJson(outcome), { toString: shown, [INSPECT]: shown });
 }
 
 /**
@@ -142,7 +132,7 @@ export function executed(receipt, signers) {
 
 /** @param {SignedTransaction} signed @param {Receipt} receipt @returns {Superseded} */
 export function superseded(signed, receipt) {
-  const [{ height, timeMs }, usedBy] = [receipt.header, printableId(receipt.transaction.id)];
+  const [{ height, timeMs }, usedBy] = [receipt.header, receipt.transaction.id];
   const why = `transaction ${usedBy} in block ${height} has used its number (Q0416)`;
   return printable({
     kind: "superseded",
@@ -171,31 +161,24 @@ export function rejected(signed, code) {
 
 /** @param {SignedTransaction} signed @param {string} code @param {string[]} gateways @returns {Refused} */
 export function refused(signed, code, gateways) {
-  return printable({
-    kind: "refused",
-    txid: signed.id,
-    code,
-    why: meaning(code),
-    gateways,
-    isOverBudget: false,
-    signed,
-  });
+  const said = { code, why: meaning(code), isOverBudget: false };
+  return printable({ kind: "refused", txid: signed.id, ...said, gateways, signed, unproven: Object.keys(said) });
 }
 
 /** @param {SignedTransaction} signed @param {string[]} gateways @returns {Refused} */
 export function overBudget(signed, gateways) {
-  const [code, why] = ["Q0502", `${BUDGET_EXHAUSTED} (Q0502)`];
-  return printable({ kind: "refused", txid: signed.id, code, why, gateways, isOverBudget: true, signed });
+  return Object.assign(refused(signed, "Q0502", gateways), { why: `${BUDGET_EXHAUSTED} (Q0502)`, isOverBudget: true });
 }
 
 /** @param {SignedTransaction} signed @param {string} why @returns {Unknown} */
 export function unknown(signed, why) {
-  return printable({ kind: "unknown", txid: signed.id, code: "Q0504", why, signed });
+  return printable({ kind: "unknown", txid: signed.id, code: "Q0504", why, signed, unproven: ["why"] });
 }
 
 /** @param {Uint8Array} txid @param {string} why @returns {NotFound} */
 export function notFound(txid, why, isReadDenied = false) {
-  return printable({ kind: "unknown", txid, code: "Q0504", why, signed: null, isReadDenied });
+  const said = { why, isReadDenied };
+  return printable({ kind: "unknown", txid, code: "Q0504", ...said, signed: null, unproven: Object.keys(said) });
 }
 
 /** A transaction did not commit, or it is not known yet whether it did. */
@@ -215,6 +198,11 @@ export class NotCommittedError extends QuorateError {
   /** A getter, so that an uncaught error does not print the whole proof. */
   get outcome() {
     return this.#outcome;
+  }
+
+  /** @returns {Record<string, unknown>} */
+  toJSON() {
+    return { ...super.toJSON(), outcome: toJson(this.#outcome) };
   }
 }
 

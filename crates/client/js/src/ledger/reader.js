@@ -8,7 +8,7 @@ import { MAX_HEADERS, readHeaders } from "./headers.js";
 import { Listing, MAX_ITEMS, asLimit, asScan, readPage } from "./lists.js";
 import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
 import { asRoleName, provenApplications, provenRightsOf, provenRole, provenRoles } from "./roles.js";
-import { provenLease, provenNames, provenRights, provenTopic, readEntries } from "./values.js";
+import { provenLease, provenNames, provenRights, provenTopic } from "./values.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { CallOptions, Core } from "./core.js" */
@@ -17,7 +17,11 @@ import { provenLease, provenNames, provenRights, provenTopic, readEntries } from
 /** @import { AccessOptions } from "./registry.js" */
 /** @import { Freshness } from "./state.js" */
 /** @typedef {Parameters<typeof asPublicKey>[0]} PublicKeyLike */
-/** @typedef {CallOptions & Pick<PageOptions, "after" | "limit">} ListOptions `limit` is the size of a page. */
+/**
+ * A listing yields all items, and asks for `pageSize` at a time. `limit` is another name for that, and does NOT end the
+ * list: for the first few items, call `page` or leave the loop.
+ * @typedef {CallOptions & Pick<PageOptions, "after" | "limit"> & { pageSize?: number }} ListOptions
+ */
 
 const LIST = ["after", "limit", ...CALL];
 
@@ -70,7 +74,10 @@ export class LedgerReader {
    */
   async call(gateway, method, request, options = {}) {
     checkOptions(options, CALL);
-    return this.core.within(options, (signal) => this.core.gateway(gateway).call(method, request ?? {}, signal));
+    return this.core.result(options, async (signal) => ({
+      ...(await this.core.gateway(gateway).call(method, request ?? {}, signal)),
+      unproven: ["*"],
+    }));
   }
 
   /**
@@ -80,7 +87,7 @@ export class LedgerReader {
    */
   async membersOf(epoch, options = {}) {
     checkOptions(options, CALL);
-    return this.core.within(options, (signal) => provenMembers(this.core, asU64(epoch, "the epoch"), signal));
+    return this.core.result(options, (signal) => provenMembers(this.core, asU64(epoch, "the epoch"), signal));
   }
 
   /**
@@ -90,7 +97,7 @@ export class LedgerReader {
    */
   async topic(name, options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenTopic(this.core, topicBytes(name), options, signal));
+    return this.core.result(options, (signal) => provenTopic(this.core, topicBytes(name), options, signal));
   }
 
   /**
@@ -100,7 +107,7 @@ export class LedgerReader {
    */
   async lease(name, options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenLease(this.core, leaseBytes(name), options, signal));
+    return this.core.result(options, (signal) => provenLease(this.core, leaseBytes(name), options, signal));
   }
 
   /**
@@ -110,7 +117,7 @@ export class LedgerReader {
    */
   async rights(key, options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenRights(this.core, asPublicKey(key), options, signal));
+    return this.core.result(options, (signal) => provenRights(this.core, asPublicKey(key), options, signal));
   }
 
   /**
@@ -120,7 +127,7 @@ export class LedgerReader {
    */
   async rightsOf(key, options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenRightsOf(this.core, asPublicKey(key), options, signal));
+    return this.core.result(options, (signal) => provenRightsOf(this.core, asPublicKey(key), options, signal));
   }
 
   /**
@@ -130,7 +137,7 @@ export class LedgerReader {
    */
   async role(name, options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenRole(this.core, asRoleName(name), options, signal));
+    return this.core.result(options, (signal) => provenRole(this.core, asRoleName(name), options, signal));
   }
 
   /**
@@ -145,7 +152,7 @@ export class LedgerReader {
       after: after === null ? "" : asRoleName(after),
       limit: limit === undefined ? Infinity : asLimit(limit, MAX_ITEMS),
     };
-    return this.core.within(options, (signal) => provenRoles(this.core, range, options, signal));
+    return this.core.result(options, (signal) => provenRoles(this.core, range, options, signal));
   }
 
   /**
@@ -155,7 +162,7 @@ export class LedgerReader {
    */
   async applications(options = {}) {
     checkOptions(options, READ);
-    return this.core.within(options, (signal) => provenApplications(this.core, options, signal));
+    return this.core.result(options, (signal) => provenApplications(this.core, options, signal));
   }
 
   /**
@@ -165,7 +172,7 @@ export class LedgerReader {
   async names(keys, options = {}) {
     checkOptions(options, READ);
     const [all, guarantee] = [Array.from(keys, asPublicKey), options.guarantee ?? "proven"];
-    return this.core.within(options, (signal) => provenNames(this.core, all, { ...options, guarantee }, signal));
+    return this.core.result(options, (signal) => provenNames(this.core, all, { ...options, guarantee }, signal));
   }
 
   /**
@@ -175,7 +182,7 @@ export class LedgerReader {
    */
   async block(height = 0n, options = {}) {
     checkOptions(options, CALL);
-    return this.core.within(options, (signal) => readBlock(this.core, asU64(height, "the height"), signal));
+    return this.core.result(options, (signal) => readBlock(this.core, asU64(height, "the height"), signal));
   }
 
   /**
@@ -188,7 +195,7 @@ export class LedgerReader {
     const { from = 0n, limit = MAX_HEADERS, gateway = null } = options;
     const prefer = gateway === null ? undefined : this.core.gateway(gateway);
     const wanted = { from: asU64(from, "from"), limit: asLimit(limit, MAX_HEADERS), prefer };
-    return this.core.within(options, (signal) => readHeaders(this.core, wanted, signal));
+    return this.core.result(options, (signal) => readHeaders(this.core, wanted, signal));
   }
 
   /**
@@ -199,7 +206,7 @@ export class LedgerReader {
    */
   async page(kind, options = {}) {
     checkOptions(options, ["prefix", "values", ...LIST]);
-    return this.core.within(options, (signal) => readPage(this.core, kind, asScan(kind, options), signal));
+    return this.core.result(options, (signal) => readPage(this.core, kind, asScan(kind, options), signal));
   }
 
   /**
@@ -208,7 +215,7 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   keys(prefix = "", options = {}) {
-    checkOptions(options, LIST);
+    checkOptions(options, ["pageSize", ...LIST]);
     return new Listing(this.core, "keys", asScan("keys", { ...options, prefix }), options, (item) => item.key);
   }
 
@@ -218,11 +225,12 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   items(prefix = "", options = {}) {
-    checkOptions(options, LIST);
+    checkOptions(options, ["pageSize", ...LIST]);
     const scan = asScan("keys", { ...options, prefix, values: true });
     return new Listing(this.core, "keys", scan, options, (item) => ({
       ...item,
       value: item.value ?? new Uint8Array(),
+      unproven: ["*"],
     }));
   }
 
@@ -232,25 +240,8 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   topics(prefix = "", options = {}) {
-    checkOptions(options, LIST);
+    checkOptions(options, ["pageSize", ...LIST]);
     return new Listing(this.core, "topics", asScan("topics", { ...options, prefix }), options, (item) => item.name);
-  }
-
-  /**
-   * A topic's entries from the index `from` on. They are proven only from 0 on. The client reads them all before it
-   * yields the first, within one timeout.
-   * @param {BytesLike} topic @param {CallOptions & { from?: bigint | number }} [options]
-   */
-  entries(topic, options = {}) {
-    checkOptions(options, ["from", ...CALL]);
-    const [name, from] = [topicBytes(topic), asU64(options.from ?? 0n, "from")];
-    const toArray = () => this.core.within(options, (signal) => readEntries(this.core, name, from, signal));
-    return {
-      toArray,
-      async *[Symbol.asyncIterator]() {
-        yield* await toArray();
-      },
-    };
   }
 
   /**
@@ -259,7 +250,7 @@ export class LedgerReader {
    */
   async members(options = {}) {
     checkOptions(options, CALL);
-    return this.core.within(options, (signal) => reportedMembers(this.core, signal));
+    return this.core.result(options, (signal) => reportedMembers(this.core, signal));
   }
 
   /**
@@ -268,7 +259,7 @@ export class LedgerReader {
    */
   async access(options = {}) {
     checkOptions(options, ["list", "name", ...LIST]);
-    return this.core.within(options, async (signal) => reportedAccess(this.core, options, signal));
+    return this.core.result(options, async (signal) => reportedAccess(this.core, options, signal));
   }
 
   /**
@@ -277,6 +268,6 @@ export class LedgerReader {
    */
   async status(options = {}) {
     checkOptions(options, CALL);
-    return this.core.within(options, (signal) => reportedStatus(this.core, signal));
+    return this.core.result(options, (signal) => reportedStatus(this.core, signal));
   }
 }

@@ -3,7 +3,7 @@ import { InputError, ProofError, meaning } from "../errors.js";
 import { equal, fromHex, isBytes } from "../format/bytes.js";
 import { Receipt } from "../proof/receipt.js";
 import { sleep } from "../wire/waiting.js";
-import { isAgreed, saysReadDenied, summary } from "./failures.js";
+import { caughtLie, hasStatus, isAgreed, saysReadDenied, summary } from "./failures.js";
 import { race } from "./hedging.js";
 import { executed, notFound, superseded } from "./outcome.js";
 
@@ -41,16 +41,22 @@ export async function hasFlaw(trust, signed, code) {
 }
 
 /**
- * The outcome of whichever transaction a receipt is for.
+ * A verified receipt of any transaction, and what it proves.
  * @param {Core} core @param {Gateway} gateway @param {ReceiptMessage} message @param {AbortSignal} signal
  * @param {SignedTransaction} [sent]
  */
-async function verified(core, gateway, message, signal, sent) {
+export async function provenReceipt(core, gateway, message, signal, sent) {
   const receipt = Receipt.fromMessage(message);
-  await core.learn(gateway, receipt.certificate.epoch, signal);
-  const { signers } = await receipt.verify(core.trust, sent && OWN.has(sent) ? sent : undefined);
+  await core.learnSigners(gateway, receipt, signal);
+  const proven = await receipt.verify(core.trust, sent && OWN.has(sent) ? sent : undefined);
   core.observe(receipt.header);
-  return executed(receipt.withHandovers(core.trust), signers);
+  return { receipt: receipt.withHandovers(core.trust), proven };
+}
+
+/** @param {Parameters<typeof provenReceipt>} answer */
+async function verified(...answer) {
+  const { receipt, proven } = await provenReceipt(...answer);
+  return executed(receipt, proven.signers);
 }
 
 /**
@@ -100,6 +106,10 @@ export async function findOutcome(core, txid, waitMs, signal) {
   }
   const result = await race(core, ask, signal, { hedgeMs: 0, waitMs });
   if ("found" in result) return result.found;
+  // That a transaction is unknown is a valid answer, and one liar must not turn it into an error.
+  const unaware = result.failures.filter((one) => hasStatus(one, "NOT_FOUND"));
+  const lie = unaware.length <= core.faults && caughtLie(result.failures);
+  if (lie) throw lie;
   const isReadDenied = isAgreed(result.failures.filter(saysReadDenied).length, core.gateways.length, core.faults);
   return notFound(txid, summary(result.failures), isReadDenied);
 }

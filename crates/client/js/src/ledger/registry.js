@@ -32,7 +32,7 @@ export function reportedMembers(core, signal) {
     const read = (/** @type {Uint8Array} */ leaf) => MemberSet.fromLeaf(leaf).on(core.trust.genesis);
     const next = nextMembers.length > 0 ? read(nextMembers) : null;
     const pending = proposals.map(({ id, pending }) => ({ id, ...decodeMemberProposal(pending) }));
-    return { epoch, height, approvals, ...read(members), next, proposals: pending };
+    return { epoch, height, approvals, ...read(members), next, proposals: pending, unproven: ["*"] };
   }
   return core.firstValid((gateway, signal) => core.ask(gateway, "GetMembers", {}, signal, check), signal);
 }
@@ -59,7 +59,7 @@ export function reportedAccess(core, { list, after = null, limit = MAX_ITEMS, na
       record: one.record.length ? decodeKeyRecord(one.record) : null,
     }));
     const proposals = answer.proposals.map(({ id, pending }) => ({ id, ...decodeAccessProposal(pending) }));
-    return { ...answer, registry, clients, proposals, next };
+    return { ...answer, registry, clients, proposals, next, unproven: ["*"] };
   }
   const request = { ...(list && { [list]: page }), rules: KNOWN_RULES };
   return core.firstValid((gateway, signal) => core.ask(gateway, "GetAccess", request, signal, check), signal);
@@ -74,10 +74,10 @@ export function reportedStatus(core, signal) {
   const asked = core.gateways.map(async (gateway) => {
     const { index, address } = gateway;
     try {
-      return { index, address, status: await gateway.call("GetStatus", {}, signal), error: null };
+      return { index, address, status: await gateway.call("GetStatus", {}, signal), error: null, unproven: ["*"] };
     } catch (error) {
       if (!isFailure(error) && !(error instanceof TimeUp)) throw error;
-      return { index, address, status: null, error: error.message };
+      return { index, address, status: null, error: error.message, unproven: ["*"] };
     }
   });
   return Promise.all(asked);

@@ -7,10 +7,13 @@ import { asBytes, compare, hex, quoted, utf8 } from "../format/bytes.js";
 import { permissionsOf } from "../format/permissions.js";
 import * as roles from "../format/roles.js";
 import { MAX_APP_BYTES } from "../format/transaction.js";
+import { toJson } from "../json-form.js";
 import { MAX_PROVEN_KEYS } from "../proof/state.js";
+import { progress } from "../wire/waiting.js";
+import { blame } from "./core.js";
 import { LIST_HEDGE_MS, MAX_ITEMS } from "./lists.js";
 import { askState, proveState, readState } from "./state.js";
-import { placeOf, provenRights } from "./values.js";
+import { placeOf, placeOfList, provenRights } from "./values.js";
 
 /** @import { Permission } from "../format/permissions.js" */
 /** @import { Grant } from "../format/roles.js" */
@@ -93,6 +96,7 @@ async function proveClaims(core, gateway, claims, atLeast, signal) {
       if (!holds) return null;
       budgets.set(claim, (record ?? unchanged).budget);
     }
+    progress(signal);
   }
   return budgets;
 }
@@ -100,21 +104,29 @@ async function proveClaims(core, gateway, claims, atLeast, signal) {
 /**
  * The roles that `claim` gets from a gateway, proven at the block `atLeast` or a later one.
  * @param {Core} core
- * @param {(gateway: Gateway, signal: AbortSignal) => Promise<{ claims: Claim[], height: bigint }>} claim
+ * @param {(gateway: Gateway, signal: AbortSignal) => Promise<{ claims: Claim[], height: bigint, hasMore?: boolean }>} claim
  * @param {bigint} atLeast
  * @param {AbortSignal} signal
  */
 function claimedRoles(core, claim, atLeast, signal) {
   /** @param {Gateway} gateway @param {AbortSignal} signal */
   async function ask(gateway, signal) {
-    for (let [tries, lowest] = [0, atLeast]; tries < TRIES; tries++) {
-      const { claims, height } = await claim(gateway, signal);
+    const refuted = [];
+    for (let lowest = atLeast; refuted.length < TRIES;) {
+      const { claims, height, hasMore = false } = await claim(gateway, signal);
       // The gateway may have executed a change that has no certificate yet.
-      if (tries > 0 && height > lowest) lowest = height;
+      if (refuted.length > 0 && height > lowest) lowest = height;
       const budgets = await proveClaims(core, gateway, claims, lowest, signal);
-      if (budgets) return [...budgets].map(([{ name, grants }, budget]) => stated({ name, budget, grants }));
+      if (budgets)
+        return { found: [...budgets].map(([{ name, grants }, budget]) => stated({ name, budget, grants })), hasMore };
+      refuted.push(claims);
     }
-    throw gateway.error("ABORTED", "the roles that it lists are not those in the certified state");
+    const why = "the roles that it lists are not those in the certified state";
+    // If operators were changing the roles, an honest gateway's claims would have changed too.
+    const isSteady = new Set(refuted.map((claims) => JSON.stringify(toJson(claims)))).size === 1;
+    throw isSteady
+      ? blame(core, gateway, "GetAccess", { roles: refuted[0] }, new ProofError(why, "state"))
+      : gateway.error("ABORTED", why);
   }
   return core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS });
 }
@@ -131,10 +143,11 @@ async function namedRoles(core, names, atLeast, signal) {
         found.claims.push(checkedClaim({ name, grants: (answer.roles[0] ?? roles.unchangedRole(name)).grants }));
         found.height = answer.height;
       });
+      progress(signal);
     }
     return found;
   }
-  return claimedRoles(core, claim, atLeast, signal);
+  return (await claimedRoles(core, claim, atLeast, signal)).found;
 }
 
 /** @param {Core} core @param {string} name @param {Freshness} freshness @param {AbortSignal} signal */
@@ -151,31 +164,42 @@ export async function provenRole(core, name, freshness, signal) {
  */
 export async function provenRoles(core, { after, limit }, freshness, signal) {
   const read = await readState(core, [roles.roleKey(roles.DEFAULT_ROLE)], freshness, signal);
-  const place = placeOf(core, read, freshness);
-  const isAfter = (/** @type {string} */ name, /** @type {string} */ other) => compare(utf8(name), utf8(other)) > 0;
-  const onlyDefault = isAfter(roles.DEFAULT_ROLE, after) ? [roles.unchangedRole(roles.DEFAULT_ROLE)] : [];
-  if (!read) return { roles: onlyDefault.map(stated), ...place };
-  /** @param {Gateway} gateway @param {AbortSignal} signal */
-  async function claim(gateway, signal) {
-    const found = { claims: /** @type {Claim[]} */ ([]), height: 0n };
-    for (let hasMore = true; hasMore && found.claims.length < limit;) {
-      const last = () => found.claims.at(-1)?.name ?? after;
-      const page = { after: utf8(last()), limit: Math.min(limit - found.claims.length, MAX_ITEMS) };
-      await core.ask(gateway, "GetAccess", { roles: page }, signal, (answer) => {
-        for (const role of answer.roles.slice(0, page.limit)) {
-          if (!isAfter(role.name, last())) throw new ProofError("its list is not in order");
-          found.claims.push({ ...checkedClaim(role), needsLeaf: role.name !== roles.DEFAULT_ROLE });
-        }
-        hasMore = answer.roles.length > 0 && answer.next.length > 0;
-        found.height = answer.height;
-      });
-    }
-    // Every ledger has `default`, whether the gateway lists it or not.
-    const missing = found.claims.some(({ name }) => name === roles.DEFAULT_ROLE) ? [] : onlyDefault;
-    const all = [...found.claims, ...missing].sort((a, b) => compare(utf8(a.name), utf8(b.name)));
-    return { ...found, claims: all.slice(0, limit) };
+  const place = placeOfList(core, read, freshness);
+  if (!read) return { roles: defaultAfter(after).map(stated), ...place };
+  /** @type {Role[]} */
+  const all = [];
+  for (;;) {
+    const range = { after: all.at(-1)?.name ?? after, limit: Math.min(limit - all.length, MAX_ITEMS) };
+    const { found, hasMore } = await claimedRoles(
+      core,
+      (...asked) => claimPage(core, range, ...asked),
+      place.height,
+      signal,
+    );
+    if (all.push(...found) >= limit || !hasMore) return { roles: all, ...place };
   }
-  return { roles: await claimedRoles(core, claim, place.height, signal), ...place };
+}
+
+const order = (/** @type {string} */ name, /** @type {string} */ other) => compare(utf8(name), utf8(other));
+
+/** @param {string} name */
+const defaultAfter = (name) => (order(roles.DEFAULT_ROLE, name) > 0 ? [roles.unchangedRole(roles.DEFAULT_ROLE)] : []);
+
+/** @param {Core} core @param {{ after: string, limit: number }} range @param {Gateway} gateway @param {AbortSignal} signal */
+function claimPage(core, { after, limit }, gateway, signal) {
+  return core.ask(gateway, "GetAccess", { roles: { after: utf8(after), limit } }, signal, (answer) => {
+    /** @type {Claim[]} */
+    const claims = answer.roles.slice(0, limit).map((role, at, all) => {
+      if (order(role.name, all[at - 1]?.name ?? after) <= 0) throw new ProofError("its list is not in order");
+      return { ...checkedClaim(role), needsLeaf: role.name !== roles.DEFAULT_ROLE };
+    });
+    const hasMore = claims.length > 0 && answer.next.length > 0;
+    // Every ledger has `default`, whether the gateway lists it or not.
+    const comesLater = hasMore && order(roles.DEFAULT_ROLE, claims[claims.length - 1].name) > 0;
+    if (!comesLater && claims.every(({ needsLeaf }) => needsLeaf)) claims.push(...defaultAfter(after));
+    claims.sort((a, b) => order(a.name, b.name));
+    return { claims: claims.slice(0, limit), height: answer.height, hasMore: hasMore || claims.length > limit };
+  });
 }
 
 /** @param {Core} core @param {Uint8Array} key @param {Freshness} freshness @param {AbortSignal} signal */
@@ -204,10 +228,11 @@ const BUILT_IN = ["coord", "kv"];
  */
 export async function addedApplications(core, freshness, signal) {
   const read = await readState(core, BUILT_IN.map(roles.applicationKey), freshness, signal);
-  const [place, first] = [placeOf(core, read, freshness), core.trust.genesis.app];
+  const [place, first] = [placeOfList(core, read, freshness), core.trust.genesis.app];
   /** @param {Gateway} gateway @param {AbortSignal} signal */
   async function ask(gateway, signal) {
-    const { applications, height } = await gateway.call("GetAccess", {}, signal);
+    const answer = await gateway.call("GetAccess", {}, signal);
+    const { applications, height } = answer;
     if (height < place.height) throw gateway.error("FAILED_PRECONDITION", `it is still at block ${height}`);
     const others = [...new Set(applications)].filter((name) => name !== first && !BUILT_IN.includes(name));
     const found = BUILT_IN.map((name, at) => ({ name, leaf: read?.state.leaves[at].value ?? null }));
@@ -220,8 +245,10 @@ export async function addedApplications(core, freshness, signal) {
       // The gateway may have executed a deployment that has no certificate yet.
       if (leaves.includes(null)) leaves = await prove(height);
       if (leaves.includes(null)) {
-        throw gateway.error("ABORTED", "it lists an application that is not in the certified state");
+        const cause = new ProofError("it lists an application that is not in the certified state", "state");
+        throw blame(core, gateway, "GetAccess", answer, cause);
       }
+      progress(signal);
       found.push(...names.map((name, at) => ({ name, leaf: leaves[at] })));
     }
     return found.filter(({ leaf }) => leaf).sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -1,5 +1,5 @@
 // Signs transactions with one key, and sees them through to their outcome.
-import { ClientError, InputError, LayoutError, TooOldError } from "../errors.js";
+import { ClientError, InputError, LayoutError } from "../errors.js";
 import { asBytes, equal, quoted, utf8 } from "../format/bytes.js";
 import { Key } from "../format/keys.js";
 import { sessionKey } from "../format/leaves.js";
@@ -7,6 +7,7 @@ import { encodeOperations } from "../format/operations.js";
 import { MAX_APP_BYTES, SignedTransaction, Transaction } from "../format/transaction.js";
 import { Expiry } from "../proof/expiry.js";
 import { Turns, abortable } from "../wire/waiting.js";
+import { isTooOld } from "./failures.js";
 import { PATIENCE_MS } from "./gateway.js";
 import { Numbers } from "./numbers.js";
 import { executed, expired, isFinal, superseded, unknown } from "./outcome.js";
@@ -49,7 +50,10 @@ export class Sender {
   }
 
   get #signer() {
-    if (!this.#own) throw new InputError("there is no key to sign with: pass `key` to `connect`, or call `withKey`");
+    if (!this.#own)
+      throw new InputError("there is no key to sign with: pass `key` to `connect`, or call `withKey`", {
+        code: "Q0301",
+      });
     return this.#own;
   }
 
@@ -91,7 +95,10 @@ export class Sender {
     }
     const [payload, room] = [asBytes(given, "the payload"), this.room(app)];
     if (payload.length <= room) return { app, payload };
-    throw new InputError(`the transaction is too large: its payload has ${payload.length} bytes, and may have ${room}`);
+    throw new InputError(
+      `the transaction is too large: its payload has ${payload.length} bytes, and may have ${room}`,
+      { code: "Q0404" },
+    );
   }
 
   /** @param {Request} request @param {CallOptions} options */
@@ -256,7 +263,7 @@ export class Sender {
       await proof.verify(core.trust);
       return expired(proof);
     } catch (error) {
-      if (!(error instanceof TooOldError) || !this.#numbersOf(signed)) return refusal;
+      if (!isTooOld(error) || !this.#numbersOf(signed)) return refusal;
     }
     const empty = await abortable(this.#signed(EMPTY, signed.transaction), signal).catch(() => null);
     const outcome = empty && (await new Submission(core, empty).send(signal));

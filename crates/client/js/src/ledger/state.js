@@ -1,11 +1,11 @@
 // Reads leaves of the state: proven at a certified block, or on one node's word.
-import { InputError, ProofError, TooOldError } from "../errors.js";
+import { InputError, ProofError } from "../errors.js";
 import { asU64, quoted } from "../format/bytes.js";
 import { ProvenState } from "../proof/state.js";
 import { asDuration } from "./core.js";
 import { sleep } from "../wire/waiting.js";
+import { isTooOld } from "./failures.js";
 
-/** @import { Header } from "../format/header.js" */
 /** @import { ReadLocalResponse } from "../wire/messages.js" */
 /** @import { Core } from "./core.js" */
 /** @import { Gateway, Request } from "./gateway.js" */
@@ -57,7 +57,7 @@ export function askState(core, gateway, keys, { atLeast = 0n, notBeforeMs = 0n }
   const request = { keys, atLeast, notBeforeMs, waitMs: BLOCK_WAIT_MS, askedMs: BigInt(Date.now()) };
   return core.ask(gateway, "ProveState", request, signal, async (answer) => {
     const state = ProvenState.fromMessage(checkEcho(request, answer));
-    await core.learn(gateway, state.certificate.epoch, signal);
+    await core.learnSigners(gateway, state, signal);
     const { signers, header } = await state.verify(core.trust, keys);
     if (header.height < atLeast || header.timeMs < notBeforeMs) {
       throw new ProofError("its block is older than the request allows", "state");
@@ -91,7 +91,7 @@ export async function currentState(core, keys, signal, atLeast = 0n) {
     try {
       return await proveState(core, keys, { atLeast: index > atLeast ? index : atLeast }, signal);
     } catch (error) {
-      if (index <= atLeast || !(error instanceof TooOldError)) throw error;
+      if (index <= atLeast || !isTooOld(error)) throw error;
       if (core.trust.members.isPair && !signal.aborted) {
         // The primary's mark is true, but the block's certificate may wait for the standby (P4).
         await sleep(RETRY_MS, signal);
@@ -117,9 +117,9 @@ export async function readState(core, keys, { guarantee = "current", atLeast = 0
     return await proveState(core, keys, { atLeast: lowest, notBeforeMs }, signal);
   } catch (error) {
     // The newest block may be old, or there may be none.
-    if (!(error instanceof TooOldError) || (lowest > 0n && notBeforeMs === 0n)) throw error;
+    if (!isTooOld(error) || (lowest > 0n && notBeforeMs === 0n)) throw error;
     return currentState(core, keys, signal, lowest).catch((later) =>
-      Promise.reject(later === signal.reason ? later : error),
+      Promise.reject(later === signal.reason || later instanceof ProofError ? later : error),
     );
   }
 }

@@ -9,18 +9,17 @@ import {
   kvKey,
   leaseKey,
   rightsKeys,
-  topicAfter,
   topicKey,
 } from "../format/leaves.js";
+import { withJson } from "../json-form.js";
 import { KeyProof, MAX_PROVEN_KEYS, StateProof } from "../proof/state.js";
-import { hasStatus } from "./failures.js";
-import { LIST_HEDGE_MS, MAX_ITEMS, caughtUp } from "./lists.js";
+import { progress } from "../wire/waiting.js";
+import { caughtUp } from "./lists.js";
 import { askLocal, readState } from "./state.js";
 
 /** @import { Receipt } from "../proof/receipt.js" */
 /** @import { ReadLocalResponse } from "../wire/messages.js" */
 /** @import { Core } from "./core.js" */
-/** @import { Gateway } from "./gateway.js" */
 /** @import { Committed } from "./outcome.js" */
 /** @import { Freshness, Read } from "./state.js" */
 /**
@@ -38,10 +37,7 @@ import { askLocal, readState } from "./state.js";
  * @property {number[]} signers
  * @property {StateProof | Receipt | null} proof Null for a `local` read, and on a ledger without a block.
  * @property {bigint} silentMs For how long the gateway says it has not heard from a quorum.
- */
-/**
- * An entry of a topic. Its `txid`, `height` and `sender` are never proven.
- * @typedef {import("../wire/messages.js").TopicEntry & { isProven: boolean }} Entry
+ * @property {string[]} unproven The fields that are only a gateway's word, or `*` for all.
  */
 
 const ABSENT = { value: null, revision: null, expiresMs: null };
@@ -49,7 +45,16 @@ const ABSENT = { value: null, revision: null, expiresMs: null };
 /** @param {Core} core @param {Read | null} read @param {Freshness} freshness */
 export function placeOf(core, read, { guarantee = "current" }) {
   const { height, timeMs } = read?.state.header ?? { height: 0n, timeMs: core.trust.genesis.createdMs };
-  return { guarantee, height, timeMs, signers: read?.signers ?? [], silentMs: read?.silentMs ?? 0n };
+  const { signers, silentMs } = read ?? { signers: [], silentMs: 0n };
+  return { guarantee, height, timeMs, signers, silentMs, unproven: ["silentMs"] };
+}
+
+/**
+ * Like `placeOf`, for proven items of which a gateway could leave one out.
+ * @param {Core} core @param {Read | null} read @param {Freshness} freshness
+ */
+export function placeOfList(core, read, freshness) {
+  return { ...placeOf(core, read, freshness), unproven: ["silentMs", "completeness"] };
 }
 
 /** @param {Core} core @param {Uint8Array} stateKey @param {Freshness} freshness @param {AbortSignal} signal */
@@ -77,7 +82,8 @@ export function orderedValue({ outputs: [output], height, timeMs, signers, recei
     value: output.value,
     revision: { height: output.height, index: output.index },
   };
-  return { ...ABSENT, ...found, guarantee: "ordered", height, timeMs, signers, proof: receipt, silentMs: 0n };
+  const place = { height, timeMs, signers, proof: receipt, silentMs: 0n, unproven: [] };
+  return withJson({ ...ABSENT, ...found, guarantee: "ordered", ...place });
 }
 
 /**
@@ -93,7 +99,16 @@ export function localValue(core, key, atLeast, signal) {
     if (entry && !equal(entry.key, key)) throw new ProofError("it sends another key than requested");
     const revision = entry && { height: entry.height, index: entry.index };
     const found = entry ? { value: entry.value, revision, expiresMs: entry.expiresMs } : ABSENT;
-    return { ...found, guarantee: "local", height, timeMs: blockTimeMs, signers: [], proof: null, silentMs };
+    return {
+      ...found,
+      guarantee: "local",
+      height,
+      timeMs: blockTimeMs,
+      signers: [],
+      proof: null,
+      silentMs,
+      unproven: ["*"],
+    };
   }
   return core.firstValid(
     (gateway, signal) =>
@@ -152,42 +167,7 @@ export async function provenNames(core, keys, freshness, signal) {
   while (left.length > 0) {
     const { all } = await readRights(core, left.splice(0, Math.floor(MAX_PROVEN_KEYS / 5)), freshness, signal);
     for (const { key, name } of all) if (name) names.set(hex(key), name);
+    progress(signal);
   }
   return names;
-}
-
-/**
- * A topic's entries from `from` on. Only all of them together match the topic's proven hash.
- * @param {Core} core @param {Uint8Array} topic @param {bigint} from @param {AbortSignal} signal
- * @returns {Promise<Entry[]>}
- */
-export async function readEntries(core, topic, from, signal) {
-  const { length, hash, height } = await provenTopic(core, topic, {}, signal);
-  /** @param {Gateway} gateway @param {AbortSignal} signal */
-  async function ask(gateway, signal) {
-    /** @type {Entry[]} */
-    const found = [];
-    let sofar = { ...decodeTopic(null), length: from };
-    while (sofar.length < length) {
-      const query = { topicRead: { topic, from: sofar.length, limit: MAX_ITEMS } };
-      const read = () => askLocal(core, gateway, query, signal, (page) => page);
-      const page = await caughtUp(gateway, height, signal, read).catch((error) => {
-        // The entry exists, so the gateway has pruned its block or has joined after it.
-        throw hasStatus(error, "NOT_FOUND") ? gateway.error("OUT_OF_RANGE", error.why) : error;
-      });
-      if (page.topicEntries.length === 0) throw gateway.error("OUT_OF_RANGE", `it lacks entry ${sofar.length}`);
-      await core.judge(gateway, "ReadLocal", page, () => {
-        for (const entry of page.topicEntries.slice(0, Number(length - sofar.length))) {
-          if (entry.index !== sofar.length) throw new ProofError("it sends other entries than requested");
-          sofar = topicAfter(sofar, entry.entry);
-          found.push({ ...entry, isProven: from === 0n });
-        }
-        if (from === 0n && sofar.length === length && !equal(sofar.hash, hash)) {
-          throw new ProofError("its entries do not match the topic's certified hash", "state");
-        }
-      });
-    }
-    return found;
-  }
-  return core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS });
 }

@@ -4,27 +4,18 @@
 // before the ledger can grant the lease to another.
 
 import { InputError } from "../errors.js";
-import { asBytes, fromUtf8, hex, quoted, randomBytes } from "../format/bytes.js";
+import { asBytes, equal, fromUtf8, hex, quoted, randomBytes } from "../format/bytes.js";
 import { op } from "../format/operations.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Operation } from "../format/operations.js" */
-/** @import { Outcome } from "../ledger/outcome.js" */
+/** @import { LockLedger } from "./ledger.js" */
 
 // Ledger time may run ahead of real time by up to this many times `max-clock-skew`.
 const SKEW_FACTOR = 4;
 const MAX_ABOUT_BYTES = 255;
 const MAX_LASTS_MS = 86_400_000;
 const RELEASE_TIMEOUT_MS = 1_000;
-
-/**
- * What a lock needs from its client.
- * @typedef {object} LockLedger
- * @property {number} maxClockSkewMs
- * @property {AbortSignal} [closed] Aborted when the client is closed, which can then renew nothing.
- * @property {() => number} nowMs The time of day, corrected by the gateways' clocks.
- * @property {(operations: Operation[], options: {signal?: AbortSignal, timeoutMs?: number}) => Promise<Outcome>} attempt
- */
 
 export class Lease {
   fence = 0n;
@@ -48,7 +39,9 @@ export class Lease {
     this.#marginMs = SKEW_FACTOR * ledger.maxClockSkewMs;
     const least = Math.max(2 * this.#marginMs, 1_000);
     if (!Number.isInteger(lastsMs) || lastsMs < least || lastsMs > MAX_LASTS_MS) {
-      throw new InputError(`lastsMs must be a whole number from ${least} to ${MAX_LASTS_MS} on this ledger`);
+      throw new InputError(`lastsMs must be a whole number from ${least} to ${MAX_LASTS_MS} on this ledger`, {
+        code: "Q0415",
+      });
     }
     this.name = asBytes(name, "the lease's name");
     this.shownName = quoted(fromUtf8(this.name) ?? hex(this.name));
@@ -60,6 +53,14 @@ export class Lease {
   /** For how long the holder may still rely on the lease; 0 if it may not. */
   get leftMs() {
     return Math.max(Math.min(this.#until.monotonic - performance.now(), this.#until.wall - Date.now()), 0);
+  }
+
+  /**
+   * An attempt whose outcome is unknown may have taken the lease.
+   * @param {{ holder: Uint8Array }} recorded
+   */
+  isOwn({ holder }) {
+    return equal(holder, this.#holder);
   }
 
   /**

@@ -1,23 +1,24 @@
 // Runs a function while this process holds a lease: takes the lease, renews it, and releases it.
 
 import { InputError } from "../errors.js";
-import { fromUtf8, hex, quoted, typeName } from "../format/bytes.js";
+import { typeName } from "../format/bytes.js";
 import { op } from "../format/operations.js";
 import { checkOptions } from "../format/options.js";
+import { withJson } from "../json-form.js";
 import { describeOutcome } from "../ledger/outcome.js";
 import { Scope, sleep } from "../wire/waiting.js";
-import { LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError } from "./errors.js";
+import { LeaseLostError } from "./errors.js";
 import { Lease } from "./lease.js";
+import { take } from "./taking.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Operation } from "../format/operations.js" */
-/** @import { LockLedger } from "./lease.js" */
+/** @import { LockLedger } from "./ledger.js" */
 
-// A process that waits for a lease asks this often whether it is free.
-const POLL_INTERVAL_MS = 1_000;
+const RENEWALS_PER_LEASE = 6;
+const UNDECIDED = ": the renewal has no outcome yet";
 // The pause after an attempt without a final outcome.
 const RETRY_DELAY_MS = 200;
-const MAX_REFUSALS = 3;
 // Timers stand still while a machine sleeps, so the holder looks at its clocks this often.
 const CLOCK_INTERVAL_MS = 200;
 
@@ -55,50 +56,10 @@ export async function lock(ledger, name, body, options = {}) {
   const lease = new Lease(ledger, name, lastsMs, about);
   signal?.throwIfAborted();
   try {
-    await take(ledger, lease, performance.now() + waitMs, signal);
+    await take(ledger, lease, waitMs, signal);
     return await new Holding(lease, lastsMs, new Scope(signal, ledger.closed)).run(body);
   } finally {
     await lease.release();
-  }
-}
-
-/**
- * @param {LockLedger} ledger
- * @param {Lease} lease
- * @param {number} end
- * @param {AbortSignal} [signal]
- */
-async function take(ledger, lease, end, signal) {
-  for (let refusals = 0; ;) {
-    const outcome = await lease.acquire([], signal);
-    signal?.throwIfAborted();
-    if (lease.leftMs > 0) return;
-    refusals = outcome.kind === "refused" ? refusals + 1 : 0;
-    const by = outcome.kind === "failed" && outcome.reason === "lease-held" ? outcome.outputs[0] : undefined;
-    let pauseMs = RETRY_DELAY_MS;
-    if (by?.kind === "lease") {
-      if (performance.now() >= end) {
-        const holder = quoted(fromUtf8(by.about) ?? hex(by.about));
-        throw new LeaseHeldError(`${lease.shownName} is held by ${holder} with fence ${by.fence}`, by);
-      }
-      pauseMs = Math.min(Math.max(Number(by.expiresMs) - ledger.nowMs(), 50), POLL_INTERVAL_MS);
-    } else if (outcome.kind === "failed" && outcome.reason === "lease-held") {
-      // The ledger shows the holder only to a key that may read the lease (A13).
-      if (performance.now() >= end) {
-        const hidden = { fence: 0n, expiresMs: 0n, about: new Uint8Array() };
-        throw new LeaseHeldError(`${lease.shownName} is held by another process`, hidden);
-      }
-      pauseMs = POLL_INTERVAL_MS;
-    } else if (outcome.kind === "failed" || outcome.kind === "rejected" || refusals >= MAX_REFUSALS) {
-      throw new LeaseRefusedError(`the ledger refuses the lease: the transaction ${describeOutcome(outcome)}`);
-    } else if (performance.now() >= end) {
-      throw new LeaseTimeoutError(
-        outcome.kind === "committed"
-          ? "the lease was granted, but by this machine's clock it is nearly over"
-          : `the ledger did not decide: the transaction ${describeOutcome(outcome)}`,
-      );
-    }
-    await sleep(Math.min(pauseMs, Math.ceil(end - performance.now())), signal);
   }
 }
 
@@ -131,7 +92,7 @@ class Holding {
   async run(body) {
     const { name, fence } = this.#lease;
     const operation = op.guard(name, fence);
-    const guard = { name: name.slice(), fence, operation, isHeld: () => this.#isHeld() };
+    const guard = withJson({ name: name.slice(), fence, operation, isHeld: () => this.#isHeld() });
     const background = Promise.allSettled([this.#renew(operation), this.#watchClocks()]);
     try {
       const result = await body(guard, this.#working.signal);
@@ -159,7 +120,7 @@ class Holding {
   #lose(how) {
     if (this.#lost !== null) return;
     this.#lost = new LeaseLostError(`the lease ${this.#lease.shownName} ${how}${this.#problem}`);
-    this.#keeping.end();
+    this.#keeping.abort(new Error("no receipt came in time"));
     this.#working.abort(this.#lost);
   }
 
@@ -172,10 +133,16 @@ class Holding {
     const { signal } = this.#keeping;
     const { fence } = this.#lease;
     for (let before = [guard]; ;) {
-      await sleep(this.#problem ? RETRY_DELAY_MS : Math.min(this.#lastsMs / 3, this.#lease.leftMs / 2), signal);
-      this.#problem ||= ": the renewal has no outcome yet";
+      await sleep(
+        this.#problem ? RETRY_DELAY_MS : Math.min(this.#lastsMs / RENEWALS_PER_LEASE, this.#lease.leftMs / 2),
+        signal,
+      );
+      this.#problem ||= UNDECIDED;
       try {
         const outcome = await this.#lease.acquire(before, signal);
+        // Only a renewal that the loss has cut short tells what the gateways did.
+        if (this.#lost && this.#problem === UNDECIDED && outcome.kind === "unknown")
+          this.#lost.message += `: ${outcome.why}`;
         this.#problem = outcome.kind === "committed" ? "" : `: the renewal ${describeOutcome(outcome)}`;
         if (this.#lease.fence !== fence) this.#lose("has ended");
         // Without budget, the lease lasts until its deadline, by which there may be budget again.

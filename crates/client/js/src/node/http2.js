@@ -179,7 +179,7 @@ class Connection {
       }
       if (notGrpc) throw notGrpc;
       signal.throwIfAborted();
-      checkStatus(said["grpc-status"], said["grpc-message"]);
+      checkStatus(said["grpc-status"], said["grpc-message"], said["grpc-status-details-bin"]);
     } catch (error) {
       throw notGrpc ?? error;
     } finally {

@@ -3,6 +3,7 @@
 import { ProofError } from "../errors.js";
 import { printJson } from "../format/json.js";
 import { decodeSession, isNumberUsed, sessionKey } from "../format/leaves.js";
+import { withJson } from "../json-form.js";
 import { CHAIN_FIELDS, chainFromFile, chainToFile, signedFromFile, signedToFile, verifySender } from "./chain.js";
 import { ProvenState, leafFromFile, leafToFile } from "./state.js";
 
@@ -37,6 +38,11 @@ export class Expiry {
     return new Expiry(signedFromFile(file), new ProvenState({ leaves: [leaf], ...chainFromFile(file) }));
   }
 
+  /** The proof file, so that the text from `JSON.stringify` verifies too. */
+  toJSON() {
+    return JSON.parse(this.toFile());
+  }
+
   /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
   toFile() {
     const { value, path, path_end } = leafToFile(this.state.leaves[0]);
@@ -61,7 +67,7 @@ export class Expiry {
     const chain = await this.state.verify(trust, [sessionKey(transaction.sender, transaction.session)]);
     const [state, ...rest] = chain.steps;
     const steps = [sender, state, this.#checkNever(trust.genesis), ...rest];
-    return { kind: /** @type {const} */ ("expiry"), ...chain, transaction, txid: transaction.id, steps };
+    return withJson({ kind: /** @type {const} */ ("expiry"), ...chain, transaction, txid: transaction.id, steps });
   }
 
   /**

@@ -6,6 +6,7 @@ import { Field } from "../format/field.js";
 import { Genesis, parseGenesis } from "../format/genesis.js";
 import { parseJson } from "../format/json.js";
 import { MAX_TEXT_BYTES, kindOfFile, textFrom } from "../format/text-file.js";
+import { withJson } from "../json-form.js";
 import { Expiry } from "./expiry.js";
 import { Receipt } from "./receipt.js";
 import { KeyProof, StateProof } from "./state.js";
@@ -74,7 +75,7 @@ export function readProof(contents) {
   const text = explained("this is not a proof file", () => jsonText(contents));
   const json = /** @type {Map<string, unknown>} */ (explained("the file is damaged", () => parseJson(text)));
   const kind = explained("this is not a proof file", () => kindOf(json));
-  return explained("the file is damaged", () => kind.fromFields(new Field(json)));
+  return explained("the file is damaged", () => withJson(kind.fromFields(new Field(json))));
 }
 
 /**

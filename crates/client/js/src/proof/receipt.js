@@ -7,6 +7,7 @@ import { MAX_MERKLE_PATH, MerklePath } from "../format/merkle.js";
 import { present } from "../format/message.js";
 import { Result } from "../format/results.js";
 import { SignedTransaction } from "../format/transaction.js";
+import { withJson } from "../json-form.js";
 import {
   CHAIN_FIELDS,
   chainFromFile,
@@ -101,6 +102,11 @@ export class Receipt {
     return new Receipt({ ...this, handovers: trust.handoversTo(this.certificate.epoch) });
   }
 
+  /** The proof file, so that the text from `JSON.stringify` verifies too. */
+  toJSON() {
+    return JSON.parse(this.toFile());
+  }
+
   /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
   toFile() {
     const file = {
@@ -132,7 +138,7 @@ export class Receipt {
       throw new ProofError("the transaction is void in this block, which is not an outcome", "result");
     const chain = await verifyChain(this, trust);
     const proven = { transaction: signed.transaction, txid: signed.id, result, index: this.transactionPath.index };
-    return { kind: /** @type {const} */ ("receipt"), ...chain, ...proven, steps: [...own, ...chain.steps] };
+    return withJson({ kind: /** @type {const} */ ("receipt"), ...chain, ...proven, steps: [...own, ...chain.steps] });
   }
 
   /**

@@ -6,6 +6,7 @@ import { printJson } from "../format/json.js";
 import { decodeLeaf, decodeRights, rightsKeys } from "../format/leaves.js";
 import { atMost, present } from "../format/message.js";
 import { MAX_STATE_PATH, StatePath } from "../format/state-tree.js";
+import { withJson } from "../json-form.js";
 import { CHAIN_FIELDS, chainFromFile, chainFromMessage, chainToFile, verifyChain } from "./chain.js";
 
 /** @typedef {import("../format/field.js").Field} Field */
@@ -110,6 +111,11 @@ export class StateProof {
     return new StateProof(file.key.bytes(), new ProvenState({ leaves: [leafFromFile(file)], ...chainFromFile(file) }));
   }
 
+  /** The proof file, so that the text from `JSON.stringify` verifies too. */
+  toJSON() {
+    return JSON.parse(this.toFile());
+  }
+
   /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
   toFile() {
     const { stateKey, state } = this;
@@ -124,13 +130,13 @@ export class StateProof {
     const { stateKey, state } = this;
     const chain = await state.verify(trust, [stateKey]);
     const leaf = state.leaves[0].value;
-    return {
+    return withJson({
       kind: /** @type {const} */ ("state"),
       ...chain,
       stateKey,
       leaf,
       ...decodeLeaf(stateKey, leaf, chain.timeMs),
-    };
+    });
   }
 }
 
@@ -159,6 +165,11 @@ export class KeyProof {
     return new KeyProof(file.key.bytes(32), new ProvenState({ leaves, ...chainFromFile(file) }));
   }
 
+  /** The proof file, so that the text from `JSON.stringify` verifies too. */
+  toJSON() {
+    return JSON.parse(this.toFile());
+  }
+
   /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
   toFile() {
     const { key, state } = this;
@@ -178,6 +189,6 @@ export class KeyProof {
       trust.genesis.registry,
       state.leaves.map(({ value }) => value),
     );
-    return { kind: /** @type {const} */ ("rights"), ...chain, key, rights };
+    return withJson({ kind: /** @type {const} */ ("rights"), ...chain, key, rights });
   }
 }

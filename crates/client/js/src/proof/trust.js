@@ -7,6 +7,7 @@ import { MemberSet, mostFaults } from "../format/members.js";
 import { sha256 } from "../format/sha256.js";
 import { verifyClient, verifyStrict } from "../format/signatures.js";
 import { decodeStatement, statementBytes } from "../format/statement.js";
+import { withJson } from "../json-form.js";
 
 /** @typedef {import("../format/genesis.js").Genesis} Genesis */
 /** @typedef {import("../format/header.js").Header} Header */
@@ -43,6 +44,7 @@ export class Trust {
     this.epoch = BigInt(sets.length - 1);
     /** The members of that epoch. */
     this.members = sets[sets.length - 1];
+    withJson(this);
   }
 
   /** @param {Genesis} genesis */

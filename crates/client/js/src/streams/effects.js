@@ -1,8 +1,8 @@
 // What the committed transactions of a block did to keys and topics.
 
 import { LayoutError } from "../errors.js";
-import { decodeOperations } from "../format/operations.js";
-import { decodeOutputs } from "../format/results.js";
+import { readOperations } from "../format/operations.js";
+import { readOutputs } from "../format/results.js";
 
 /** @import { Operation } from "../format/operations.js" */
 /** @import { Output } from "../format/results.js" */
@@ -16,7 +16,7 @@ import { decodeOutputs } from "../format/results.js";
 export function committedOperations({ transaction, result }) {
   if (result.kind !== "committed" || transaction.app !== "kv") return [];
   try {
-    const [operations, outputs] = [decodeOperations(transaction.payload), decodeOutputs(result.output)];
+    const [operations, outputs] = [readOperations(transaction.payload), readOutputs(result.output)];
     if (operations.length !== outputs.length) return [];
     return operations.map((operation, at) => ({ operation, output: outputs[at] }));
   } catch (error) {

@@ -11,7 +11,7 @@ import { hasStatus } from "../ledger/failures.js";
 import { TimeUp } from "../ledger/hedging.js";
 import { caughtUp } from "../ledger/lists.js";
 import { askLocal, checkEcho, proveState } from "../ledger/state.js";
-import { Inbox } from "../wire/waiting.js";
+import { Inbox, progress } from "../wire/waiting.js";
 
 /** @import { Core } from "../ledger/core.js" */
 /** @import { Gateway } from "../ledger/gateway.js" */
@@ -27,7 +27,8 @@ const [MAX_BYTES, ENTRY_BYTES] = [128 << 20, 128];
 const KEYS_AT_ONCE = 8;
 
 /**
- * @typedef {{key: Uint8Array, written: bigint, expiresMs: bigint}} Claim `written` is the block that set the key.
+ * @typedef {{key: Uint8Array, written: bigint, expiresMs: bigint, isHearsay?: boolean}} Claim `written` is the block
+ *   that set the key. Hearsay is the word of all gateways of a client that knows fewer than f + 1.
  * @typedef {{height: bigint, timeMs: bigint}} Moment
  *
  * @typedef {object} Report What one gateway says. Together with the blocks after `base`, its claims show every key
@@ -111,7 +112,8 @@ export async function expiryTimes(core, prefix, start, early, signal) {
   const [claims, doubted] = [[], []];
   for (const [id, claim] of new Map(found.flatMap((one) => [...one.claims]))) {
     const isAgreed = found.filter((one) => one.claims.has(id)).length >= witnesses(core);
-    if (claim.written < start) (isAgreed ? claims : doubted).push(claim);
+    if (claim.written < start)
+      (isAgreed ? claims : doubted).push({ ...claim, isHearsay: witnesses(core) <= core.faults });
   }
   const atLeast = base ?? start - 1n;
   if (!(await tried(core, signal, (signal) => prove(core, doubted, atLeast, claims, signal), false))) base = null;
@@ -165,6 +167,7 @@ async function report(core, gateway, prefix, since, signal) {
       throw new ProofError("its list has no end");
     }
     after = page.next;
+    if (page.entries.length >= PAGE) progress(signal);
   } while (after.length > 0);
   return since === null || mayLack ? found : { ...found, base: since.height, highest: since.height };
 }
@@ -215,6 +218,7 @@ async function prove(core, doubted, atLeast, claims, signal) {
       const now = decodeValue(leaves[index].value, 0n);
       if (now !== null && now.expiresMs !== null)
         claims.push({ key, written: now.revision.height, expiresMs: now.expiresMs });
+      if (now?.revision.height === written && now.expiresMs === expiresMs) progress(signal);
       isSettled &&= now?.revision.height === written || expiresMs > header.timeMs;
     }
   }

@@ -46,7 +46,8 @@ export async function* provenRuns(core, gateway, height, signal) {
     for (const { tx, result } of answer.txs) bytes += (tx?.payload.length ?? 0) + result.length + 512;
     if (block.signers.length === 0) {
       if (bytes < MAX_UNPROVEN_BYTES && run.length < MAX_UNPROVEN_BLOCKS) continue;
-      const { header } = await provenHeader(core, block.header.height, signal).catch(() => {
+      const { header } = await provenHeader(core, block.header.height, signal).catch((error) => {
+        if (error instanceof ProofError) throw error;
         throw gateway.error("UNAVAILABLE", "it sends blocks that no certificate proves");
       });
       await core.judge(gateway, method, answer, async () => checkHash(block, header.hash));

@@ -3,8 +3,8 @@
 // A gateway that is slow on purpose looks just like a slow link with a large block. So the client does not interrupt
 // a stream that is behind. It lets a second gateway race against the first, and keeps the one that delivers sooner.
 
-import { ClientError, RemovedError } from "../errors.js";
-import { hasStatus, isAgreed, isFailure, saysRemoved, summary } from "../ledger/failures.js";
+import { ClientError, ReadDeniedError, RemovedError } from "../errors.js";
+import { caughtLie, firstKept, hasStatus, isAgreed, isFailure, saysRemoved, summary } from "../ledger/failures.js";
 import { honestFirst } from "../ledger/hedging.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, onAbort, sleep } from "../wire/waiting.js";
@@ -37,22 +37,21 @@ export class BlocksError extends ClientError {
    * @param {boolean} isRemoved
    */
   constructor(height, failures, isRemoved) {
-    const code = isRemoved ? new RemovedError().code : null;
-    super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}`);
-    const removals = failures.filter(saysRemoved);
-    const kept = removals.map((one) => BigInt(/it has the blocks from (\d{1,20}) on/.exec(one.message)?.[1] ?? 0));
+    const lie = caughtLie(failures);
+    const isDenied = failures.some((one) => hasStatus(one, "UNAUTHENTICATED"));
+    const code = lie?.code ?? (isRemoved ? RemovedError.CODE : isDenied ? ReadDeniedError.CODE : undefined);
+    super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}`, {
+      code,
+      ...(lie && { cause: lie }),
+    });
     this.height = height;
-    this.code = code;
     /** Whether f + 1 gateways, or all that the client knows, say that they have pruned the block. */
     this.isRemoved = isRemoved;
     /** How many gateways say so. */
-    this.removedBy = removals.length;
+    this.removedBy = failures.filter(saysRemoved).length;
     /** The first later block that one of them claims to have. */
-    this.firstKept =
-      kept
-        .filter((first) => first > height)
-        .sort((a, b) => Number(a - b))
-        .at(0) ?? null;
+    this.firstKept = firstKept(failures, height);
+    this.unproven = ["firstKept"];
   }
 }
 

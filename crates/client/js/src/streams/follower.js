@@ -6,15 +6,17 @@
 
 import { hex, startsWith } from "../format/bytes.js";
 import { Scope } from "../wire/waiting.js";
-import { committedOperations, keyEffects } from "./effects.js";
 import { Expiries } from "./expiries.js";
 import { LOOK_BACK, expiryTimes } from "./expiring.js";
-import { BlocksError, Feeds } from "./feeds.js";
+import { BlocksError } from "./feeds.js";
+import { sharedBlocks } from "./shared.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
 /** @import { Core } from "../ledger/core.js" */
 /** @import { KeyEffect } from "./effects.js" */
 /** @import { ExpiryTimes, Report } from "./expiring.js" */
+/** @import { DecodedBlock } from "./shared.js" */
+/** @typedef {DecodedBlock & { changes: Change[] }} Followed */
 
 // The blocks before a stream's first may take half of the client's timeout, but at least this long.
 const MIN_LOOK_BACK_MS = 5_000;
@@ -31,6 +33,7 @@ const SHRINKAGE = 16n;
  * @property {bigint} timeMs
  * @property {Uint8Array | null} txid The transaction that made the change; null for an expiry.
  * @property {number | null} index The position of that transaction in its block.
+ * @property {string[]} [unproven] `*` for an expiry whose time is the word of fewer than f + 1 gateways.
  */
 
 /**
@@ -45,6 +48,8 @@ export class Follower {
   #prefix;
   #lookBack;
   #expiries;
+  /** @type {Set<string>} The keys, in hex, whose expiry time is hearsay. */
+  #hearsay = new Set();
   /** @type {ExpiryTimes} */
   #times = { claims: [], base: 0n, timeMs: 0n };
   // The first block for the caller, the first that the stream has read, and the next to read.
@@ -93,8 +98,11 @@ export class Follower {
     this.#first = this.#next = first;
     this.#expiries = new Expiries(this.#prefix);
     const afterMs = first === this.#start ? this.#times.timeMs : 0n;
-    for (const { key, written, expiresMs } of this.#times.claims) {
-      if (written < first && expiresMs > afterMs) this.#expiries.add(key, expiresMs);
+    this.#hearsay.clear();
+    for (const { key, written, expiresMs, isHearsay } of this.#times.claims) {
+      if (written >= first || expiresMs <= afterMs) continue;
+      this.#expiries.add(key, expiresMs);
+      if (isHearsay) this.#hearsay.add(hex(key));
     }
   }
 
@@ -108,8 +116,8 @@ export class Follower {
     const scope = new Scope(signal);
     let firstKept = null;
     try {
-      for await (const { header } of this.blocks(scope.signal)) {
-        if (header.height + 1n === this.#start) return;
+      for await (const { block } of this.blocks(scope.signal)) {
+        if (block.header.height + 1n === this.#start) return;
         if (performance.now() > end) break;
       }
     } catch (error) {
@@ -123,45 +131,49 @@ export class Follower {
   }
 
   /**
-   * The blocks after the last one that any call has yielded. Their feeds stay open until `signal` is aborted.
+   * The blocks after the last one that any call has yielded. Each comes with its changes under the prefix.
    * @param {AbortSignal} signal
    */
   async *blocks(signal) {
-    const feeds = new Feeds(this.#core, this.#next, signal);
-    for (;;) for (const block of await feeds.receive()) yield this.#follow(block);
+    for await (const decoded of sharedBlocks(this.#core, this.#next, signal)) {
+      this.#next++;
+      yield { ...decoded, changes: this.#changes(decoded) };
+    }
   }
 
   /**
-   * @param {Block} block
-   * @returns {FollowedBlock}
+   * @param {DecodedBlock} decoded
+   * @returns {Change[]}
    */
-  #follow(block) {
+  #changes({ block, executed }) {
     const { height, timeMs } = block.header;
-    const executed = block.transactions.map((one) => {
-      const committed = committedOperations(one);
-      const effects = keyEffects(committed).filter((effect) => startsWith(effect.key, this.#prefix));
-      return { txid: one.txid, committed, effects };
+    const own = executed.map(({ effects }) => effects.filter((effect) => startsWith(effect.key, this.#prefix)));
+    const expired = this.#expiries.follow(timeMs, own.flat()).map((key) => {
+      const doubt = this.#hearsay.delete(hex(key)) && { unproven: ["*"] };
+      return { key, value: null, expired: true, height, timeMs, txid: null, index: null, ...doubt };
     });
-    const expired = this.#expiries.follow(
-      timeMs,
-      executed.flatMap((one) => one.effects),
+    if (this.#hearsay.size > 0) for (const { key } of own.flat()) this.#hearsay.delete(hex(key));
+    const written = executed.flatMap(({ txid }, index) =>
+      lastWrites(own[index]).map(({ key, value }) => ({ key, value, expired: false, height, timeMs, txid, index })),
     );
-    const changes = [
-      ...expired.map((key) => ({ key, value: null, expired: true, height, timeMs, txid: null, index: null })),
-      ...executed.flatMap(({ txid, effects }, index) =>
-        lastWrites(effects).map(({ key, value }) => ({ key, value, expired: false, height, timeMs, txid, index })),
-      ),
-    ];
-    const appended = executed.flatMap(({ txid, committed }) =>
-      committed.flatMap(({ operation, output }) =>
-        operation.kind === "append" && output.kind === "appended"
-          ? [{ topic: operation.topic, place: output.index, entry: operation.entry, txid }]
-          : [],
-      ),
-    );
-    this.#next = height + 1n;
-    return { ...block, changes, appended };
+    return [...expired, ...written];
   }
+}
+
+/**
+ * A block for one stream, whose program may reorder its lists without disturbing another.
+ * @param {Followed} followed
+ * @returns {FollowedBlock}
+ */
+export function wholeBlock({ block: { header, signers, transactions }, executed, changes }) {
+  const appended = executed.flatMap(({ txid, committed }) =>
+    committed.flatMap(({ operation, output }) =>
+      operation.kind === "append" && output.kind === "appended"
+        ? [{ topic: operation.topic.slice(), place: output.index, entry: operation.entry.slice(), txid }]
+        : [],
+    ),
+  );
+  return { header, signers: [...signers], transactions: transactions.map((one) => ({ ...one })), changes, appended };
 }
 
 /**

@@ -4,7 +4,7 @@ import { InputError, RemovedError } from "../errors.js";
 import { asU64 } from "../format/bytes.js";
 import { decodeValue, kvKey } from "../format/leaves.js";
 import { keyBytes } from "../format/operations.js";
-import { checkedBlock, newestHeight, provenHeader } from "../ledger/blocks.js";
+import { checkedBlock, newestBlock, provenHeader } from "../ledger/blocks.js";
 import { proveState } from "../ledger/state.js";
 import { checkHash } from "./feed.js";
 import { Loops } from "./loop.js";
@@ -35,10 +35,11 @@ export function callsAtOnce(core) {
  */
 export function newestLeaf(core, stateKey, signal) {
   return core.within({ signal }, async (signal) => {
-    const atLeast = await newestHeight(core, signal);
-    if (atLeast === 0n) return { height: 0n, timeMs: 0n, leaf: null };
+    const { height: atLeast, isCurrent } = await newestBlock(core, signal);
+    const unproven = isCurrent ? [] : ["completeness"];
+    if (atLeast === 0n) return { height: 0n, timeMs: 0n, leaf: null, unproven };
     const { header, leaves } = (await proveState(core, [stateKey], { atLeast }, signal)).state;
-    return { height: header.height, timeMs: header.timeMs, leaf: leaves[0].value };
+    return { height: header.height, timeMs: header.timeMs, leaf: leaves[0].value, unproven };
   });
 }
 
@@ -62,6 +63,8 @@ export class KeyHistory {
   ended = null;
   /** @type {import("../wire/messages.js").Predecessor | null} After `reopened`: the ledger with the older blocks. */
   predecessor = null;
+  /** @type {string[]} Has `completeness` if no quorum answered, so that the newest writes may be missing. */
+  unproven = [];
   #core;
   #key;
   #before;
@@ -128,7 +131,8 @@ export class KeyHistory {
 
   /** @param {AbortSignal} signal */
   async #begin(signal) {
-    const { height, timeMs, leaf } = await newestLeaf(this.#core, kvKey(this.#key), signal);
+    const { height, timeMs, leaf, unproven } = await newestLeaf(this.#core, kvKey(this.#key), signal);
+    this.unproven = unproven;
     const stored = decodeValue(leaf, timeMs);
     // A key without an expiry time has not changed since its last write.
     const top = stored !== null && stored.expiresMs === null ? stored.revision.height : height;

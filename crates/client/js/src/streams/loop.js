@@ -1,6 +1,7 @@
 // What all streams and histories have in common: one `for await` at a time, which frees everything when it ends.
 
 import { InputError } from "../errors.js";
+import { withJson } from "../json-form.js";
 import { Scope } from "../wire/waiting.js";
 
 export class Loops {
@@ -49,5 +50,6 @@ export class Loops {
  * @param {AbortSignal} signal
  */
 function* drained(ready, signal) {
-  for (signal.throwIfAborted(); ready.length > 0; signal.throwIfAborted()) yield /** @type {T} */ (ready.pop());
+  for (signal.throwIfAborted(); ready.length > 0; signal.throwIfAborted())
+    yield /** @type {T} */ (withJson(ready.pop()));
 }

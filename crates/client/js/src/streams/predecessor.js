@@ -1,6 +1,7 @@
 // The ledger from which a ledger was reopened. Older blocks and receipts belong to that one.
 
 import { equal } from "../format/bytes.js";
+import { withJson } from "../json-form.js";
 import { race } from "../ledger/hedging.js";
 
 /** @import { Core } from "../ledger/core.js" */
@@ -34,5 +35,5 @@ export async function agreedPredecessor(core, signal) {
   }
   const options = { signal, timeoutMs: STATUS_TIMEOUT_MS };
   const result = await core.within(options, (signal) => race(core, ask, signal, { hedgeMs: 0 }));
-  return "found" in result ? result.found : null;
+  return "found" in result ? withJson(result.found) : null;
 }

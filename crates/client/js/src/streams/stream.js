@@ -1,15 +1,16 @@
 // Streams of blocks and of changes, without gaps or repetitions, whatever the gateways do.
 
-import { asBytes, asU64 } from "../format/bytes.js";
-import { newestHeight } from "../ledger/blocks.js";
+import { asBytes, asU64, equal } from "../format/bytes.js";
+import { newestBlock } from "../ledger/blocks.js";
 import { Inbox } from "../wire/waiting.js";
 import { reports } from "./expiring.js";
-import { Follower } from "./follower.js";
+import { Follower, wholeBlock } from "./follower.js";
 import { Loops } from "./loop.js";
+import { sharedBlocks } from "./shared.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Core } from "../ledger/core.js" */
-/** @import { Change, FollowedBlock } from "./follower.js" */
+/** @import { Change, Followed, FollowedBlock } from "./follower.js" */
 
 // How long a watch waits for the expiry times before it chooses its first block.
 const BEGIN_WAIT_MS = 300;
@@ -22,8 +23,8 @@ const BEGIN_WAIT_MS = 300;
  */
 
 /**
- * Read it with `for await`. Leaving the loop closes all its calls, and a new loop goes on where the last one ended,
- * also after a `BlocksError`.
+ * Read it with `for await`. Leaving the loop closes the calls that no other stream needs, and a new loop goes on where
+ * the last one ended, also after a `BlocksError`.
  * @template T
  */
 export class Stream {
@@ -43,7 +44,7 @@ export class Stream {
    * @param {Uint8Array} prefix
    * @param {bigint | null} start
    * @param {StreamOptions} options
-   * @param {(block: FollowedBlock) => T[]} pick
+   * @param {(block: Followed) => T[]} pick
    */
   constructor(core, prefix, start, { signal, lookBack }, pick) {
     this.#core = core;
@@ -91,7 +92,7 @@ export class Stream {
     const inbox = new Inbox();
     void asking.then((found) => inbox.put(found));
     await inbox.next(BEGIN_WAIT_MS, signal);
-    this.#start = (await this.#core.within({ signal }, (signal) => newestHeight(this.#core, signal))) + 1n;
+    this.#start = (await this.#core.within({ signal }, (signal) => newestBlock(this.#core, signal))).height + 1n;
     return asking;
   }
 
@@ -113,7 +114,7 @@ export class Stream {
  * @returns {Stream<FollowedBlock>}
  */
 export function blocks(core, from, options) {
-  return new Stream(core, new Uint8Array(), asU64(from, "the first height"), options, (block) => [block]);
+  return new Stream(core, new Uint8Array(), asU64(from, "the first height"), options, (block) => [wholeBlock(block)]);
 }
 
 /**
@@ -125,4 +126,18 @@ export function blocks(core, from, options) {
 export function watch(core, prefix, options) {
   const start = options.from === undefined ? null : asU64(options.from, "from");
   return new Stream(core, asBytes(prefix, "the prefix"), start, options, (block) => block.changes);
+}
+
+/**
+ * Calls `listener` for each block in which the holder or the operators may have ended a lease. Ends only by an error.
+ * @param {Core} core @param {Uint8Array} name @param {bigint} from @param {AbortSignal} signal
+ * @param {() => void} listener
+ */
+export async function onRelease(core, name, from, signal, listener) {
+  for await (const { block, executed } of sharedBlocks(core, from, signal)) {
+    const isReleased = executed.some(({ committed }) =>
+      committed.some(({ operation }) => operation.kind === "release" && equal(operation.name, name)),
+    );
+    if (isReleased || block.transactions.some(({ transaction }) => transaction.app === "members")) listener();
+  }
 }

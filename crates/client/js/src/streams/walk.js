@@ -1,7 +1,6 @@
 // Turns what blocks did to one key into its past writes.
 
 import { equal } from "../format/bytes.js";
-import { printableId } from "../ledger/outcome.js";
 import { committedOperations, keyEffects } from "./effects.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
@@ -35,7 +34,7 @@ export function stepsOf(block, key) {
     if (effects.length === 0) return [];
     // Copies, since a view would keep the whole block in memory.
     /** @type {Step} */
-    const step = { index, txid: printableId(executed.txid), sender: executed.transaction.sender.slice() };
+    const step = { index, txid: executed.txid, sender: executed.transaction.sender.slice() };
     for (const effect of effects) {
       if (effect.how === "expire") step.lastsMs = effect.lastsMs;
       else [step.write, step.lastsMs] = [{ ...effect, key, value: effect.value?.slice() ?? null }, undefined];

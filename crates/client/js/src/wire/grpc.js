@@ -1,6 +1,7 @@
 // What gRPC and gRPC-web have in common: frames, status codes, and the interface of a transport.
 import { ClientError } from "../errors.js";
 import { escaped } from "../format/bytes.js";
+import { readRefusal } from "./details.js";
 
 /**
  * How calls reach gateways.
@@ -45,10 +46,18 @@ export class NoAnswerError extends ClientError {
   address = "";
   /** Whether a connection that used to work has broken, so that a new one may work. */
   isBroken = false;
+  unproven = ["*"];
 
-  /** @param {StatusName} status @param {string} why */
-  constructor(status, why) {
-    super(printable(why));
+  /** @param {StatusName} status @param {string} why @param {string | null} [details] `grpc-status-details-bin`. */
+  constructor(status, why, details) {
+    const { code, reason = null, firstKept = null, right } = readRefusal(status, why, details);
+    super(printable(why), { code });
+    /** The gateway's reason for programs, such as `BLOCK_PRUNED`. */
+    this.reason = reason;
+    /** The oldest block that the gateway says it has, if it lacks one. */
+    this.firstKept = firstKept;
+    /** The right that the gateway says the key lacks. */
+    this.right = right ? printable(right) : null;
     /** The gRPC status. */
     this.status = status;
     /** The message without the address. */
@@ -73,8 +82,9 @@ export function printable(text) {
  * Throws unless the status of a call is OK.
  * @param {string | null | undefined} status
  * @param {string | null | undefined} message
+ * @param {string | null} [details]
  */
-export function checkStatus(status, message) {
+export function checkStatus(status, message, details) {
   if (status === "0") return;
   if (!status) throw new NoAnswerError("UNAVAILABLE", "the answer was cut off");
   const name = STATUSES[Number(status) || 2] ?? "UNKNOWN";
@@ -84,7 +94,7 @@ export function checkStatus(status, message) {
   } catch {
     // gRPC asks clients to show a badly encoded message as it is.
   }
-  throw new NoAnswerError(name, why);
+  throw new NoAnswerError(name, why, details);
 }
 
 /**

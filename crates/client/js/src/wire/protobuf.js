@@ -1,7 +1,7 @@
 // Encodes and decodes the messages of `ledger.proto` as plain objects.
 import { LayoutError } from "../errors.js";
 import { concatAll } from "../format/bytes.js";
-import { MESSAGES } from "./fields.js";
+import { MESSAGES as LEDGER_MESSAGES } from "./fields.js";
 
 /** @import { Messages } from "./messages.js" */
 /**
@@ -12,6 +12,14 @@ import { MESSAGES } from "./fields.js";
  */
 /** @typedef {{ name: string, number: number, type: string, isRepeated: boolean, isOptional: boolean }} Field */
 
+/** @type {typeof LEDGER_MESSAGES} With those in the details of a gRPC status. */
+const MESSAGES = {
+  ...LEDGER_MESSAGES,
+  "google.rpc.Status": { details: "3 google.protobuf.Any[]" },
+  "google.protobuf.Any": { typeUrl: "1 string", value: "2 bytes" },
+  "google.rpc.ErrorInfo": { reason: "1 string", domain: "2 string", metadata: "3 google.rpc.MetadataEntry[]" },
+  "google.rpc.MetadataEntry": { key: "1 string", value: "2 string" },
+};
 const [VARINT, FIXED64, DELIMITED, FIXED32] = [0, 1, 2, 5];
 // An empty item takes two bytes to send and a hundred times as many to hold, so the size of an answer does not bound
 // its cost. The fullest honest answer, 256 headers with 100 votes each, has about 85,000 fields.

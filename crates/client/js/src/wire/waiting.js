@@ -44,6 +44,26 @@ export class Scope {
   }
 }
 
+/** @type {WeakMap<AbortSignal, { listener: () => void, limitMs: number }>} */
+const steps = new WeakMap();
+
+/** @param {AbortSignal} signal @param {() => void} listener @param {number} limitMs How long one step may take. */
+export function onProgress(signal, listener, limitMs) {
+  steps.set(signal, { listener, limitMs });
+}
+
+/** @param {AbortSignal} signal */
+export const stepLimitMs = (signal) => steps.get(signal)?.limitMs ?? Infinity;
+
+/**
+ * Reports a step of work that grows with the data. The timeout and the hedge behind `signal` then begin again, so a
+ * gateway must not be able to invent steps without end.
+ * @param {AbortSignal} signal
+ */
+export function progress(signal) {
+  if (!signal.aborted) steps.get(signal)?.listener();
+}
+
 const ENDED = new Error("the answer is not needed any more");
 /** @type {WeakMap<AbortSignal, Set<() => void>>} */
 const followers = new WeakMap();

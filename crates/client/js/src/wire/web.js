@@ -15,6 +15,7 @@ import { Turns } from "./waiting.js";
  */
 
 const CONTENT_TYPE = "application/grpc-web+proto";
+const STATUS_FIELDS = ["grpc-status", "grpc-message", "grpc-status-details-bin"];
 
 /**
  * A transport for endpoints that are URLs, or paths on the page's own origin. A node accepts its calls from the
@@ -77,20 +78,20 @@ async function* post(address, call) {
     referrerPolicy: "no-referrer",
   });
   call.onProgress();
-  let [status, message] = [response.headers.get("grpc-status"), response.headers.get("grpc-message")];
+  let [status, message, details] = STATUS_FIELDS.map((name) => response.headers.get(name));
   const isGrpc = response.ok && response.headers.get("content-type")?.startsWith("application/grpc");
   if (!isGrpc) {
-    if (status) checkStatus(status, message);
+    if (status) checkStatus(status, message, details);
     throw httpError(response.status);
   }
   let hasTrailers = false;
   for await (const found of frames(chunksOf(response), call)) {
     if (hasTrailers) throw new NoAnswerError("INTERNAL", "its answer continues after the status");
     hasTrailers = found.flags === TRAILERS;
-    if (hasTrailers) [status, message] = trailers(found.message);
+    if (hasTrailers) [status, message, details] = trailers(found.message);
     else yield found.message;
   }
-  checkStatus(status, message);
+  checkStatus(status, message, details);
 }
 
 /**
@@ -105,5 +106,5 @@ async function* chunksOf(response) {
 /** @param {Uint8Array} bytes */
 function trailers(bytes) {
   const text = new TextDecoder().decode(bytes);
-  return [/^grpc-status:(.*)/im, /^grpc-message:(.*)/im].map((line) => line.exec(text)?.[1].trim() ?? null);
+  return STATUS_FIELDS.map((name) => new RegExp(`^${name}:(.*)`, "im").exec(text)?.[1].trim() ?? null);
 }

@@ -7,6 +7,7 @@
 import { concatAll } from "../format/bytes.js";
 import { u32 } from "../format/layout.js";
 import { MAX_OPERATIONS } from "../format/operations.js";
+import { withJson } from "../json-form.js";
 import { NotCommittedError } from "../ledger/outcome.js";
 import { Flushes } from "./flushes.js";
 import { NotSentError, WriteError } from "./results.js";
@@ -186,7 +187,7 @@ export class Queue {
       const index = output?.kind === "appended" ? output.index : null;
       const existed = output?.kind === "done" ? output.existed : null;
       this.#release(entry);
-      entry.resolve({ height, index, existed, position, outcome, receipt });
+      entry.resolve(withJson({ height, index, existed, position, outcome, receipt }));
       position += entry.operations;
     }
   }

@@ -2,6 +2,7 @@
 
 import { QuorateError } from "../errors.js";
 import { fromUtf8, hex, quoted } from "../format/bytes.js";
+import { withJson } from "../json-form.js";
 import { NotCommittedError } from "../ledger/outcome.js";
 
 /** @import { Committed, Outcome } from "../ledger/outcome.js" */
@@ -22,8 +23,6 @@ import { NotCommittedError } from "../ledger/outcome.js";
 /** A write of a writer did not commit, or it is not known whether it did. */
 export class WriteError extends QuorateError {
   name = "WriteError";
-  /** @type {string | null} The error code of the cause, if it has one. */
-  code = null;
   /** @type {Outcome | null} The outcome of the write's transaction; null if the write was not sent. */
   outcome = null;
   /** Whether the write may have taken effect, or may yet. If so, repeating it could apply it twice. */
@@ -40,8 +39,8 @@ export class WriteError extends QuorateError {
       cause,
     });
     /** The write's key or topic. */
-    this.target = name;
-    if (cause instanceof NotCommittedError || cause instanceof WriteError) this.code = cause.code;
+    this.target = withJson(name);
+    if (cause instanceof QuorateError) this.code = cause.code;
     if (cause instanceof NotCommittedError && !(this instanceof NotSentError)) {
       this.outcome = cause.outcome;
       this.mayStillCommit = cause.mayStillCommit;

@@ -152,6 +152,7 @@ export class Writer {
       throw new InputError(
         `the write is too large: a transaction may have ${mostBytes} bytes, and with this write alone it has ` +
           `${mostBytes - room + bytes.length}; split the value, or store it elsewhere and write its hash`,
+        { code: "Q0404" },
       );
     }
     const [first] = /** @type {({key: Uint8Array} | {topic: Uint8Array})[]} */ (operations);

@@ -245,7 +245,7 @@ export async function judgeVectors(sdk, readVector) {
       const found = await Promise.resolve()
         .then(compute)
         .catch((error) => `an error: ${error}`);
-      const [ours, theirs] = [found, expected].map((value) => JSON.stringify(value, plain));
+      const [ours, theirs] = [found, expected].map((value) => JSON.stringify(structuredClone(value), plain));
       if (ours !== theirs) verdict.wrong.push(`${name}: ${what}: found ${ours}, expected ${theirs}`);
     };
     await judge(sdk, await read(name), expect, read).catch((error) => verdict.wrong.push(`${name}: ${error}`));

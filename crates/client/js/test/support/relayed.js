@@ -38,7 +38,7 @@ export function relayed(options) {
         onFalseAnswer: (lie) => lies.push(lie),
         ...others,
       });
-      return { ledger, lies, isIdle: () => calls.size === 0 };
+      return { ledger, lies, calls, isIdle: () => calls.size === 0 };
     },
   };
   before(async () => {

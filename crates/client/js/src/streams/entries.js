@@ -1,0 +1,214 @@
+// Reads a topic of any length in order, with level memory and a timeout for each step.
+//
+// Receipts and blocks prove entries with their authors. Without them there is only the topic's running hash, which
+// proves no entry before the last has been read. The client then reads the topic twice. The first time it keeps only
+// the hash after each run of entries, and the second time these hashes prove the runs one by one.
+
+import { InputError, ProofError } from "../errors.js";
+import { asU64, equal } from "../format/bytes.js";
+import { decodeTopic, topicAfter } from "../format/leaves.js";
+import { topicBytes } from "../format/operations.js";
+import { withJson } from "../json-form.js";
+import { conclusion, isAgreed, saysReadDenied, saysRemoved } from "../ledger/failures.js";
+import { DELIVERING_HEDGE_MS, race } from "../ledger/hedging.js";
+import { LIST_HEDGE_MS, MAX_ITEMS, collected } from "../ledger/lists.js";
+import { provenTopic } from "../ledger/values.js";
+import { Appends, RUN_BYTES, listedPage } from "./appends.js";
+
+/** @import { BytesLike } from "../format/bytes.js" */
+/** @import { Topic } from "../format/leaves.js" */
+/** @import { CallOptions, Core } from "../ledger/core.js" */
+/** @import { Failure } from "../ledger/failures.js" */
+/** @import { Gateway } from "../ledger/gateway.js" */
+/** @import { TopicEntry } from "../wire/messages.js" */
+/**
+ * An entry of a topic. `unproven` names the fields that are a gateway's word, and `isProven` says that `entry` is not
+ * among them.
+ * @typedef {TopicEntry & { isProven: boolean, unproven: readonly string[] }} Entry
+ */
+/** @typedef {CallOptions & { from?: bigint | number, authors?: boolean }} EntryOptions */
+/** @typedef {{ before: Topic, after: Topic, bytes: number }} Run */
+
+const NOTHING = Object.freeze(/** @type {string[]} */ ([]));
+const AUTHOR = Object.freeze(["txid", "height", "sender"]);
+const AUTHOR_AND_ENTRY = Object.freeze([...AUTHOR, "entry"]);
+
+/**
+ * @param {bigint} index @param {Uint8Array} entry @param {Pick<TopicEntry, "txid" | "height" | "sender">} author
+ * @param {readonly string[]} unproven
+ * @returns {Entry}
+ */
+function entryOf(index, entry, { txid, height, sender }, unproven) {
+  return withJson({ index, entry, txid, height, sender, isProven: unproven !== AUTHOR_AND_ENTRY, unproven });
+}
+
+/** @param {Core} core @param {BytesLike} name @param {EntryOptions} options */
+export function entries(core, name, options) {
+  const [topic, from, authors] = [topicBytes(name), asU64(options.from ?? 0n, "from"), options.authors ?? true];
+  if (typeof authors !== "boolean") throw new InputError("authors must be true or false");
+  async function* read() {
+    const leaf = await core.within(options, (signal) => provenTopic(core, topic, {}, signal));
+    for await (const run of new Reading(core, topic, leaf, options).runs(from, authors)) {
+      for (const entry of run) {
+        options.signal?.throwIfAborted();
+        yield entry;
+      }
+    }
+  }
+  return { toArray: () => collected(read()), [Symbol.asyncIterator]: read };
+}
+
+/** One pass over a topic, as it was after one block. */
+class Reading {
+  #core;
+  #topic;
+  #leaf;
+  #options;
+  #appends;
+  /** @type {Gateway | undefined} The one that has delivered last. */
+  #gateway;
+
+  /** @param {Core} core @param {Uint8Array} topic @param {Topic & { height: bigint }} leaf @param {CallOptions} options */
+  constructor(core, topic, leaf, options) {
+    this.#core = core;
+    this.#topic = topic;
+    this.#leaf = leaf;
+    this.#options = options;
+    this.#appends = new Appends(core);
+  }
+
+  /** @param {bigint} from @param {boolean} authors */
+  async *runs(from, authors) {
+    const { length } = this.#leaf;
+    for (let next = from; next < length;) {
+      const result = authors ? await this.#prove(next, length) : null;
+      if (result && "found" in result) {
+        yield result.found.map(({ place, value, by }) => entryOf(place, value, by, NOTHING));
+        next += BigInt(result.found.length);
+      } else {
+        const end = result ? await this.#endOfUnprovable(next, result.failures) : length;
+        yield* from === 0n ? this.#hashed(next, end) : this.#listed(next, end);
+        next = end;
+      }
+    }
+  }
+
+  /** @param {bigint} from @param {bigint} end */
+  #span(from, end) {
+    return { topic: this.#topic, from, end, height: this.#leaf.height };
+  }
+
+  /** @template T @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask */
+  async #race(ask) {
+    const hedging = { prefer: this.#gateway, hedgeMs: this.#gateway ? DELIVERING_HEDGE_MS : LIST_HEDGE_MS };
+    const result = await this.#core.within(this.#options, (signal) => race(this.#core, ask, signal, hedging));
+    if ("found" in result) this.#gateway = result.gateway;
+    return result;
+  }
+
+  /** @template T @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask */
+  async #firstValid(ask) {
+    const result = await this.#race(ask);
+    if ("found" in result) return result.found;
+    throw conclusion(result.failures, this.#core.gateways.length, this.#core.faults);
+  }
+
+  /** @param {bigint} from @param {bigint} end */
+  #prove(from, end) {
+    return this.#race((gateway, signal) => this.#appends.read(gateway, this.#span(from, end), signal));
+  }
+
+  /**
+   * Whether f + 1 gateways, or all that have the entry, can give no proof for the reason that `says` looks for.
+   * @param {Failure[]} failures @param {(failure: Failure) => boolean} says
+   */
+  #isUnprovable(failures, says) {
+    const having = failures.filter((one) => this.#appends.saysUnprovable(one));
+    const lacking = failures.filter((one) => saysRemoved(one) && !having.includes(one));
+    return isAgreed(having.filter(says).length, this.#core.gateways.length - lacking.length, this.#core.faults);
+  }
+
+  /**
+   * Where proofs may begin again. Throws unless the failures show that the entry `from` has none.
+   * @param {bigint} from @param {Failure[]} failures
+   */
+  async #endOfUnprovable(from, failures) {
+    let [low, high] = [from + 1n, this.#leaf.length];
+    if (this.#isUnprovable(failures, saysReadDenied)) return high;
+    if (!this.#isUnprovable(failures, saysRemoved))
+      throw conclusion(failures, this.#core.gateways.length, this.#core.faults);
+    // Inherited entries come first. The heights in a page would let one gateway choose where they end.
+    while (low < high) {
+      const middle = (low + high) / 2n;
+      const result = await this.#prove(middle, middle + 1n);
+      if ("failures" in result && this.#isUnprovable(result.failures, saysRemoved)) low = middle + 1n;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** @param {bigint} from @param {bigint} end */
+  async *#listed(from, end) {
+    while (from < end) {
+      const span = this.#span(from, end);
+      const { topicEntries } = await this.#firstValid((gateway, signal) =>
+        listedPage(this.#core, gateway, span, signal),
+      );
+      yield topicEntries.map((one) => entryOf(one.index, one.entry, one, AUTHOR_AND_ENTRY));
+      from += BigInt(topicEntries.length);
+    }
+  }
+
+  /** @param {bigint} from @param {bigint} end */
+  async *#hashed(from, end) {
+    for (const run of await this.#firstValid((gateway, signal) => this.#outline(gateway, signal))) {
+      if (run.after.length <= from || run.before.length >= end) continue;
+      const found = await this.#firstValid(async (gateway, signal) => {
+        /** @type {TopicEntry[]} */
+        const all = [];
+        await this.#hash(gateway, run, signal, (one) => all.push(one));
+        return all;
+      });
+      yield found
+        .filter(({ index }) => index >= from && index < end)
+        .map((one) => entryOf(one.index, one.entry, one, AUTHOR));
+    }
+  }
+
+  /**
+   * Reads the whole topic, and cuts it into runs with proven hashes.
+   * @param {Gateway} gateway @param {AbortSignal} signal
+   */
+  async #outline(gateway, signal) {
+    /** @type {Run[]} */
+    const runs = [];
+    let [before, bytes] = [decodeTopic(null), 0];
+    await this.#hash(gateway, { before, after: this.#leaf, bytes: Infinity }, signal, ({ entry }, after) => {
+      bytes += entry.length;
+      if (bytes < RUN_BYTES && after.length - before.length < MAX_ITEMS && after.length < this.#leaf.length) return;
+      runs.push({ before, after, bytes });
+      [before, bytes] = [after, 0];
+    });
+    return runs;
+  }
+
+  /**
+   * Shows `visit` each entry of a run, and then throws unless they lead to its hash.
+   * @param {Gateway} gateway @param {Run} run @param {AbortSignal} signal
+   * @param {(entry: TopicEntry, after: Topic) => unknown} visit
+   */
+  async #hash(gateway, { before, after, bytes }, signal, visit) {
+    for (let sofar = before; sofar.length < after.length;) {
+      const page = await listedPage(this.#core, gateway, this.#span(sofar.length, after.length), signal);
+      for (const one of page.topicEntries) {
+        sofar = topicAfter(sofar, one.entry);
+        bytes -= one.entry.length;
+        visit(one, sofar);
+      }
+      await this.#core.judge(gateway, "ReadLocal", page, () => {
+        if (bytes >= 0 && (sofar.length < after.length || equal(sofar.hash, after.hash))) return;
+        throw new ProofError("its entries do not match the topic's certified hash", "state");
+      });
+    }
+  }
+}
