@@ -34,6 +34,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("simulator", "types crypto codec pbft ledger storage engine test-signer"),
     ("bench", "types crypto codec sandbox ledger storage proof client simulator"),
     ("byz", "types crypto codec proof api network node simulator"),
+    ("driver", "client"),
     ("features", "state simulator model"),
     ("model", "types crypto pbft test-signer"),
     (

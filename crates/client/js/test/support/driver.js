@@ -1,0 +1,101 @@
+// Makes the calls of tests/behaviour with this client. The README there has the protocol.
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { QuorateError, SignedTransaction, connect, fromHex, fromUtf8, hex, op, readKey } from "../../src/node.js";
+
+const both = (whole, gist = () => null) => ({ whole, gist: gist(whole) });
+const each = (whole, gist) => both(whole, () => whole.map(gist));
+const decided = (whole) =>
+  ["refused", "unknown"].includes(whole.kind)
+    ? { error: whole.code, text: whole.why }
+    : both(whole, () => whole.code ?? whole.kind);
+const written = (one) => [fromUtf8(one.value), hex(one.sender)];
+
+async function first(stream, count = Infinity) {
+  const items = [];
+  for await (const item of stream) if (items.push(item) >= count) break;
+  return items;
+}
+
+async function listed(list, gist) {
+  const items = await first(list);
+  return both({ items, unproven: list.unproven, ended: list.ended }, () => items.map(gist));
+}
+
+const calls = {
+  put: async (ledger, key, value) => decided(await ledger.attempt([op.put(key, value)])),
+  cas: async (ledger, key, expected, value) => decided(await ledger.attempt([op.cas(key, expected, value)])),
+  submit: async (ledger, signed) => decided(await ledger.submit(SignedTransaction.fromBytes(fromHex(signed)))),
+  outcome: async (ledger, txid) => decided(await ledger.outcome(txid)),
+  get: async (ledger, key, guarantee) => both(await ledger.get(key, { guarantee }), (one) => fromUtf8(one.value)),
+  list: (ledger, prefix) => listed(ledger.items(prefix), (one) => [fromUtf8(one.key), fromUtf8(one.value)]),
+  topics: (ledger) => listed(ledger.topics(), fromUtf8),
+  entries: async (ledger, topic, from) =>
+    each(await first(ledger.entries(topic, { from })), (one) => [fromUtf8(one.entry), hex(one.sender)]),
+  history: (ledger, key, downTo) => listed(ledger.history(key, { downTo }), written),
+  topic_history: (ledger, topic) => listed(ledger.topicHistory(topic), written),
+  block: async (ledger, height) => both(await ledger.block(height), (one) => one.transactions.map((t) => `${t.txid}`)),
+  blocks: async (ledger, from, count) =>
+    each(await first(ledger.blocks(from), count), (one) => Number(one.header.height)),
+  headers: async (ledger, from) => both(await ledger.headers({ from, limit: 1 })),
+  watch: async (ledger, prefix, from, count) =>
+    each(await first(ledger.watch(prefix, { from }), count), (one) => [fromUtf8(one.key), fromUtf8(one.value)]),
+  lease: async (ledger, name) => both(await ledger.lease(name)),
+  rights: async (ledger, key) => both(await ledger.rightsOf(key)),
+  roles: async (ledger) => both(await ledger.roles()),
+  clients: async (ledger) => both(await ledger.access({ list: "clients" })),
+  operators: async (ledger) => both(await ledger.access({ list: "operators" })),
+  proposals: async (ledger) => both(await ledger.access({ list: "proposals" })),
+  members: async (ledger) => both(await ledger.members()),
+  contracts: async (ledger) => both(await ledger.contracts()),
+  query: async (ledger, name) => both(await ledger.contract(name).query("x")),
+  recent_calls: async (ledger, name) => both(await ledger.contract(name).recentCalls()),
+
+  async count(ledger, topic) {
+    let gist = 0;
+    for await (const { entry } of ledger.entries(topic)) gist += Number(fromUtf8(entry)) === gist;
+    return { gist };
+  },
+  async write(ledger, topic, count) {
+    const writer = ledger.writer();
+    for (let n = 0; n < count; n++) void writer.append(topic, `${n}`);
+    await writer.flush();
+    return {};
+  },
+  async watches(ledger, keys, from, file) {
+    const streams = keys.map((key) => ledger.watch(key, { from })[Symbol.asyncIterator]());
+    const round = () => Promise.all(streams.map(async (one) => fromUtf8((await one.next()).value.value)));
+    await round();
+    writeFileSync(file, "");
+    return { gist: await round() };
+  },
+  lock(ledger, name, lastsMs, file) {
+    async function body(guard, signal) {
+      writeFileSync(file, "");
+      while (existsSync(file) && !signal.aborted) await sleep(20);
+      return { gist: `${guard.fence}` };
+    }
+    return ledger.lock(name, body, { lastsMs });
+  },
+};
+
+async function answer({ genesis, key, endpoints, timeout_ms: timeoutMs, call, args }) {
+  let ledger;
+  try {
+    const trusted = existsSync(genesis) ? readFileSync(genesis, "utf8") : genesis;
+    ledger = await connect({ genesis: trusted, key: await readKey(key), endpoints, timeoutMs, followMembers: false });
+    // Results go through JSON as they are, as in a web service.
+    return JSON.parse(JSON.stringify(await calls[call](ledger, ...args)));
+  } catch (error) {
+    if (!(error instanceof QuorateError && error.code)) return { crash: error.stack };
+    return { error: error.code, text: error.message, first_kept: error.firstKept && Number(error.firstKept) };
+  } finally {
+    await ledger?.close();
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const request = JSON.parse(line);
+  void answer(request).then((found) => console.log(JSON.stringify({ id: request.id, ...found })));
+}

@@ -1,0 +1,220 @@
+//! Makes the suite's calls with the Rust client. `../README.md` has the protocol.
+
+use futures_util::future::try_join_all;
+use quorate_client::v1::read_local_request::Query;
+use quorate_client::{
+    Client, Error, ErrorCode, Freshness, Guarantee, LedgerId, Outcome, PastWrite, Signature,
+    SignedTransaction, StateKey, Transaction, TransactionId, public_key_from_text,
+};
+use serde_json::{Value, json};
+use std::fmt::Debug;
+use std::path::Path;
+use std::time::Duration;
+
+#[derive(serde::Deserialize)]
+struct Request {
+    id: u64,
+    genesis: String,
+    key: String,
+    endpoints: String,
+    timeout_ms: u64,
+    call: String,
+    args: Vec<Value>,
+}
+
+fn main() {
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().thread_stack_size(16 << 20).enable_all().build();
+    let runtime = runtime.expect("a runtime");
+    for line in std::io::stdin().lines() {
+        let request: Request = serde_json::from_str(&line.expect("a line")).expect("a request");
+        let (id, called) = (request.id, runtime.spawn(call(request)));
+        runtime.spawn(async move {
+            let mut answer = match called.await {
+                Ok(result) => result.unwrap_or_else(|error| failed(&error)),
+                Err(panic) => json!({ "crash": panic.to_string() }),
+            };
+            answer["id"] = id.into();
+            println!("{answer}");
+        });
+    }
+}
+
+fn failed(error: &Error) -> Value {
+    let first_kept = if let Error::Client(error) = error { error.first_kept() } else { None };
+    json!({ "error": error.code().text().code, "text": error.to_string(), "first_kept": first_kept })
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+fn id(digits: &str) -> Option<[u8; 32]> {
+    hex::decode(digits).ok()?.try_into().ok()
+}
+
+/// `Debug` shows every field, also those that are added later.
+fn marked(gist: impl serde::Serialize, whole: impl Debug, unproven: &[&str]) -> Value {
+    json!({ "gist": gist, "whole": { "debug": format!("{whole:?}"), "unproven": unproven } })
+}
+
+fn proven(gist: impl serde::Serialize, whole: impl Debug) -> Value {
+    marked(gist, whole, &[])
+}
+
+fn each(items: &[Value]) -> Value {
+    let part = |name: &str| items.iter().map(|item| item[name].clone()).collect::<Value>();
+    json!({ "gist": part("gist"), "whole": part("whole") })
+}
+
+fn decided(outcome: Outcome) -> Value {
+    let code = outcome.code().map_or("committed", |code| code.text().code);
+    match outcome.is_final() {
+        true => proven(code, outcome),
+        false => json!({ "error": code, "text": format!("{outcome:?}") }),
+    }
+}
+
+fn written(write: &PastWrite) -> Value {
+    proven((write.value.as_deref().map(text), hex::encode(write.sender.0)), write)
+}
+
+async fn call(request: Request) -> Result<Value, Error> {
+    let builder = Client::builder().endpoints([&request.endpoints]).follow_members(false);
+    let builder = match id(&request.genesis) {
+        Some(ledger) => builder.genesis_hash(LedgerId(ledger)),
+        None => builder.genesis_file(&request.genesis)?,
+    };
+    let timeout = Duration::from_millis(request.timeout_ms);
+    let client = builder.key_file(&request.key)?.timeout(timeout).connect().await?;
+    let word = |at: usize| request.args[at].as_str().expect("a string");
+    let number = |at: usize| request.args[at].as_u64().expect("a number");
+    let (kv, access, mut items) = (client.kv(), client.access(), Vec::new());
+    Ok(match request.call.as_str() {
+        "put" => decided(kv.put(word(0), word(1)).await?),
+        "cas" => decided(kv.cas(word(0), Some(word(1).into()), word(2)).await?),
+        "submit" => {
+            let bytes = hex::decode(word(0)).expect("hex");
+            let (signed, signature) = bytes.split_last_chunk().expect("a signature");
+            let transaction = Transaction::from_signed_bytes(signed).expect("a transaction");
+            decided(client.submit(SignedTransaction { transaction, signature: Signature(*signature) }).await?)
+        }
+        "outcome" => {
+            decided(client.outcome(TransactionId(id(word(0)).expect("an id")), Duration::ZERO).await?)
+        }
+        "get" if word(1) == "local" => {
+            let read = client.read_local(Query::KvGet(word(0).into())).await?;
+            marked(read.answer.entries.first().map(|entry| text(&entry.value)), &read, read.unproven())
+        }
+        "get" => {
+            let keys = [StateKey::Kv(word(0).as_bytes())];
+            let read = match word(1) {
+                "current" => client.read_current(&keys).await?,
+                _ => client.read_proven(&keys, Freshness::default()).await?,
+            };
+            marked(read.kv(0).map(|stored| text(&stored.value)), &read, read.unproven())
+        }
+        "list" => {
+            let list = kv.listing(word(0)).await?;
+            let gist: Vec<_> = list.entries.iter().map(|one| [text(&one.key), text(&one.value)]).collect();
+            marked(gist, &list, list.unproven())
+        }
+        "entries" => {
+            for one in client.topic(word(0)).read_from(number(1)).await? {
+                let gist = (text(&one.entry), one.sender.map(|sender| hex::encode(sender.0)));
+                items.push(marked(gist, &one, one.unproven()));
+            }
+            each(&items)
+        }
+        "count" => {
+            let (mut pages, mut count) =
+                (client.topic(word(0)).proven_pages(0, Guarantee::Current).await?, 0);
+            while let Some(page) = pages.next().await? {
+                page.iter().for_each(|one| count += u64::from(text(&one.entry).parse() == Ok(count)));
+            }
+            json!({ "gist": count })
+        }
+        "history" => {
+            let mut history = kv.history(word(0)).down_to(number(1));
+            while let Some(write) = history.next().await? {
+                items.push(written(&write));
+            }
+            each(&items)
+        }
+        "topic_history" => {
+            let mut history = client.topic(word(0)).history();
+            while let Some(write) = history.next().await? {
+                items.push(written(&write));
+            }
+            each(&items)
+        }
+        "block" => {
+            let block = client.block(number(0)).await?;
+            proven(block.transactions.iter().map(|(id, ..)| hex::encode(id.0)).collect::<Vec<_>>(), &block)
+        }
+        "blocks" => {
+            let mut blocks = client.blocks(number(0));
+            for _ in 0..number(1) {
+                let block = blocks.next().await?;
+                items.push(proven(block.header.height.get(), &block));
+            }
+            each(&items)
+        }
+        "watch" => {
+            let mut watch = kv.watch(word(0), number(1));
+            for _ in 0..number(2) {
+                let (height, change) = watch.next().await?;
+                let gist = (text(&change.key), change.value.as_deref().map(text));
+                items.push(proven(gist, (height, change, watch.sender())));
+            }
+            each(&items)
+        }
+        "watches" => {
+            let keys: Vec<String> = serde_json::from_value(request.args[0].clone()).expect("keys");
+            let mut watches: Vec<_> = keys.into_iter().map(|key| kv.watch(key, number(1))).collect();
+            try_join_all(watches.iter_mut().map(quorate_client::Changes::next)).await?;
+            std::fs::write(word(2), "").expect("a file");
+            let changes = try_join_all(watches.iter_mut().map(quorate_client::Changes::next)).await?;
+            json!({ "gist": changes.iter().map(|(_, one)| one.value.as_deref().map(text)).collect::<Vec<_>>() })
+        }
+        "write" => {
+            let writer = client.writer();
+            (0..number(1)).for_each(|entry| drop(writer.append(word(0), entry.to_string())));
+            proven((), writer.flush().await.map(|()| "flushed")?)
+        }
+        "lock" => {
+            let mut guard = client.lock(word(0), Duration::from_millis(number(1)), "").await?;
+            std::fs::write(word(2), "").expect("a file");
+            while Path::new(word(2)).exists() {
+                if tokio::time::timeout(Duration::from_millis(20), guard.lost()).await.is_ok() {
+                    return Ok(
+                        json!({ "error": ErrorCode::LeaseLost.text().code, "text": guard.why_lost() }),
+                    );
+                }
+            }
+            let fence = guard.fence();
+            guard.give_back().await?;
+            json!({ "gist": fence.to_string() })
+        }
+        "rights" => proven((), access.client_rights(public_key_from_text(word(0)).expect("a key")).await?),
+        "roles" => proven((), access.roles().await?),
+        "clients" => proven((), access.clients().await?),
+        "operators" => proven((), access.operators().await?),
+        "proposals" => proven((), access.change_proposals().await?),
+        "members" => proven((), access.membership().await?),
+        "contracts" => proven((), access.contracts().await?),
+        "query" => {
+            let answer = client.contract(word(0)).query("x").await?;
+            marked((), &answer, answer.unproven())
+        }
+        "state" => {
+            let (mut download, mut leaves) = (client.download_checkpoint().await?, Vec::new());
+            while let Some(more) = download.next().await? {
+                leaves.extend(more.into_iter().map(|(key, value)| (hex::encode(key), hex::encode(value))));
+            }
+            leaves.sort();
+            proven((), (download.header(), leaves))
+        }
+        other => panic!("there is no call {other}"),
+    })
+}

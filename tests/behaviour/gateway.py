@@ -1,0 +1,102 @@
+"""Gateways in front of a ledger's nodes, which record, delay, alter or refuse what the nodes answer."""
+
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Self
+
+import grpc
+from quorate_client.wire import SERVICE, message
+
+from ledger import Ledger
+
+OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0), ("grpc.so_reuseport", 0)]
+DETAILS = "grpc-status-details-bin"
+
+
+@dataclass
+class Passing:
+    """An answer on its way to the client."""
+
+    gateway: int
+    method: str
+    answer: Any
+
+
+class OutageError(Exception):
+    """Raise it in `Gateways.alter` to lose an answer."""
+
+
+class Gateways:
+    """One gateway for each node. A call obeys the `alter` that was set when it began.
+
+    With `alike`, the first node gives all answers that are not a member's own, so that certificates do not vary.
+    """
+
+    def __init__(self, ledger: Ledger, alter: Callable[[Passing], object] | None = None, alike: bool = False) -> None:
+        self.alter = alter
+        # Turns the text and the details of a node's error into those that the client gets.
+        self.reword: Callable[[str, bytes], tuple[str, bytes]] = lambda text, details: (text, details)
+        self.down: set[int] = set()
+        self.requests: list[str] = []
+        self.addresses: list[str] = []
+        self._channels = [grpc.insecure_channel(node, OPTIONS) for node in ledger.nodes]
+        self._servers = [grpc.server(ThreadPoolExecutor(64), options=OPTIONS) for _ in self._channels]
+        for index, server in enumerate(self._servers):
+            handlers = {}
+            for method in SERVICE.methods:
+                node = 0 if alike and method.name not in ("GetMark", "GetStatus", "GetWaits") else index
+                handlers[method.name] = grpc.stream_stream_rpc_method_handler(partial(self._relay, index, node, method))
+            server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(SERVICE.full_name, handlers)])
+            self.addresses.append(f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}")
+            server.start()
+
+    def _relay(self, index: int, node: int, method: Any, requests: Iterator[bytes], context: Any) -> Iterator[bytes]:
+        def counted() -> Iterator[bytes]:
+            try:
+                for request in requests:
+                    if index in self.down:
+                        context.cancel()
+                        return
+                    self.requests.append(method.name)
+                    yield request
+            except grpc.RpcError:
+                return
+
+        alter, channel, path = self.alter, self._channels[node], f"/{SERVICE.full_name}/{method.name}"
+        token = [pair for pair in context.invocation_metadata() if pair[0] == "authorization"]
+        try:
+            if index in self.down:
+                raise OutageError
+            if method.client_streaming:
+                call = channel.stream_stream(path)(counted(), metadata=token)
+            else:
+                call = channel.unary_stream(path)(next(counted(), b""), metadata=token)
+            if not context.add_callback(call.cancel):
+                call.cancel()
+            if method.client_streaming:
+                context.send_initial_metadata(())
+            for data in call:
+                if index in self.down:
+                    raise OutageError
+                passing = Passing(index, method.name, message(method.output_type.name).FromString(data))
+                if alter:
+                    alter(passing)
+                yield passing.answer.SerializeToString()
+        except OutageError:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "the cable is cut")
+        except grpc.RpcError as error:
+            if isinstance(error, grpc.Call):
+                text, details = self.reword(error.details(), dict(error.trailing_metadata() or ()).get(DETAILS, b""))
+                context.set_trailing_metadata([(DETAILS, details)] if details else [])
+                context.abort(error.code(), text)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for stopped in [server.stop(0) for server in self._servers]:
+            stopped.wait()
+        for channel in self._channels:
+            channel.close()

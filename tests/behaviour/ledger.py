@@ -1,0 +1,71 @@
+"""Testnets for the scenarios."""
+
+import contextlib
+import os
+import subprocess
+import time
+import tomllib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from quorate_client import Client, Key, SignedTransaction
+
+ROOT = Path(__file__).parents[2]
+PROGRAM = Path(os.environ.get("QUORATE", ROOT / "target/debug/quorate"))
+# No scenario needs this long, even on a busy machine.
+PATIENCE_S = 60.0
+
+
+@dataclass(frozen=True)
+class Ledger:
+    folder: Path
+
+    def run(self, *words: str, lines: str = "") -> str:
+        command = [str(PROGRAM), "-q", *words]
+        env = {**os.environ, "HOME": str(self.folder), "QUORATE_TIMEOUT": f"{PATIENCE_S:.0f}s"}
+        done = subprocess.run(command, cwd=self.folder, env=env, input=lines, capture_output=True, text=True)
+        assert done.returncode == 0, f"{words}: {done.stderr}"
+        return done.stdout.strip()
+
+    @property
+    def nodes(self) -> list[str]:
+        return [node["api"] for node in tomllib.loads((self.folder / "testnet.toml").read_text())["node"]]
+
+    def key(self, name: str) -> Path:
+        return self.folder / f"keys/{name}.pem"
+
+    def new_key(self, name: str) -> str:
+        return self.run("key", "new", "--out", str(self.key(name)))
+
+    def public(self, name: str) -> str:
+        return Key.read(self.key(name)).public.hex()
+
+    def client(self, key: str = "client") -> Client:
+        """A client that prepares a scenario, or looks at its effects."""
+        return Client(self.folder / "genesis.toml", key=self.key(key), timeout=PATIENCE_S, valid_for=3000)
+
+
+@contextlib.contextmanager
+def running(home: Path, *options: str, settings: str = "") -> Iterator[Ledger]:
+    """`options` go to `testnet new`, and `settings` to the configuration of each node."""
+    Ledger(home).run("testnet", "new", "net", "--base-port", "0", *options)
+    ledger = Ledger(home / "net")
+    for config in ledger.folder.glob("node*/quorate.toml"):
+        config.write_text(f"{config.read_text()}\n{settings}\n")
+    try:
+        ledger.run("testnet", "up", "--detach")
+        yield ledger
+    finally:
+        ledger.run("testnet", "down")
+
+
+def digits(signed: SignedTransaction) -> str:
+    return (signed.transaction.signed_bytes() + signed.signature).hex()
+
+
+def until(condition: Callable[[], object]) -> None:
+    end = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < end, "the condition has not come true"
+        time.sleep(0.02)

@@ -1,0 +1,208 @@
+"""What every client does with gateways that tell the truth, on good links and on bad ones."""
+
+import time
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+from quorate_client import Append, Key, Put
+
+from driver import SDKS, Driver
+from gateway import Gateways, OutageError
+from ledger import PATIENCE_S, digits, until
+
+sdks = pytest.mark.parametrize("call", SDKS, indirect=True)
+
+
+def fill(ledger, topic, count):
+    ledger.run("topic", "append", topic, "--lines", lines="".join(f"{entry:040}\n" for entry in range(count)))
+    return topic
+
+
+def submissions(gateways):
+    return sum(method.startswith("Submit") for method in gateways.requests)
+
+
+def test_a_write_commits_or_fails_whole(call, ledger, other, name):
+    assert call(ledger, "put", name, "größe").value == "committed"
+    assert call(ledger, "cas", name, "wrong", "lost").value == "Q0412"
+    assert call(ledger, "cas", name, "größe", "won").value == "committed"
+    assert other.value(name) == b"won"
+
+
+def test_a_number_executes_once(call, ledger, other, name):
+    signed = other.sign([Append(name, "once")])
+    twin = replace(signed.transaction, valid_until_ms=signed.transaction.valid_until_ms - 1)
+    assert call(ledger, "outcome", signed.transaction.id.hex()).error == "Q0504"
+    assert [call(ledger, "submit", digits(signed)).value for _ in range(2)] == ["committed"] * 2
+    assert call(ledger, "submit", digits(twin.sign(Key.read(ledger.key("client"))))).value == "Q0416"
+    assert call(ledger, "outcome", signed.transaction.id.hex()).value == "committed"
+    assert len(other.entries(name)) == 1
+
+
+def test_a_stranger_is_refused(call, ledger, name):
+    ledger.new_key(call.name)
+    assert call(ledger, "put", name, "x", key=call.name).error == "Q0402"
+
+
+def test_each_read_tells_an_empty_value_from_none(call, ledger, other, name):
+    other.execute([Put(name, "größe"), Put(name + "empty", "")]).committed()
+    assert call(ledger, "get", name, "current").value == "größe"
+    for guarantee in ("current", "proven", "local"):
+        until(lambda: call(ledger, "get", name + "empty", guarantee).value == "")  # noqa: B023
+        assert call(ledger, "get", name + "absent", guarantee).value is None
+
+
+def test_a_list_of_several_pages_is_whole_and_says_that_it_has_no_proof(call, ledger, other, name):
+    items = [[f"{name}{index:04}", str(index)] for index in range(1010)]
+    other.execute([Put(*item) for item in items]).committed()
+    answer = call(ledger, "list", name)
+    assert answer.value == items and answer.whole["unproven"] == ["*"]
+
+
+def test_topics_and_histories_name_each_author(call, ledger, other, name):
+    begun = other.block().header.height
+    with ledger.client("operator") as operator:
+        for client, text in ((other, "a"), (operator, "b"), (other, "c")):
+            last = client.execute([Put(name, text), Append(name, text)]).committed()
+    writes = [["a", ledger.public("client")], ["b", ledger.public("operator")], ["c", ledger.public("client")]]
+    for start in (0, 1, 3, 9):
+        assert call(ledger, "entries", name, start).value == writes[start:]
+    assert call(ledger, "topic_history", name).value == call(ledger, "history", name, begun).value == writes[::-1]
+    assert last.txid.hex() in call(ledger, "block", last.height).value
+
+
+def test_a_watch_has_writes_deletions_and_expiries_in_order(call, ledger, other, name):
+    watch = call.start(ledger, "watch", name, other.put(name + "a", "1").committed().height, 4)
+    other.put("unrelated", "x").committed()
+    other.delete(name + "a").committed()
+    other.put_for(name + "b", "2", 0.1).committed()
+    changes = [[name + "a", "1"], [name + "a", None], [name + "b", "2"], [name + "b", None]]
+    assert watch.result(PATIENCE_S).value == changes
+
+
+def test_a_watch_survives_the_loss_of_its_gateway(call, ledger, other, name):
+    heights = [other.put(name, str(value)).committed().height for value in range(4)]
+
+    def fail(passing):
+        if passing.method == "Subscribe" and passing.answer.header.height == heights[2] and not gateways.down:
+            gateways.down.add(passing.gateway)
+            raise OutageError
+
+    with Gateways(ledger, fail) as gateways:
+        answer = call(ledger, "watch", name, heights[0], 4, via=gateways.addresses)
+    assert answer.value == [[name, str(value)] for value in range(4)] and gateways.down
+
+
+@sdks
+def test_twenty_watches_download_a_block_once(call, ledger, other, name, tmp_path):
+    keys, sizes, ready = [f"{name}{index:02}" for index in range(20)], [], tmp_path / "ready"
+    height = other.execute([Put(key, "old") for key in keys]).committed().height
+    with Gateways(ledger, lambda passing: sizes.append(passing.answer.ByteSize())) as gateways:
+        watches = call.start(ledger, "watches", keys, height, ready, via=gateways.addresses)
+        until(lambda: ready.exists() or watches.done())
+        before = len(sizes)
+        other.put("unrelated", bytes(100_000)).committed()
+        other.execute([Put(key, key) for key in keys]).committed()
+        assert watches.result(PATIENCE_S).value == keys
+    # On a busy machine, the other gateways may race against the first.
+    assert 1 <= sum(size > 100_000 for size in sizes[before:]) <= 4
+
+
+def test_a_waiter_writes_nothing_and_gets_the_lock_at_its_release(call, ledger, other, name, tmp_path):
+    held = tmp_path / "held"
+    with Gateways(ledger) as gateways:
+        with other.lock(name, lasts=600) as first:
+            waiter = call.start(ledger, "lock", name, 600_000, held, via=gateways.addresses)
+            until(lambda: "Subscribe" in gateways.requests)
+            before, end = submissions(gateways), time.monotonic() + 1.5
+            until(lambda: other.put(name, "no release").committed() and time.monotonic() > end)
+            assert submissions(gateways) == before and not held.exists()
+        until(held.exists)
+        held.unlink()
+        assert int(waiter.result(PATIENCE_S).value) > first.fence
+    with other.lock(name, wait=PATIENCE_S):
+        pass
+
+
+def test_a_holder_that_is_cut_off_loses_the_lock_to_a_waiter(call, ledger, name, tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    with Gateways(ledger) as gateways:
+        holder = call.start(ledger, "lock", name, 5000, first, via=gateways.addresses, timeout=5)
+        until(first.exists)
+        waiter = call.start(ledger, "lock", name, 600_000, second)
+        gateways.down = {0, 1, 2, 3}
+        until(second.exists)
+        second.unlink()
+        assert waiter.result(PATIENCE_S).value
+        lost = holder.result(PATIENCE_S)
+    assert lost.error == "Q0419" and any(address in lost.text for address in gateways.addresses), lost
+
+
+def test_the_writer_appends_once_and_in_order_while_answers_are_lost(call, ledger, other, name):
+    lost = set()
+
+    def lose_first(passing):
+        if passing.method.startswith("Submit") and passing.answer.txid not in lost:
+            lost.add(passing.answer.txid)
+            raise OutageError
+
+    with Gateways(ledger, lose_first) as gateways:
+        assert call(ledger, "write", name, 1500, via=gateways.addresses).value is None
+    assert [int(one.entry) for one in other.entries(name)] == list(range(1500))
+    assert 2 <= len(lost) < 100
+
+
+def test_each_outage_leaves_what_needs_no_more_gateways(call, ledger, name):
+    with Gateways(ledger) as gateways:
+        via, gateways.down = gateways.addresses, {0}
+        assert call(ledger, "put", name, "x", via=via).value == "committed"
+        assert call(ledger, "get", name, "current", via=via).value == "x"
+        gateways.down = {0, 1, 2}
+        until(lambda: call(ledger, "get", name, "proven", via=via).value == "x")
+        assert call(ledger, "get", name, "current", via=via, timeout=2).error == "Q0510"
+        gateways.down = {0, 1, 2, 3}
+        assert call(ledger, "get", name, "proven", via=via, timeout=1).error == "Q0505"
+
+
+def test_a_write_without_an_answer_is_unknown_and_may_have_committed(call, ledger, other, name):
+    def lose(passing):
+        if passing.answer.DESCRIPTOR.name == "Outcome":
+            raise OutageError
+
+    with Gateways(ledger, lose) as gateways:
+        assert call(ledger, "put", name, "x", via=gateways.addresses, timeout=3).error == "Q0504"
+    until(lambda: other.value(name) == b"x")
+
+
+@pytest.fixture(scope="module")
+def long_topic(ledger):
+    return fill(ledger, "long", 14_000)
+
+
+def test_a_topic_may_take_longer_than_the_timeout_on_a_slow_link(call, ledger, long_topic):
+    with Gateways(ledger, lambda _: time.sleep(0.2)) as gateways:
+        assert call(ledger, "count", long_topic, via=gateways.addresses, timeout=5).value == 14_000
+    assert gateways.requests.count("ReadLocal") < 2 * 14
+
+
+@pytest.fixture(scope="module")
+def longest_topics(ledger):
+    return {count: fill(ledger, str(count), count) for count in (100_000, 1_000_000)}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("sdk", SDKS)
+def test_a_million_entries_take_linear_time_and_level_memory(sdk, ledger, longest_topics, tmp_path):
+    def read(count):
+        with closing(Driver(sdk, tmp_path)) as call:
+            assert call(ledger, "count", "absent").value == 0
+            begun = time.monotonic()
+            assert call.start(ledger, "count", longest_topics[count], timeout=10).result(900).value == count
+            seconds, mib = time.monotonic() - begun, call.peak_mib()
+        print(f"{sdk}: {count} entries in {seconds:.2f} s, with {mib:.0f} MiB")
+        return seconds, mib
+
+    runs = [[read(count) for count in longest_topics] for _ in range(3)]
+    (short, small), (long, large) = (sorted(some)[1] for some in zip(*runs, strict=True))
+    assert long <= 12 * short and large <= 1.25 * small

@@ -1,0 +1,89 @@
+"""A private ledger that was reopened, and has pruned blocks since: what clients say about all that they cannot get."""
+
+import pytest
+from quorate_client import Append
+
+from gateway import Gateways
+from ledger import running, until
+
+WORDINGS = {
+    "other texts": lambda text, details: ("x" * len(text), details.replace(text.encode(), b"x" * len(text.encode()))),
+    "an old node": lambda text, _: (text, b""),
+    "broken details": lambda text, _: (text, b"\x1a\xff\xff"),
+}
+ORIGIN = {"height", "sender"}
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory):
+    pruning = "[storage]\nretain-blocks = 1\nblock-file-mib = 1"
+    with running(tmp_path_factory.mktemp("ledger"), "--private", "--checkpoint-every", "16", settings=pruning) as net:
+        net.run("client", "add", "narrow", net.new_key("narrow"))
+        net.run("role", "allow", "wide", "write", "--all-apps")
+        net.run("role", "give", "wide", "client")
+        net.run("role", "revoke", "default", "all")
+        net.run("role", "allow", "default", "read", "log")
+        net.run("topic", "append", "mixed", "inherited")
+        net.run("testnet", "reopen", "--yes")
+        yield net
+
+
+@pytest.fixture(scope="module", autouse=True)
+def pruned(ledger, other):
+    """The height of a pruned block."""
+    height = other.append("cut", "gone").committed().height
+    oldest = list(ledger.folder.glob("node?/data/blocks/*.blk"))
+    for _ in range(7):
+        other.put("large", bytes(200_000)).committed()
+    until(lambda: other.put("small", "").committed() and not any(file.exists() for file in oldest))
+    other.execute([Append(topic, "kept") for topic in ("cut", "log", "mixed")]).committed()
+    return height
+
+
+@pytest.fixture(scope="module")
+def kept(ledger, pruned, drivers):
+    return int(drivers("javascript")(ledger, "headers", 0, via=ledger.nodes[:1]).whole["oldest"])
+
+
+def marks(answer):
+    entries = answer.whole["entries"] if isinstance(answer.whole, dict) else answer.whole
+    return [set(entry.get("unproven", ())) & {"entry", *ORIGIN} for entry in entries]
+
+
+@pytest.mark.parametrize("wording", WORDINGS)
+def test_a_pruned_block_comes_with_the_first_kept_one(call, ledger, pruned, kept, wording):
+    with Gateways(ledger, alike=True) as gateways:
+        gateways.reword = WORDINGS[wording]
+        for words in (("block", pruned), ("blocks", pruned, 1), ("watch", "small", pruned, 1)):
+            answer = call(ledger, *words, via=gateways.addresses)
+            assert (answer.error, answer.first_kept) == ("Q0509", kept), (words, answer)
+        assert call(ledger, "entries", "cut", 0, via=gateways.addresses).error == "Q0509"
+
+
+@pytest.mark.parametrize("wording", WORDINGS)
+def test_a_missing_right_is_named(call, ledger, wording):
+    with Gateways(ledger) as gateways:
+        gateways.reword = WORDINGS[wording]
+        for words in (("get", "secret", "proven"), ("list", "secret"), ("entries", "secret", 0)):
+            answer = call(ledger, *words, via=gateways.addresses, key="narrow")
+            assert answer.error == "Q0304" and "right to read" in answer.text, (words, answer)
+
+
+def test_entries_after_the_pruned_ones_are_proven(call, ledger):
+    answer = call(ledger, "entries", "cut", 1)
+    assert answer.value == [["kept", ledger.public("client")]] and marks(answer) == [set()]
+
+
+@pytest.mark.parametrize(
+    ("topic", "key", "unproven"), [("log", "narrow", [ORIGIN]), ("mixed", "client", [ORIGIN, set()])]
+)
+def test_an_entry_without_a_receipt_says_so_and_its_bytes_are_proven(call, ledger, topic, key, unproven):
+    answer = call(ledger, "entries", topic, 0, key=key)
+    assert answer.value[-1] == ["kept", ledger.public("client")] and marks(answer) == unproven
+
+    def forge(passing):
+        for entry in getattr(passing.answer, "topic_entries", ()):
+            entry.entry = b"false"
+
+    with Gateways(ledger, forge) as gateways:
+        assert call(ledger, "entries", topic, 0, key=key, via=gateways.addresses).error == "Q0602"
