@@ -19,8 +19,8 @@ from .failures import says_denied, says_removed
 from .gateway import REQUEST_TIMEOUT_S, Gateway, NoAnswer
 from .layout import LayoutError
 from .racing import cancel
-from .topic_pages import TopicPages
-from .transaction import Append, Appended, Result, SignedTransaction, operations, outputs
+from .topic_pages import PAGE, TopicPages
+from .transaction import Result, SignedTransaction, appends
 from .trust import Header, ProofError
 from .wire import message, receipt_from
 
@@ -64,6 +64,8 @@ class Authors:
         self._proven: Header | None = None
         # Each gateway's last refusal of a block.
         self._refusals: dict[str, NoAnswer] = {}
+        # While each transaction fills a page, one entry names it as well as a page would.
+        self._fills_pages = False
 
     async def read(self, start: int, end: int, errors: list[Exception]) -> list[Authored]:
         """The first of the entries from `start` to `end - 1`. If there are none, `errors` says why."""
@@ -75,7 +77,8 @@ class Authors:
 
     async def _ask(self, gateway: Gateway, start: int, end: int) -> list[Authored]:
         begun, found = time.monotonic(), list[Authored]()
-        page = await self._pages.page(gateway, start, end)
+        page = await self._pages.page(gateway, start, start + 1 if self._fills_pages else end)
+        self._fills_pages = False
         if not all(len(one.txid) == 32 and 0 < one.height <= self._pages.height for one in page):
             raise ProofError("it names a transaction or a block that cannot have the entry")
         deadline = begun + _STEP_S + _STEP_FACTOR * (time.monotonic() - begun)
@@ -95,6 +98,7 @@ class Authors:
                 ) from None
             if not found:
                 raise
+        self._fills_pages = len(found) >= PAGE and found[-PAGE][2] is found[-1][2]
         return found[: end - start]
 
     async def _prove(self, gateway: Gateway, page: list[Any], found: list[Authored], deadline: float) -> None:
@@ -165,11 +169,7 @@ class Authors:
         if result.kind != "committed" or inner.app != "kv" or topic not in inner.payload:
             return []
         origin = Origin(header, position, txid, inner.sender)
-        return [
-            (done.index, one.entry, origin)
-            for one, done in zip(operations(inner.payload), outputs(result.output), strict=True)
-            if isinstance(one, Append) and one.topic == topic and isinstance(done, Appended)
-        ]
+        return [(place, entry, origin) for place, entry in appends(inner.payload, result.output, topic)]
 
 
 async def _receipt(gateway: Gateway, txid: bytes | None) -> Any:

@@ -66,6 +66,12 @@ class Reader:
         self._at = end
         return found
 
+    def skips(self, expected: bytes) -> bool:
+        """Reads `expected` if it comes next, and returns whether it does."""
+        if found := self._data.startswith(expected, self._at):
+            self._at += len(expected)
+        return found
+
     def number(self, length: int) -> int:
         """Reads an integer that is `length` bytes long."""
         return int.from_bytes(self.fixed(length), "big")

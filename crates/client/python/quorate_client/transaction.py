@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal, Union
 
@@ -318,26 +318,48 @@ def outputs(data: bytes) -> list[Output]:
     A committed transaction has one for each operation. A failed transaction has at most one.
     """
     reader = Reader(data)
-    found: list[Output] = []
-    for _ in range(reader.count(_MAX_OPERATIONS)):
-        kind = reader.number(1)
-        if kind == 0:
-            found.append(Done(reader.flag()))
-        elif kind == 1:
-            found.append(Absent())
-        elif kind == 2:
-            height, index = reader.number(8), reader.number(4)
-            found.append(Value(reader.long(), height, index))
-        elif kind == 3:
-            found.append(Appended(reader.number(8)))
-        elif kind == 4:
-            found.append(Free())
-        elif kind == 5:
-            found.append(Lease.decode(reader))
-        else:
-            raise LayoutError("unknown kind of output")
+    found = [_output(reader) for _ in range(reader.count(_MAX_OPERATIONS))]
     reader.end()
     return found
+
+
+def _output(reader: Reader) -> Output:
+    kind = reader.number(1)
+    if kind == 0:
+        return Done(reader.flag())
+    if kind == 1:
+        return Absent()
+    if kind == 2:
+        height, index = reader.number(8), reader.number(4)
+        return Value(reader.long(), height, index)
+    if kind == 3:
+        return Appended(reader.number(8))
+    if kind == 4:
+        return Free()
+    if kind == 5:
+        return Lease.decode(reader)
+    raise LayoutError("unknown kind of output")
+
+
+def appends(data: bytes, output: bytes, topic: bytes) -> Iterator[tuple[int, bytes]]:
+    """The index and the bytes of each entry that a committed `kv` transaction appended to `topic`.
+
+    This is several times as quick as `operations` and `outputs`, which build two objects for each entry.
+    """
+    reader, mark, entries, before = Reader(data), u8(6) + short(topic), list[bytes](), 0
+    for _ in range(reader.count(_MAX_OPERATIONS)):
+        if reader.skips(mark):
+            entries.append(reader.long())
+        else:
+            _operation(reader)
+            before += not entries
+    if entries:
+        # The indexes are consecutive, so the first is enough.
+        reader = Reader(output[4:])
+        *_, first = (_output(reader) for _ in range(before + 1))
+        if not isinstance(first, Appended):
+            raise LayoutError("an append has no index")
+        yield from enumerate(entries, first.index)
 
 
 @dataclass(frozen=True)

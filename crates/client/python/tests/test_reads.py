@@ -57,6 +57,10 @@ def test_one_call_reads_a_value_a_list_or_a_topic(net: Net) -> None:
         assert client.entries("colours", 2_100) == entries[2_100:] == [Entry(b"colours", 2_100, b"blue", last.txid)]
         assert client.entries("colours", 9_000) == []
         assert client.topics("colour") == [b"colours"]
+        client.execute([Append("mix", "a"), Put("mix", ""), Append("mix", "b")]).committed()
+        client.execute([Put("mix", ""), Append("mixed", "x"), Append("mix", "c"), Append("colours", "mix")]).committed()
+        assert [(one.place, one.entry) for one in client.iter_entries("mix", 1)] == [(1, b"b"), (2, b"c")]
+        assert client.entries("colours", authors=False)[:-1] == entries
     with connect(net, endpoints=[Genesis.read(net.directory / "genesis.toml").members[0].api], follow_members=False) as client:
         assert client.value("colour", "proven") == b"red"
         with pytest.raises(ClientError, match="connect to at least 3 endpoints, or read with another guarantee"):
