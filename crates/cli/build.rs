@@ -1,22 +1,12 @@
 //! Sets `QUORATE_COMMIT`, which `quorate version` prints. The value is the current git commit in
 //! release builds and "unknown" in other builds. The script also warns if a release build lacks the
-//! compiler flag that speeds up signature verification, and lists the files of the web console.
+//! compiler flag that speeds up signature verification.
 
 use std::path::Path;
 use std::process::Command;
 
 /// The `cfg` setting that selects the curve25519-dalek backend for signature verification.
 const CURVE_BACKEND: &str = "curve25519_dalek_backend";
-
-/// The kinds of files that the console serves.
-const MEDIA_TYPES: [(&str, &str); 4] = [
-    (".html", "text/html; charset=utf-8"),
-    (".css", "text/css; charset=utf-8"),
-    (".js", "text/javascript; charset=utf-8"),
-    (".svg", "image/svg+xml"),
-];
-/// The parts of the SDK that no browser loads.
-const ONLY_FOR_NODE: [&str; 2] = ["/sdk/node.js", "/sdk/node"];
 
 /// Runs git with `arguments` and returns its output, or `None` if git or the repository is missing.
 fn git(arguments: &[&str]) -> Option<String> {
@@ -27,7 +17,6 @@ fn git(arguments: &[&str]) -> Option<String> {
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    list_console_files();
     // Only release builds embed the commit id, because otherwise every git commit would trigger a
     // rebuild during development.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
@@ -44,37 +33,6 @@ fn main() {
             "cargo:warning=this build verifies signatures more slowly on processors with AVX-512, because a \
              compiler flag is missing: build with RUSTFLAGS='--cfg {CURVE_BACKEND}=\"avx512\"'"
         );
-    }
-}
-
-/// Writes the expression that `src/console/files.rs` includes: the path, the media type and the
-/// text of each file that a browser may load.
-fn list_console_files() {
-    println!("cargo:rerun-if-changed=console");
-    let mut entries = Vec::new();
-    add_console_files("", &mut entries);
-    entries.sort();
-    let list = Path::new(&std::env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR")).join("console_files.rs");
-    std::fs::write(list, format!("&[\n{}]\n", entries.concat())).expect("OUT_DIR must be writable");
-}
-
-/// Adds the files below `folder` of the console. Follows the link to the SDK.
-fn add_console_files(folder: &str, entries: &mut Vec<String>) {
-    for entry in
-        std::fs::read_dir(format!("console{folder}")).expect("the console's folders must be readable")
-    {
-        let entry = entry.expect("the console's folders must be readable");
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let path = format!("{folder}/{name}");
-        if name.starts_with('.') || name == "node_modules" || ONLY_FOR_NODE.contains(&path.as_str()) {
-            continue;
-        }
-        if entry.path().is_dir() {
-            add_console_files(&path, entries);
-        } else if let Some((_, kind)) = MEDIA_TYPES.iter().find(|(ending, _)| name.ends_with(ending)) {
-            let file = format!("concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/console\", {path:?})");
-            entries.push(format!("    ({path:?}, {kind:?}, include_str!({file})),\n"));
-        }
     }
 }
 

@@ -3,7 +3,7 @@ import js from "@eslint/js";
 import globals from "globals";
 
 export default [
-  { ignores: ["crates/cli/console/sdk/"] },
+  { ignores: ["crates/console/page/sdk/"] },
   js.configs.recommended,
   {
     languageOptions: { globals: globals.browser },

@@ -1,39 +1,17 @@
-//! The server of the web console, for `quorate console` and `quorate dev`. It serves the page on a
-//! loopback port, and relays the page's calls. It vouches for nothing: the page verifies answers
-//! against the genesis.
-//!
-//! - `guard` turns strangers away, and sets the headers of every answer.
-//! - `files` holds the page and the JavaScript SDK.
-//! - `api` answers the page's questions from memory.
-//! - `relay` passes gRPC-web calls on to gateways.
-//! - `cluster` remembers what `poll` hears from each gateway, and what `verdict` makes of it.
-//! - `demand` stops those two while no page asks.
-//! - `controls` disturbs the replicas of a local testnet.
+//! Starts the web console, for `quorate console` and `quorate dev`.
 
-mod api;
-mod cluster;
-mod controls;
-mod demand;
-mod events;
-mod files;
-mod guard;
-mod poll;
-mod problem;
-mod relay;
 mod verdict;
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use axum::Router;
-use axum::routing::{get, post};
-use axum::serve::ListenerExt;
-use cluster::Cluster;
-use controls::Controls;
-use quorate_types::{ErrorCode, RegistryMode};
+use quorate_testnet::{Testnet, is_same_address};
+use quorate_types::{ErrorCode, LedgerId, RegistryMode};
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpListener;
+use verdict::Why;
 
 /// How many threads the runtime of a console needs.
 pub(crate) const THREADS: usize = 2;
@@ -53,16 +31,9 @@ pub(crate) async fn start(context: &Context, port: u16) -> Result<Console> {
     if trust.genesis().registry == RegistryMode::Private && !context.has_key() {
         context.output.note("warning: this ledger is private; to read it, pass a registered key: --key FILE");
     }
-    let controls = Controls::find(context, trust.ledger());
-    let has_controls = controls.is_some();
-    let cluster = Arc::new(Cluster::new(relay, controls, !context.global.endpoint.is_empty())?);
-    for address in cluster.relay.endpoints() {
-        cluster.add(address)?;
-    }
-    tokio::spawn(verdict::keep_current(cluster.clone()));
-    if let Some(controls) = cluster.controls.clone() {
-        tokio::spawn(controls.keep_current(cluster.demand.clone()));
-    }
+    let testnet = local_testnet(context, trust.ledger());
+    let has_controls = testnet.is_some();
+    let why = Why::new(testnet.as_ref().map(|(dir, _)| dir.clone()), !context.global.endpoint.is_empty());
 
     let wanted = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let refused =
@@ -70,9 +41,7 @@ pub(crate) async fn start(context: &Context, port: u16) -> Result<Console> {
     let listener = TcpListener::bind(wanted).await.map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
     let secret = new_secret()?;
-    let routes = routes(cluster, &secret);
-    let listener = listener.tap_io(|tcp| drop(tcp.set_nodelay(true)));
-    tokio::spawn(axum::serve(listener, routes).into_future());
+    quorate_console::start(listener, &secret, relay, testnet, Arc::new(why))?;
 
     let url = format!("http://{address}/#{secret}");
     let document = json!({
@@ -88,15 +57,12 @@ fn new_secret() -> Result<String> {
     Ok(hex::encode(secret))
 }
 
-fn routes(cluster: Arc<Cluster>, secret: &str) -> Router {
-    let relayed = post(relay::call).layer(tonic_web::GrpcWebLayer::new());
-    Router::new()
-        .route("/api/setup", get(api::setup))
-        .route("/api/cluster", get(api::cluster))
-        .route("/api/testnet", post(api::testnet))
-        .route("/api/gateways/{index}/quorate.v1.Ledger/{method}", relayed)
-        .fallback(files::serve)
-        .method_not_allowed_fallback(async || problem::wrong_method())
-        .layer(axum::middleware::from_fn_with_state(Arc::from(secret), guard::check))
-        .with_state(cluster)
+/// The local testnet and its directory, if it runs `ledger` and the user means it.
+fn local_testnet(context: &Context, ledger: LedgerId) -> Option<(PathBuf, Testnet)> {
+    let dir = context.network()?;
+    let testnet = Testnet::load(&dir).ok().filter(|testnet| testnet.ledger == ledger.to_string())?;
+    let (named, own) = (&context.global.endpoint, testnet.endpoints());
+    let is_meant = context.global.genesis.is_some()
+        || named.iter().all(|named| own.iter().any(|own| is_same_address(own, named)));
+    is_meant.then_some((dir, testnet))
 }

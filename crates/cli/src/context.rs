@@ -15,7 +15,7 @@ use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
 use quorate_node::{FileConfig, Keys, NodeError};
 use quorate_proof::genesis_file;
-use quorate_testnet::{Testnet, control};
+use quorate_testnet::{Testnet, control, is_same_address};
 use quorate_types::{ErrorCode, LedgerId, RegistryMode};
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -77,15 +77,6 @@ fn runs_ledger(dir: &Path, genesis: &str) -> bool {
 fn has_replica_at(dir: &Path, endpoints: &[String]) -> bool {
     let own = Testnet::load(dir).map(|testnet| testnet.endpoints()).unwrap_or_default();
     endpoints.iter().any(|named| own.iter().any(|own| is_same_address(own, named)))
-}
-
-/// Whether two addresses of gateways name the same host and port.
-pub(crate) fn is_same_address(a: &str, b: &str) -> bool {
-    let bare = |address: &str| {
-        let address = address.trim().trim_end_matches('/');
-        address.split_once("://").map_or(address, |(_, rest)| rest).replace("localhost:", "127.0.0.1:")
-    };
-    bare(a) == bare(b)
 }
 
 fn nearest_testnet() -> Option<PathBuf> {

@@ -35,6 +35,15 @@ pub struct NodeAddress {
     pub peer: SocketAddr,
 }
 
+/// Whether two addresses of gateways name the same host and port.
+pub fn is_same_address(a: &str, b: &str) -> bool {
+    let bare = |address: &str| {
+        let address = address.trim().trim_end_matches('/');
+        address.split_once("://").map_or(address, |(_, rest)| rest).replace("localhost:", "127.0.0.1:")
+    };
+    bare(a) == bare(b)
+}
+
 /// The parameters of a new testnet.
 #[derive(Clone, Debug)]
 pub struct Plan {

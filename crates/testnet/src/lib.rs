@@ -46,5 +46,7 @@ mod ready;
 pub mod supervisor;
 
 pub use error::Error;
-pub use layout::{DEV_MARKER, NodeAddress, Plan, Testnet, create, create_with_standby, operator_keys};
+pub use layout::{
+    DEV_MARKER, NodeAddress, Plan, Testnet, create, create_with_standby, is_same_address, operator_keys,
+};
 pub use ready::ready;

@@ -56,7 +56,7 @@ fn the_page_is_served_although_all_replicas_are_down() {
             ["x-content-type-options", "cache-control", "referrer-policy"].map(|name| answer.header(name));
         assert_eq!(others, ["nosniff", "no-store", "no-referrer"].map(Some), "{path}");
     }
-    assert_eq!(page.send("GET /", b"").body, include_bytes!("../../../crates/cli/console/index.html"));
+    assert_eq!(page.send("GET /", b"").body, include_bytes!("../../../crates/console/page/index.html"));
     assert_eq!(page.send("GET /api/cluster?after=x", b"").status, 400);
     assert_eq!(page.send("GET /api/testnet", b"").status, 405);
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 /// The folders in `crates/` that must have no circle.
-const CRATES: &[&str] = &["state", "ledger", "testnet", "cli"];
+const CRATES: &[&str] = &["state", "ledger", "testnet", "console", "cli"];
 
 #[test]
 fn top_modules_import_each_other_in_no_circle() {

@@ -54,6 +54,8 @@ fn packages_contain_what_they_need() {
             assert!(files.contains(file), "{name} has no {file}");
         }
         assert!(!list.contains(".py"), "{name} contains Python: {list}");
+        let page = files.contains("page/main.js") && files.contains("page/sdk/index.js");
+        assert_eq!(page, name == "quorate-console", "only quorate-console contains the page and its SDK");
         let proto = files.contains("proto/quorate/v1/ledger.proto");
         assert_eq!(proto, name == "quorate-api", "only quorate-api contains the proto file");
     }

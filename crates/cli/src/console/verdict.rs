@@ -1,15 +1,61 @@
-//! Keeps the diagnosis of `quorate why` current, from what the polls have brought. Also adds the
-//! gateways of members that have joined or moved.
+//! Gives the console the diagnosis of `quorate why`, from what its polls have brought.
 
-use super::cluster::{Cluster, Heard};
-use crate::diagnosis::causes::{CONNECT_LIMIT, Round, SNAPSHOT_INTERVAL, compare, public_waits};
+use crate::diagnosis::causes::{
+    CONNECT_LIMIT, Round, SNAPSHOT_INTERVAL, Stopped, compare, public_waits, stopped_among,
+};
 use crate::diagnosis::survey::{Report, Roster};
+use crate::failure::{Failure, is_silence};
 use quorate_client::v1;
+use quorate_console::{Advisor, Members, Observation, Polled};
+use quorate_testnet::control::NodeState;
 use serde_json::Value;
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use tokio::time::Instant;
+
+pub(super) struct Why {
+    /// The directory of the local testnet.
+    testnet: Option<PathBuf>,
+    /// Whether the user has named the gateways.
+    is_chosen: bool,
+    past: Mutex<Past>,
+}
+
+impl Why {
+    pub(super) fn new(testnet: Option<PathBuf>, is_chosen: bool) -> Self {
+        Self { testnet, is_chosen, past: Mutex::default() }
+    }
+}
+
+impl Advisor for Why {
+    fn names(&self, members: &Members, urls: &[String]) -> Vec<Option<String>> {
+        let roster = roster(members);
+        urls.iter().map(|url| roster.name_at(url)).collect()
+    }
+
+    fn diagnose(&self, observation: &Observation, add: &dyn Fn(&str)) -> Option<Value> {
+        let roster = roster(&observation.members);
+        let reports: Vec<Report> = observation.gateways.iter().map(|one| report(&roster, one)).collect();
+        roster.missed(&reports, self.is_chosen).into_iter().for_each(add);
+        let reports = of_members(&roster, reports, &observation.gateways);
+        let mut past = self.past.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(dir) = &self.testnet {
+            past.follow_replicas(dir, &observation.supervised);
+        }
+        diagnose(observation, &roster, &reports, &mut past)
+    }
+
+    fn is_silence(&self, error: &str) -> bool {
+        is_silence(error)
+    }
+
+    fn explain(&self, error: quorate_testnet::Error) -> [String; 3] {
+        let failure = Failure::from(error);
+        let (what, why, fix) = failure.texts();
+        [what.to_owned(), why.to_owned(), fix.join("; ")]
+    }
+}
 
 /// What a diagnosis needs to know of earlier ones.
 #[derive(Default)]
@@ -18,38 +64,32 @@ struct Past {
     rounds: VecDeque<(Instant, Round)>,
     /// Since when a replica that has just started lacks a link.
     connecting: Option<Instant>,
+    /// The state of each replica of the local testnet, and how it last ended.
+    states: Vec<(String, String)>,
+    stopped: Stopped,
 }
 
-pub(super) async fn keep_current(cluster: Arc<Cluster>) {
-    let mut past = Past::default();
-    loop {
-        cluster.demand.wait().await;
-        cluster.first_poll().await;
-        if let Some(why) = diagnose(&cluster, &mut past) {
-            cluster.lock().why = Some((Instant::now(), why));
+impl Past {
+    /// Finding out why a replica has stopped reads its log, so this does it only after a change.
+    fn follow_replicas(&mut self, dir: &Path, nodes: &[NodeState]) {
+        let states = Vec::from_iter(nodes.iter().map(|one| (one.state.clone(), one.ended.clone())));
+        if states != self.states {
+            (self.states, self.stopped) = (states, stopped_among(dir, nodes));
         }
-        sleep(SNAPSHOT_INTERVAL / 4).await;
     }
 }
 
 /// Returns `None` while there is no round that is old enough to compare with.
-fn diagnose(cluster: &Arc<Cluster>, past: &mut Past) -> Option<Value> {
-    let (trust, roster, since) = (cluster.relay.trust(), cluster.roster(), cluster.demand.since());
-    let (now, took) = {
-        let heard = &mut cluster.lock().heard;
-        for one in heard.iter_mut() {
-            one.name = roster.name_at(one.gateway.route.url()).or(one.name.take());
-        }
-        let ages = heard.iter().filter(|one| one.status().is_some()).filter_map(|one| one.waits.as_ref());
-        (round(heard, since), ages.map(|(at, _)| at.elapsed()).max().unwrap_or(Duration::ZERO))
-    };
-    let statuses = || now.answers.iter().filter_map(|(_, waits)| waits.as_ref().ok()?.status.as_ref());
-    cluster.relay.follow_clocks(statuses().map(|status| status.wall_ms));
-    let reports = reports(cluster, &roster, &now);
-
+fn diagnose(
+    observation: &Observation,
+    roster: &Roster,
+    reports: &[Report],
+    past: &mut Past,
+) -> Option<Value> {
+    let (trust, now, since) = (&observation.members.trust, round(&observation.gateways), observation.since);
     let is_old =
         |round: Option<&(Instant, Round)>| round.is_some_and(|(at, _)| at.elapsed() >= SNAPSHOT_INTERVAL);
-    let has_answers = statuses().next().is_some();
+    let has_answers = observation.gateways.iter().any(|one| one.answer.is_ok());
     past.rounds.retain(|(at, _)| has_answers && *at >= since);
     while is_old(past.rounds.get(1)) {
         past.rounds.pop_front();
@@ -61,8 +101,8 @@ fn diagnose(cluster: &Arc<Cluster>, past: &mut Past) -> Option<Value> {
         // Slow gateways may still answer their first poll.
         (since.elapsed() >= SNAPSHOT_INTERVAL).then(|| now.clone())?
     };
-    let stopped = cluster.controls.as_ref().map(|controls| controls.seen().stopped).unwrap_or_default();
-    let mut diagnosis = compare(&trust, &roster, &reports, [before, now], stopped, took);
+    let mut diagnosis =
+        compare(trust, roster, reports, [before, now], past.stopped.clone(), observation.took);
     // `quorate why` waits for such links. The console cannot, so it keeps quiet about links as long.
     past.connecting = diagnosis.is_connecting.then(|| past.connecting.unwrap_or_else(Instant::now));
     if past.connecting.is_some_and(|at| at.elapsed() < CONNECT_LIMIT) {
@@ -73,49 +113,38 @@ fn diagnose(cluster: &Arc<Cluster>, past: &mut Past) -> Option<Value> {
     Some(diagnosis.document)
 }
 
-/// The latest answers of all gateways, unless they are from before `since`.
-fn round(heard: &[Heard], since: Instant) -> Round {
-    let mut withheld = None;
-    let mut answer = |one: &Heard| -> Result<v1::Waits, String> {
-        if one.polled < Some(since) {
-            return Err("no answer yet".to_owned());
-        }
-        let (Some(status), Some((_, waits))) = (one.status(), &one.waits) else {
-            return Err(one.error.clone().unwrap_or_default());
-        };
-        if let Some(why) = one.false_name() {
-            return Err(why);
-        }
-        // The gateway at an unknown address may be any member, but not one that answers at its own.
-        let is_owner = |other: &Heard| other.name.as_ref() == Some(&status.node) && other.status().is_some();
-        if one.name.is_none() && heard.iter().any(is_owner) {
-            return Err("it claims the name of a member that answers at another address".to_owned());
-        }
-        withheld = one.error.clone().or(withheld.take());
-        Ok(if one.error.is_some() { public_waits(status.clone()) } else { waits.clone() })
-    };
-    let answers = heard.iter().map(|one| (one.gateway.route.url().to_owned(), answer(one))).collect();
-    Round { answers, withheld }
+fn roster(members: &Members) -> Roster {
+    let mut roster = Roster::new(&members.trust, members.lists.iter().cloned(), &members.local);
+    if let Some(seats) = &members.proven {
+        roster.use_proven(seats.clone());
+    }
+    roster
 }
 
-/// Says whose answers `round` holds, and begins to poll the members that it misses.
-fn reports(cluster: &Arc<Cluster>, roster: &Roster, round: &Round) -> Vec<Report> {
-    let status = |waits: &v1::Waits| waits.status.clone().unwrap_or_default();
-    let statuses = round
-        .answers
-        .iter()
-        .map(|(url, waits)| (url.clone(), waits.as_ref().map(status).map_err(String::clone)));
-    let mut reports: Vec<Report> = statuses.map(|answer| roster.report(answer)).collect();
-    for address in roster.missed(&reports, cluster.is_chosen) {
-        // An address that this client cannot use is left out. The diagnosis names the member as not asked.
-        if cluster.relay.may_add(address) {
-            drop(cluster.add(address));
-        }
+fn round(gateways: &[Polled]) -> Round {
+    let answer = |one: &Polled| match one.answer.clone() {
+        Ok(v1::Waits { status: Some(status), .. }) if one.withheld.is_some() => Ok(public_waits(status)),
+        answer => answer,
+    };
+    Round {
+        answers: gateways.iter().map(|one| (one.url.clone(), answer(one))).collect(),
+        withheld: gateways.iter().rev().find_map(|one| one.withheld.clone()),
     }
-    for (report, heard) in reports.iter_mut().zip(&cluster.lock().heard) {
-        report.name = heard.name.clone().or(report.name.take());
-    }
-    reports.retain(|report| !roster.has_left(report) && !cluster.is_abandoned(&report.endpoint));
+}
+
+fn report(roster: &Roster, gateway: &Polled) -> Report {
+    let status = gateway.answer.clone().map(|waits| waits.status.unwrap_or_default());
+    let report = roster.report((gateway.url.clone(), status));
+    Report { name: gateway.name.clone().or(report.name), ..report }
+}
+
+/// Drops the reports of former members and addresses. `reports` has one for each of `gateways`.
+fn of_members(roster: &Roster, reports: Vec<Report>, gateways: &[Polled]) -> Vec<Report> {
+    let present = reports
+        .into_iter()
+        .zip(gateways)
+        .filter(|(report, one)| !roster.has_left(report) && !one.is_abandoned);
+    let mut reports: Vec<Report> = present.map(|(report, _)| report).collect();
     roster.name_the_last(&mut reports);
     reports
 }

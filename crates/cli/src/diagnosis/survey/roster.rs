@@ -1,11 +1,10 @@
 //! Knows which member has which address, and which change of the members is under way.
 
 use super::Report;
-use crate::context::is_same_address;
 use crate::names::word;
 use quorate_client::v1;
 use quorate_proof::TrustRoot;
-use quorate_testnet::NodeAddress;
+use quorate_testnet::{NodeAddress, is_same_address};
 use quorate_types::{LedgerId, MemberSet, Seat};
 
 /// A member's name, and the address of its client API.

@@ -1,11 +1,10 @@
 //! Answers the page's questions. No question causes a call to a gateway, so ten pages cost the
 //! cluster no more than one.
 
-use super::cluster::{Cluster, Heard};
-use super::controls::{Control, Controls};
-use super::problem::Problem;
-use crate::clock::millis;
-use crate::context::is_same_address;
+use crate::cluster::{Cluster, Heard};
+use crate::controls::{Control, Controls};
+use crate::poll;
+use crate::problem::Problem;
 use axum::Json;
 use axum::body::{Body, to_bytes};
 use axum::extract::rejection::QueryRejection;
@@ -14,22 +13,26 @@ use axum::http::StatusCode;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use quorate_proof::genesis_file;
+use quorate_testnet::is_same_address;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 
 const MAX_CONTROL_BYTES: usize = 1_024;
 
 /// Records that a page is asking. After a rest, waits briefly for what is true now.
 async fn wake(cluster: &Arc<Cluster>) {
-    cluster.add_followed();
+    for url in cluster.newly_followed() {
+        drop(poll::add(cluster, &url));
+    }
     cluster.demand.renew();
     if let Some(controls) = &cluster.controls {
         controls.first_look(cluster.demand.since()).await;
     }
 }
 
-pub(super) async fn setup(State(cluster): State<Arc<Cluster>>) -> Json<Value> {
+pub(crate) async fn setup(State(cluster): State<Arc<Cluster>>) -> Json<Value> {
     wake(&cluster).await;
     let gateways: Vec<Value> = cluster.lock().heard.iter().map(identity).collect();
     Json(json!({
@@ -41,12 +44,12 @@ pub(super) async fn setup(State(cluster): State<Arc<Cluster>>) -> Json<Value> {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Position {
+pub(crate) struct Position {
     #[serde(default)]
     after: u64,
 }
 
-pub(super) async fn cluster(
+pub(crate) async fn cluster(
     State(cluster): State<Arc<Cluster>>,
     position: Result<Query<Position>, QueryRejection>,
 ) -> Result<Json<Value>, Problem> {
@@ -66,7 +69,7 @@ pub(super) async fn cluster(
     })))
 }
 
-pub(super) async fn testnet(State(cluster): State<Arc<Cluster>>, body: Body) -> Result<Json<Value>, Problem> {
+pub(crate) async fn testnet(State(cluster): State<Arc<Cluster>>, body: Body) -> Result<Json<Value>, Problem> {
     let controls = cluster.controls.as_ref().ok_or_else(|| {
         let (why, fix) = ("this ledger is no testnet of this machine", "to try them, run: quorate dev");
         Problem::new(StatusCode::NOT_FOUND, "there are no testnet controls", why, fix)
@@ -94,6 +97,10 @@ fn report(heard: &Heard, after: u64) -> Value {
     report["waits"] = json!(heard.waits.as_ref().map(|(_, waits)| encoded(waits)));
     report["activity"] = json!(heard.events.after(after).as_ref().map(encoded));
     report
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn encoded(message: &impl Message) -> String {

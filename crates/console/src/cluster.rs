@@ -1,14 +1,12 @@
 //! What the console knows about the gateways. All pages read from here.
 
-use super::controls::Controls;
-use super::demand::Demand;
-use super::events::Events;
-use super::poll;
-use crate::context::is_same_address;
-use crate::diagnosis::survey::Roster;
-use crate::failure::Result;
+use crate::advisor::{Advisor, Members};
+use crate::controls::Controls;
+use crate::demand::Demand;
+use crate::events::Events;
 use quorate_client::relay::{Following, Relay, Route};
-use quorate_client::v1;
+use quorate_client::{ClientError, v1};
+use quorate_testnet::is_same_address;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -23,116 +21,114 @@ const FIRST_POLL_LIMIT: Duration = Duration::from_millis(400);
 
 /// The way to one gateway.
 #[derive(Clone)]
-pub(super) struct Gateway {
-    pub(super) index: usize,
+pub(crate) struct Gateway {
+    pub(crate) index: usize,
     /// The connection for polls.
-    pub(super) route: Route,
+    pub(crate) route: Route,
     /// The connection for the page's calls, so that no poll queues behind a large block.
-    pub(super) relayed: Route,
-    pub(super) places: Arc<Semaphore>,
+    pub(crate) relayed: Route,
+    pub(crate) places: Arc<Semaphore>,
     /// When a poll last found the gateway silent, and why. `None` if it has answered since.
-    pub(super) silence: watch::Sender<Option<(Instant, String)>>,
+    pub(crate) silence: watch::Sender<Option<(Instant, String)>>,
 }
 
 /// What one gateway has reported. The reports belong to its address, whatever name they bear.
-pub(super) struct Heard {
-    pub(super) gateway: Gateway,
+pub(crate) struct Heard {
+    pub(crate) gateway: Gateway,
     /// The member at this address. The gateway's own word does not count.
-    pub(super) name: Option<String>,
+    pub(crate) name: Option<String>,
     /// When the latest poll ended, or was found to be overdue.
-    pub(super) polled: Option<Instant>,
+    pub(crate) polled: Option<Instant>,
     /// Since when the gateway has given no status of this ledger.
-    pub(super) silent_since: Option<Instant>,
+    pub(crate) silent_since: Option<Instant>,
     /// Why the latest poll brought nothing, or only the public status.
-    pub(super) error: Option<String>,
+    pub(crate) error: Option<String>,
     /// The last report, and when it arrived.
-    pub(super) waits: Option<(Instant, v1::Waits)>,
-    pub(super) events: Events,
+    pub(crate) waits: Option<(Instant, v1::Waits)>,
+    pub(crate) events: Events,
     /// The gateway's list of the members and their addresses.
-    pub(super) members: Option<v1::Members>,
+    pub(crate) members: Option<v1::Members>,
 }
 
 impl Heard {
     /// The status in the latest poll, if it brought one.
-    pub(super) fn status(&self) -> Option<&v1::Status> {
+    pub(crate) fn status(&self) -> Option<&v1::Status> {
         self.waits.as_ref().filter(|_| self.silent_since.is_none())?.1.status.as_ref()
     }
 
     /// Says so if the gateway uses another name than that of the member at its address.
-    pub(super) fn false_name(&self) -> Option<String> {
+    pub(crate) fn false_name(&self) -> Option<String> {
         let (name, claimed) = (self.name.as_ref()?, &self.status()?.node);
         (name != claimed).then(|| format!("this is the address of {name}, but it claims another name"))
     }
 }
 
 #[derive(Default)]
-pub(super) struct Knowledge {
+pub(crate) struct Knowledge {
     /// By the index of the gateway. Entries are never removed.
-    pub(super) heard: Vec<Heard>,
+    pub(crate) heard: Vec<Heard>,
     /// Counts the answers that have arrived.
-    pub(super) cursor: u64,
+    pub(crate) cursor: u64,
     /// The latest document `quorate.why.v1`, and when it was made.
-    pub(super) why: Option<(Instant, Value)>,
+    pub(crate) why: Option<(Instant, Value)>,
 }
 
-pub(super) struct Cluster {
-    pub(super) relay: Relay,
+pub(crate) struct Cluster {
+    pub(crate) relay: Relay,
     /// Goes on while no page asks, or the console could miss the replacement of all members.
     following: Following,
-    pub(super) demand: Demand,
-    pub(super) controls: Option<Arc<Controls>>,
-    /// Whether the user has named the gateways.
-    pub(super) is_chosen: bool,
+    pub(crate) demand: Demand,
+    pub(crate) controls: Option<Arc<Controls>>,
+    pub(crate) advisor: Arc<dyn Advisor>,
     knowledge: Mutex<Knowledge>,
     /// Fires after each poll.
     polls: watch::Sender<()>,
 }
 
 impl Cluster {
-    pub(super) fn new(relay: Relay, controls: Option<Arc<Controls>>, is_chosen: bool) -> Result<Self> {
+    pub(crate) fn new(
+        relay: Relay,
+        controls: Option<Arc<Controls>>,
+        advisor: Arc<dyn Advisor>,
+    ) -> Result<Self, ClientError> {
         let (demand, knowledge, polls) = (Demand::new(), Mutex::default(), watch::Sender::new(()));
-        Ok(Self { following: relay.follow()?, relay, demand, controls, is_chosen, knowledge, polls })
+        Ok(Self { following: relay.follow()?, relay, demand, controls, advisor, knowledge, polls })
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Knowledge> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Knowledge> {
         self.knowledge.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Which member has which address.
-    pub(super) fn roster(&self) -> Roster {
-        let lists: Vec<v1::Members> =
-            self.lock().heard.iter().filter_map(|one| one.members.clone()).collect();
-        let local = self.controls.as_ref().map_or(&[][..], |controls| &controls.testnet.node);
-        let mut roster = Roster::new(&self.relay.trust(), lists.into_iter(), local);
-        if let Some(seats) = self.following.members() {
-            roster.use_proven(seats);
-        }
-        roster
+    pub(crate) fn members(&self) -> Members {
+        let lists = self.lock().heard.iter().filter_map(|one| one.members.clone()).collect();
+        let local = self.controls.as_ref().map(|controls| controls.testnet.node.clone()).unwrap_or_default();
+        Members { trust: self.relay.trust(), lists, local, proven: self.following.members() }
+    }
+
+    /// The address of each gateway, by its index.
+    pub(crate) fn urls(&self) -> Vec<String> {
+        self.lock().heard.iter().map(|one| one.gateway.route.url().to_owned()).collect()
     }
 
     /// Whether the ledger has proven that no member is at `url` any more.
-    pub(super) fn is_abandoned(&self, url: &str) -> bool {
+    pub(crate) fn is_abandoned(&self, url: &str) -> bool {
         self.following.members().is_some_and(|seats| seats.iter().all(|(_, api)| !is_same_address(api, url)))
             && self.following.gateways().iter().all(|used| used != url)
     }
 
-    /// Adds the gateways that the console has learned.
-    pub(super) fn add_followed(self: &Arc<Self>) {
-        for url in self.following.gateways() {
-            let is_new = self.lock().heard.iter().all(|one| one.gateway.route.url() != url);
-            if is_new {
-                drop(self.add(&url));
-            }
-        }
+    /// The gateways that the console has learned, and has not added yet.
+    pub(crate) fn newly_followed(&self) -> Vec<String> {
+        let known = self.urls();
+        self.following.gateways().into_iter().filter(|url| !known.contains(url)).collect()
     }
 
-    /// Adds the gateway at `address` unless it is known, and begins to poll it.
-    pub(super) fn add(self: &Arc<Self>, address: &str) -> Result<()> {
+    /// Adds the gateway at `address`. Returns `None` if it is known.
+    pub(crate) fn add(&self, address: &str) -> Result<Option<Gateway>, ClientError> {
         let (route, relayed) = (self.relay.route(address)?, self.relay.route(address)?);
-        let name = self.roster().name_at(route.url());
+        let name = self.advisor.names(&self.members(), &[route.url().to_owned()]).pop().flatten();
         let heard = &mut self.lock().heard;
         if heard.iter().any(|one| one.gateway.route.url() == route.url()) {
-            return Ok(());
+            return Ok(None);
         }
         let places = Arc::new(Semaphore::new(CALLS_PER_GATEWAY));
         let gateway =
@@ -147,12 +143,11 @@ impl Cluster {
             events: Events::default(),
             members: None,
         });
-        poll::start(self, gateway);
-        Ok(())
+        Ok(Some(gateway))
     }
 
     /// Records the result of a poll of `gateway`. `change` also gets the new cursor.
-    pub(super) fn record(&self, gateway: &Gateway, change: impl FnOnce(&mut Heard, u64)) {
+    pub(crate) fn record(&self, gateway: &Gateway, change: impl FnOnce(&mut Heard, u64)) {
         let mut knowledge = self.lock();
         knowledge.cursor += 1;
         let cursor = knowledge.cursor;
@@ -164,7 +159,7 @@ impl Cluster {
     }
 
     /// Right after a rest, waits briefly until every gateway has been polled.
-    pub(super) async fn first_poll(&self) {
+    pub(crate) async fn first_poll(&self) {
         let (since, mut polls) = (self.demand.since(), self.polls.subscribe());
         let is_done = || self.lock().heard.iter().all(|one| one.polled >= Some(since));
         let end = since + FIRST_POLL_LIMIT;

@@ -14,7 +14,7 @@ const MAX_BYTES: usize = 256 << 10;
 
 /// The events of one run of a node.
 #[derive(Default)]
-pub(super) struct Events {
+pub(crate) struct Events {
     run: Option<u64>,
     /// The node's clock at the time of the latest report.
     now_us: u64,
@@ -25,12 +25,12 @@ pub(super) struct Events {
 
 impl Events {
     /// The run that the events belong to, and the index of the last one.
-    pub(super) fn position(&self) -> Option<(u64, u64)> {
+    pub(crate) fn position(&self) -> Option<(u64, u64)> {
         self.run.map(|run| (run, self.last_index))
     }
 
     /// Adds the events of `activity`, which has arrived at `cursor`.
-    pub(super) fn add(&mut self, activity: v1::Activity, cursor: u64) {
+    pub(crate) fn add(&mut self, activity: v1::Activity, cursor: u64) {
         if self.run != Some(activity.run) {
             *self = Self::default();
         }
@@ -52,12 +52,12 @@ impl Events {
     }
 
     /// Lets the node's clock run on, after a report that came without activity.
-    pub(super) fn advance(&mut self, time: Duration) {
+    pub(crate) fn advance(&mut self, time: Duration) {
         self.now_us = self.now_us.saturating_add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
     }
 
     /// The events that have arrived after `cursor`. `None` if the node reports no activity.
-    pub(super) fn after(&self, cursor: u64) -> Option<v1::Activity> {
+    pub(crate) fn after(&self, cursor: u64) -> Option<v1::Activity> {
         let (run, now_us) = (self.run?, self.now_us);
         let events = self.kept.iter().filter(|(at, _)| *at > cursor).map(|(_, event)| event.clone());
         Some(v1::Activity { run, now_us, events: events.collect(), votes: Vec::new() })

@@ -1,6 +1,5 @@
 //! The errors with which the console answers.
 
-use crate::failure::Failure;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -8,27 +7,20 @@ use serde_json::json;
 
 /// An error, with what happened, why, and how to fix it.
 #[derive(Debug)]
-pub(super) struct Problem {
+pub(crate) struct Problem {
     status: StatusCode,
     texts: [String; 3],
 }
 
 impl Problem {
-    pub(super) fn new(status: StatusCode, what: &str, why: impl Into<String>, fix: &str) -> Self {
+    pub(crate) fn new(status: StatusCode, what: &str, why: impl Into<String>, fix: &str) -> Self {
         Self { status, texts: [what.to_owned(), why.into(), fix.to_owned()] }
     }
 }
 
-pub(super) fn wrong_method() -> Problem {
+pub(crate) fn wrong_method() -> Problem {
     let fix = "use GET for files and questions, and POST for calls and controls";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong HTTP method", "this path does not take it", fix)
-}
-
-impl From<Failure> for Problem {
-    fn from(failure: Failure) -> Self {
-        let (what, why, fix) = failure.texts();
-        Self::new(StatusCode::CONFLICT, what, why, &fix.join("; "))
-    }
 }
 
 impl IntoResponse for Problem {

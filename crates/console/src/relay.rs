@@ -1,7 +1,7 @@
 //! Passes the page's gRPC-web calls on to a gateway, with the user's TLS settings and access token.
 //! Only messages and the status travel in either direction: no header does.
 
-use super::cluster::{Cluster, Gateway};
+use crate::cluster::{Cluster, Gateway};
 use axum::body::Bytes;
 use axum::extract::{Path, Request, State};
 use axum::response::{IntoResponse, Response};
@@ -46,7 +46,7 @@ const CALL_LIMIT: Duration = Duration::from_secs(60);
 
 type Answers = BoxStream<'static, Result<Bytes, Status>>;
 
-pub(super) async fn call(
+pub(crate) async fn call(
     State(cluster): State<Arc<Cluster>>,
     Path((index, method)): Path<(String, String)>,
     request: Request,

@@ -1,7 +1,7 @@
 //! Turns away everybody but the console's own page. Any web page and any user of this machine can
 //! reach a loopback port, and the console can read a private ledger and kill replicas.
 
-use super::problem::Problem;
+use crate::problem::Problem;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::Next;
@@ -25,7 +25,7 @@ const HEADERS: [(&str, &str); 6] = [
     ("cross-origin-opener-policy", "same-origin"),
 ];
 
-pub(super) async fn check(State(secret): State<Arc<str>>, request: Request, next: Next) -> Response {
+pub(crate) async fn check(State(secret): State<Arc<str>>, request: Request, next: Next) -> Response {
     let mut response = match refusal(request.uri().path(), request.headers(), &secret) {
         None => next.run(request).await,
         Some(why) => {

@@ -1,14 +1,13 @@
 //! Kills, pauses and cuts off the replicas of a local testnet. A request to the supervisor blocks its
 //! thread, so each runs on a thread that does nothing else.
 
-use super::demand::{Demand, POLL_INTERVAL};
-use crate::context::{Context, is_same_address};
-use crate::diagnosis::causes::{Stopped, stopped_among};
-use crate::failure::{Failure, Result};
+use crate::advisor::Advisor;
+use crate::demand::{Demand, POLL_INTERVAL};
+use crate::problem::Problem;
+use axum::http::StatusCode;
 use quorate_testnet::control::{self, NodeState, Reply, Request};
 use quorate_testnet::links::{LinkState, Rule};
 use quorate_testnet::{Error, Testnet};
-use quorate_types::{ErrorCode, LedgerId};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -34,7 +33,7 @@ enum Action {
 /// What a page asks for.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Control {
+pub(crate) struct Control {
     #[serde(rename = "do")]
     action: Action,
     replica: usize,
@@ -42,50 +41,44 @@ pub(super) struct Control {
 
 /// The testnet at one moment.
 #[derive(Clone)]
-pub(super) struct Seen {
-    pub(super) at: Instant,
-    pub(super) nodes: Vec<NodeState>,
-    pub(super) is_supervised: bool,
-    pub(super) has_links: bool,
-    pub(super) cut_off: BTreeSet<usize>,
-    pub(super) stopped: Stopped,
+pub(crate) struct Seen {
+    pub(crate) at: Instant,
+    pub(crate) nodes: Vec<NodeState>,
+    pub(crate) is_supervised: bool,
+    pub(crate) has_links: bool,
+    pub(crate) cut_off: BTreeSet<usize>,
 }
 
-pub(super) struct Controls {
+pub(crate) struct Controls {
     dir: PathBuf,
-    pub(super) testnet: Testnet,
+    pub(crate) testnet: Testnet,
+    advisor: Arc<dyn Advisor>,
     seen: watch::Sender<Seen>,
     /// Held during each exchange with the supervisor.
     turn: Arc<Mutex<()>>,
 }
 
 impl Controls {
-    /// The controls of the local testnet, if that runs `ledger` and the user means it.
-    pub(super) fn find(context: &Context, ledger: LedgerId) -> Option<Arc<Self>> {
-        let dir = context.network()?;
-        let testnet = Testnet::load(&dir).ok().filter(|testnet| testnet.ledger == ledger.to_string())?;
-        let (named, own) = (&context.global.endpoint, testnet.endpoints());
-        let is_meant = context.global.genesis.is_some()
-            || named.iter().all(|named| own.iter().any(|own| is_same_address(own, named)));
-        let (nodes, cut_off, stopped) = Default::default();
+    pub(crate) fn new(dir: PathBuf, testnet: Testnet, advisor: Arc<dyn Advisor>) -> Self {
+        let (nodes, cut_off) = Default::default();
         let (at, is_supervised, has_links) = (Instant::now(), false, false);
-        let seen = watch::Sender::new(Seen { at, nodes, is_supervised, has_links, cut_off, stopped });
-        is_meant.then(|| Arc::new(Self { dir, testnet, seen, turn: Arc::default() }))
+        let seen = watch::Sender::new(Seen { at, nodes, is_supervised, has_links, cut_off });
+        Self { dir, testnet, advisor, seen, turn: Arc::default() }
     }
 
-    pub(super) fn seen(&self) -> Seen {
+    pub(crate) fn seen(&self) -> Seen {
         self.seen.borrow().clone()
     }
 
     /// Waits briefly until the testnet has been seen at `since` or later.
-    pub(super) async fn first_look(&self, since: Instant) {
+    pub(crate) async fn first_look(&self, since: Instant) {
         let mut seen = self.seen.subscribe();
         if since.elapsed() < 4 * POLL_INTERVAL {
             drop(timeout(4 * POLL_INTERVAL, seen.wait_for(|seen| seen.at >= since)).await);
         }
     }
 
-    pub(super) async fn keep_current(self: Arc<Self>, demand: Demand) {
+    pub(crate) async fn keep_current(self: Arc<Self>, demand: Demand) {
         loop {
             demand.wait().await;
             let took = self.in_turn(|controls| {
@@ -97,7 +90,7 @@ impl Controls {
         }
     }
 
-    pub(super) async fn perform(self: &Arc<Self>, control: Control) -> Result {
+    pub(crate) async fn perform(self: &Arc<Self>, control: Control) -> Result<(), Problem> {
         self.in_turn(move |controls| controls.perform_here(control)).await
     }
 
@@ -118,10 +111,10 @@ impl Controls {
         }
     }
 
-    fn perform_here(&self, Control { action, replica: node }: Control) -> Result {
+    fn perform_here(&self, Control { action, replica: node }: Control) -> Result<(), Problem> {
         let replicas = self.testnet.node.len();
         if node >= replicas {
-            return Err(Error::NoReplica { index: node, replicas }.into());
+            return Err(self.problem(Error::NoReplica { index: node, replicas }));
         }
         let signal = |name: &str| Request::Signal { node, signal: name.to_owned() };
         self.ask(&match action {
@@ -136,7 +129,7 @@ impl Controls {
     }
 
     /// Cuts or restores the links of `node`. Their other faults, such as delays, stay.
-    fn set_cut(&self, node: usize, cut: bool) -> Result {
+    fn set_cut(&self, node: usize, cut: bool) -> Result<(), Problem> {
         let links = self.ask(&Request::Status)?.links;
         if links.is_empty() {
             return Err(self.no_links());
@@ -144,30 +137,37 @@ impl Controls {
         let mut cut_off = self.seen().cut_off;
         _ = if cut { cut_off.insert(node) } else { cut_off.remove(&node) };
         for (rule, directions) in changes(&links, node, &cut_off) {
-            control::ask(&self.dir, &Request::Link { directions, rule })?;
+            control::ask(&self.dir, &Request::Link { directions, rule })
+                .map_err(|error| self.problem(error))?;
         }
         self.seen.send_modify(|seen| seen.cut_off = cut_off);
         self.ask(&Request::Status).map(drop)
     }
 
-    fn no_links(&self) -> Failure {
-        let failure = Failure::new(ErrorCode::Usage).what("the links of this testnet cannot be cut");
+    fn problem(&self, error: Error) -> Problem {
+        let [what, why, fix] = self.advisor.explain(error);
+        Problem::new(StatusCode::CONFLICT, &what, why, &fix)
+    }
+
+    fn no_links(&self) -> Problem {
+        let problem = |why: &str, fix: &str| {
+            Problem::new(StatusCode::CONFLICT, "the links of this testnet cannot be cut", why, fix)
+        };
         if self.testnet.node.len() == 1 {
-            return failure.why("a single replica has no links").fix("run several replicas: quorate dev");
+            return problem("a single replica has no links", "run several replicas: quorate dev");
         }
         let dir = self.dir.display();
-        failure.why("the testnet was started without --links").fix(
-            match self.dir.join(quorate_testnet::DEV_MARKER).exists() {
-                true => "stop the network, and add this option: quorate dev --links".to_owned(),
-                false => format!(
-                    "restart the testnet: quorate testnet down {dir}; quorate testnet up {dir} --links"
-                ),
-            },
-        )
+        let fix = match self.dir.join(quorate_testnet::DEV_MARKER).exists() {
+            true => "stop the network, and add this option: quorate dev --links".to_owned(),
+            false => {
+                format!("restart the testnet: quorate testnet down {dir}; quorate testnet up {dir} --links")
+            }
+        };
+        problem("the testnet was started without --links", &fix)
     }
 
     /// Asks the supervisor, and records the state that it reports.
-    fn ask(&self, request: &Request) -> Result<Reply> {
+    fn ask(&self, request: &Request) -> Result<Reply, Problem> {
         // The directory may have been given to another testnet since the console started.
         let reply = match Testnet::load(&self.dir) {
             Ok(testnet) if testnet.ledger == self.testnet.ledger => control::ask(&self.dir, request),
@@ -178,23 +178,17 @@ impl Controls {
             Err(Error::NotRunning { .. }) => self.record_absence(),
             Err(_) => {}
         }
-        Ok(reply?)
+        reply.map_err(|error| self.problem(error))
     }
 
     fn record(&self, Reply { nodes, links, .. }: &Reply) {
         let before = self.seen();
-        let states = |nodes: &[NodeState]| {
-            Vec::from_iter(nodes.iter().map(|one| (one.state.clone(), one.ended.clone())))
-        };
-        // Finding the causes reads logs, so do it only after a change.
-        let is_same = states(nodes) == states(&before.nodes);
         self.seen.send_replace(Seen {
             at: Instant::now(),
             nodes: nodes.clone(),
             is_supervised: true,
             has_links: !links.is_empty(),
             cut_off: cut_off(links, &before.cut_off),
-            stopped: if is_same { before.stopped } else { stopped_among(&self.dir, nodes) },
         });
     }
 
@@ -209,9 +203,9 @@ impl Controls {
             ended: ended.to_owned(),
         };
         let nodes = self.testnet.node.iter().map(|place| down(&place.name)).collect();
-        let (cut_off, stopped) = Default::default();
+        let cut_off = BTreeSet::new();
         let (at, is_supervised, has_links) = (Instant::now(), false, false);
-        self.seen.send_replace(Seen { at, nodes, is_supervised, has_links, cut_off, stopped });
+        self.seen.send_replace(Seen { at, nodes, is_supervised, has_links, cut_off });
     }
 }
 

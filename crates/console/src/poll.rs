@@ -1,12 +1,11 @@
 //! Asks each gateway what it waits for, and what has happened to its view. Each gateway has its own
 //! tasks, so a silent one delays nobody.
 
-use super::cluster::{Cluster, Gateway};
-use super::demand::POLL_INTERVAL;
-use super::events::Events;
-use crate::failure::is_silence;
+use crate::cluster::{Cluster, Gateway};
+use crate::demand::POLL_INTERVAL;
+use crate::events::Events;
 use prost::Message;
-use quorate_client::v1;
+use quorate_client::{ClientError, v1};
 use quorate_types::LedgerId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,10 +25,13 @@ const MAX_LIST_BYTES: usize = 1024 * 1024;
 const MAX_PEERS: usize = 256;
 const MAX_ENTRIES: usize = 32;
 
-/// Polls `gateway` whenever a page is asking.
-pub(super) fn start(cluster: &Arc<Cluster>, gateway: Gateway) {
-    tokio::spawn(follow_members(cluster.clone(), gateway.clone()));
-    tokio::spawn(follow_reports(cluster.clone(), gateway));
+/// Adds the gateway at `address` unless it is known, and polls it whenever a page is asking.
+pub(crate) fn add(cluster: &Arc<Cluster>, address: &str) -> Result<(), ClientError> {
+    if let Some(gateway) = cluster.add(address)? {
+        tokio::spawn(follow_members(cluster.clone(), gateway.clone()));
+        tokio::spawn(follow_reports(cluster.clone(), gateway));
+    }
+    Ok(())
 }
 
 /// What a poll has brought.
@@ -67,7 +69,7 @@ async fn follow_reports(cluster: Arc<Cluster>, gateway: Gateway) {
 }
 
 fn record_failure(cluster: &Cluster, gateway: &Gateway, asked: Instant, why: String) {
-    gateway.silence.send_replace(is_silence(&why).then(|| (Instant::now(), why.clone())));
+    gateway.silence.send_replace(cluster.advisor.is_silence(&why).then(|| (Instant::now(), why.clone())));
     cluster.record(gateway, |heard, _| {
         heard.silent_since.get_or_insert(asked);
         heard.error = Some(why);
@@ -94,13 +96,13 @@ async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, String> {
         return Err("no answer is expected, since no member has this address any more".to_owned());
     }
     let position = cluster.lock().heard[gateway.index].events.position();
-    let (waits, activity) = tokio::join!(waits(gateway), activity(gateway, position));
+    let (waits, activity) = tokio::join!(waits(cluster, gateway), activity(gateway, position));
     let (waits, withheld) = waits?;
     Ok(Report { waits: checked(waits, cluster.relay.trust().ledger())?, withheld, activity })
 }
 
 /// Falls back on the public status, and then also says why.
-async fn waits(gateway: &Gateway) -> Result<(v1::Waits, Option<String>), String> {
+async fn waits(cluster: &Cluster, gateway: &Gateway) -> Result<(v1::Waits, Option<String>), String> {
     let text = |status: tonic::Status| status.message().to_owned();
     let once = || ask(gateway, "GetWaits", v1::GetWaitsRequest {}, MAX_REPORT_BYTES);
     let answer = match once().await {
@@ -110,7 +112,7 @@ async fn waits(gateway: &Gateway) -> Result<(v1::Waits, Option<String>), String>
     };
     match answer.map_err(text) {
         Ok(waits) => Ok((waits, None)),
-        Err(why) if is_silence(&why) => Err(why),
+        Err(why) if cluster.advisor.is_silence(&why) => Err(why),
         Err(why) => {
             let status = ask(gateway, "GetStatus", v1::GetStatusRequest {}, MAX_REPORT_BYTES).await;
             Ok((v1::Waits { status: Some(status.map_err(text)?), ..Default::default() }, Some(why)))

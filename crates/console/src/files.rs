@@ -1,13 +1,13 @@
 //! The files of the page and of the SDK, which `build.rs` lists.
 
-use super::problem::{Problem, wrong_method};
+use crate::problem::{Problem, wrong_method};
 use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 
 /// The path, the media type and the text of each file.
-const FILES: &[(&str, &str, &str)] = include!(concat!(env!("OUT_DIR"), "/console_files.rs"));
+const FILES: &[(&str, &str, &str)] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-pub(super) async fn serve(method: Method, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn serve(method: Method, uri: Uri) -> Result<Response, Problem> {
     let path = if uri.path() == "/" { "/index.html" } else { uri.path() };
     let (_, kind, text) = FILES.iter().find(|(name, ..)| *name == path).ok_or_else(|| {
         Problem::new(StatusCode::NOT_FOUND, "not found", "the console has nothing at this path", "begin at /")

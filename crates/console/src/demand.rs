@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The time from the start of one poll to the start of the next.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long polls go on after the last call of a page.
 const LINGER: Duration = Duration::from_secs(5);
 
@@ -17,16 +17,16 @@ struct Spell {
 }
 
 #[derive(Clone)]
-pub(super) struct Demand(watch::Sender<Spell>);
+pub(crate) struct Demand(watch::Sender<Spell>);
 
 impl Demand {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let now = Instant::now();
         Self(watch::Sender::new(Spell { began: now, ends: now }))
     }
 
     /// Records a call of a page.
-    pub(super) fn renew(&self) {
+    pub(crate) fn renew(&self) {
         let now = Instant::now();
         self.0.send_modify(|spell| {
             *spell = Spell { began: if now < spell.ends { spell.began } else { now }, ends: now + LINGER };
@@ -34,12 +34,12 @@ impl Demand {
     }
 
     /// When the latest rest ended. Whatever was heard earlier may be outdated.
-    pub(super) fn since(&self) -> Instant {
+    pub(crate) fn since(&self) -> Instant {
         self.0.borrow().began
     }
 
     /// Waits until a page is asking.
-    pub(super) async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         drop(self.0.subscribe().wait_for(|spell| Instant::now() < spell.ends).await);
     }
 }
