@@ -93,6 +93,7 @@ fn report(heard: &Heard, after: u64) -> Value {
     let mut report = identity(heard);
     report["silent_ms"] = json!(heard.silent_since.map(|since| millis(since.elapsed())));
     report["error"] = json!(heard.false_name().or_else(|| heard.error.clone()));
+    report["is_stranger"] = json!(heard.is_stranger);
     report["age_ms"] = json!(heard.waits.as_ref().map(|(at, _)| millis(at.elapsed())));
     report["waits"] = json!(heard.waits.as_ref().map(|(_, waits)| encoded(waits)));
     report["activity"] = json!(heard.events.after(after).as_ref().map(encoded));

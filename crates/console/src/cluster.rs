@@ -43,6 +43,8 @@ pub(crate) struct Heard {
     pub(crate) silent_since: Option<Instant>,
     /// Why the latest poll brought nothing, or only the public status.
     pub(crate) error: Option<String>,
+    /// Whether the last status was of another ledger.
+    pub(crate) is_stranger: bool,
     /// The last report, and when it arrived.
     pub(crate) waits: Option<(Instant, v1::Waits)>,
     pub(crate) events: Events,
@@ -139,6 +141,7 @@ impl Cluster {
             polled: None,
             silent_since: None,
             error: None,
+            is_stranger: false,
             waits: None,
             events: Events::default(),
             members: None,

@@ -98,7 +98,10 @@ async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, String> {
     let position = cluster.lock().heard[gateway.index].events.position();
     let (waits, activity) = tokio::join!(waits(cluster, gateway), activity(gateway, position));
     let (waits, withheld) = waits?;
-    Ok(Report { waits: checked(waits, cluster.relay.trust().ledger())?, withheld, activity })
+    let ledger = cluster.relay.trust().ledger();
+    let is_stranger = waits.status.as_ref().is_some_and(|status| status.ledger_id != ledger.0);
+    cluster.lock().heard[gateway.index].is_stranger = is_stranger;
+    Ok(Report { waits: checked(waits, ledger)?, withheld, activity })
 }
 
 /// Falls back on the public status, and then also says why.

@@ -39,14 +39,14 @@ export class Lies {
   /** @param {{ gateway: { index: number }, method: string, check: string, answer: unknown }} lie */
   add({ gateway: { index }, method, check, answer }) {
     const { times = 0, isShown = false } = this.#byGateway.get(index) ?? {};
-    const text = (JSON.stringify(answer, printable, 2) ?? "").slice(0, MAX_TEXT);
+    const text = JSON.stringify(answer, printable, 2) ?? "";
     const what = WHAT.get(method) ?? "answer";
     this.#byGateway.set(index, {
       gateway: index,
       name: this.#nameOf(index),
       what,
       check,
-      answer: text,
+      answer: text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}\n… The page keeps no more of a false answer.` : text,
       times: times + 1,
       isShown,
     });

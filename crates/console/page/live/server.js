@@ -4,7 +4,7 @@
 /** @typedef {{ version: string, genesis: string, gateways: Gateway[], testnet: { links: boolean } | null }} Setup */
 /** @typedef {{ replica: string | null, phase: string, cause: string, action: string }} Finding */
 /** @typedef {{ commits: "flow" | "idle" | "blocked" | "unknown", present: number, findings: Finding[], not_seen: string[] }} Why */
-/** @typedef {{ silent_ms: number | null, error: string | null, age_ms: number, waits: string | null, activity: string | null }} Answer */
+/** @typedef {{ silent_ms: number | null, error: string | null, is_stranger: boolean, age_ms: number, waits: string | null, activity: string | null }} Answer */
 /** @typedef {{ index: number, name: string, state: string, since_ms: number, ended: string, cut_off: boolean }} Process */
 /** @typedef {{ supervised: boolean, links: boolean, replicas: Process[] }} Testnet */
 /** @typedef {{ cursor: number | string, why: Why | null, gateways: (Gateway & Answer)[], testnet: Testnet | null }} ClusterAnswer */

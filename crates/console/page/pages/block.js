@@ -4,13 +4,29 @@ import { agreementOf } from "../diagram/agreement.js";
 import { drawDiagram } from "../diagram/draw.js";
 import { readHeaders } from "../live/chain.js";
 import { oneLine } from "../proof/operations.js";
+import { senderView } from "../proof/sender.js";
 import { signerTiles, whoSigned } from "../proof/steps.js";
+import { transactionCard } from "../proof/transaction.js";
+import { describeFailure } from "../sdk/index.js";
 import { wholeHash } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import { button, card, empty, fields, heading, icon, link, linkButton, seal, table, verified } from "../ui/parts.js";
-import { to, wholeNumber } from "../ui/routes.js";
+import {
+  button,
+  card,
+  empty,
+  fields,
+  heading,
+  icon,
+  link,
+  linkButton,
+  reported,
+  seal,
+  table,
+  verified,
+} from "../ui/parts.js";
+import { address, to, wholeNumber } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
-import { count, moment, number, shortHash } from "../ui/words.js";
+import { count, moment, number, sentence, shortHash } from "../ui/words.js";
 import { firstBlock, reopenedFrom, whyNoBlock } from "./reopened.js";
 
 /** @typedef {import("../live/chain.js").Certified} Certified */
@@ -48,6 +64,8 @@ function headerCard({ header }) {
     ["Epoch", number(header.epoch)],
     ["Hash", wholeHash(header.hash)],
     ["Parent", wholeHash(header.parent)],
+    ["Members", wholeHash(header.membersHash)],
+    ["Batch", wholeHash(header.batchDigest)],
     ["Contents", wholeHash(header.transactionsRoot)],
     ["Results", wholeHash(header.resultsRoot)],
     ["State", wholeHash(header.stateRoot)],
@@ -55,8 +73,8 @@ function headerCard({ header }) {
   return card("Header", verified(), facts);
 }
 
-/** A void transaction has no receipt in this block, so it leads nowhere. @param {Transactions[number]} executed @param {number} index */
-function row(executed, index) {
+/** A void transaction has no receipt in this block, so this page shows it. @param {Transactions[number]} executed @param {number} index @param {bigint} height */
+function row(executed, index, height) {
   const { txid, result } = executed;
   const outcome =
     result.kind === "committed"
@@ -68,13 +86,18 @@ function row(executed, index) {
     h("code.soft", null, shortHash(txid)),
     outcome,
   ];
-  return { key: String(index), href: result.kind === "void" ? undefined : to.transaction(txid), cells };
+  return {
+    key: String(index),
+    href: result.kind === "void" ? address(`blocks/${height}`, { void: index }) : to.transaction(txid),
+    cells,
+  };
 }
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
-export function blockPage({ live, subject, signal }) {
+export function blockPage({ live, subject, query, signal }) {
   const { ledger, chain } = live;
   const height = wholeNumber(subject);
+  const [opened, sender] = [wholeNumber(query.get("void")), senderView(ledger, signal)];
   let first = 0;
   const task = new Task(async () => {
     if (!height) throw new Error("a block’s height is a whole number, 1 or more");
@@ -94,12 +117,22 @@ export function blockPage({ live, subject, signal }) {
   });
 
   /** @param {Transactions} all */
-  function transactionsCard(all) {
+  function voidCard(all) {
+    const executed = opened !== null && all.at(Number(opened));
+    if (!executed || executed.result.kind !== "void") return null;
+    return transactionCard(`Transaction ${opened} is void, and did none of this`, executed, [
+      ["Why", sentence(describeFailure(executed.result, executed.transaction.app) ?? "")],
+      ["Sender", sender(executed.transaction.sender)],
+    ]);
+  }
+
+  /** @param {Transactions} all @param {bigint} height */
+  function transactionsCard(all, height) {
     /** @param {import("../ui/dom.js").Child} title @param {number} index */
     const turn = (title, index, isPossible = index >= 0 && index < all.length) =>
       button(title, () => isPossible && (first = index), { "aria-disabled": !isPossible && "true" });
     const turning = all.length > PAGE && h("div.end", null, turn("Previous", first - PAGE), turn("Next", first + PAGE));
-    const rows = all.slice(first, first + PAGE).map((executed, index) => row(executed, first + index));
+    const rows = all.slice(first, first + PAGE).map((executed, index) => row(executed, first + index, height));
     return card(
       all.length > 0 ? count(all.length, "transaction") : "No transactions",
       [verified(), turning],
@@ -107,7 +140,7 @@ export function blockPage({ live, subject, signal }) {
         ? table("transactions", ["#", "Operation", "Id", "Result"], rows)
         : empty(
             live.predecessor && height === live.predecessor.openingHeight
-              ? `This is the opening block. ${reopenedFrom(live.predecessor)}`
+              ? [`This is the opening block. ${reopenedFrom(live.predecessor)} `, reported()]
               : "This block only fills a slot, or moves the ledger’s time.",
           ),
     );
@@ -119,7 +152,7 @@ export function blockPage({ live, subject, signal }) {
       diagram.value && card(diagram.value.title, verified("Signatures verified"), drawDiagram(diagram.value));
     const signers = card("Signers", verified(), signerTiles(block));
     const stacks = [
-      [contents.show("the transactions", transactionsCard), drawn],
+      [contents.show("the transactions", (all) => [voidCard(all), transactionsCard(all, block.header.height)]), drawn],
       [headerCard(block), signers],
     ];
     return [

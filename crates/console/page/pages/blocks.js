@@ -2,7 +2,7 @@
 
 import { readHeaders } from "../live/chain.js";
 import { h, redraw } from "../ui/dom.js";
-import { button, card, empty, heading, icon, linkButton, seal, table, verified } from "../ui/parts.js";
+import { button, card, empty, heading, icon, linkButton, reported, seal, table, verified } from "../ui/parts.js";
 import { address, to, wholeNumber } from "../ui/routes.js";
 import { Task, forbidden } from "../ui/task.js";
 import { count, moment, number, shortHash } from "../ui/words.js";
@@ -94,7 +94,7 @@ export function blocksPage({ live, query, signal }) {
     if (first === undefined || last === undefined)
       return card(
         "No blocks",
-        null,
+        reported(),
         empty(pruned || (top ? "The ledger is not that long yet." : "The first transaction makes the first block.")),
       );
     const newer = first + BigInt(PAGE) < chain.height ? address("blocks", { from: first + BigInt(PAGE) }) : "#/blocks";
@@ -108,7 +108,7 @@ export function blocksPage({ live, query, signal }) {
       first === last ? `Block ${number(first)}` : `From ${number(first)} down to ${number(last)}`,
       [verified(), h("div.end", null, turning)],
       table("blocks", ["Block", "Contents", "Transactions", "Hash", "Time"], blocks.map(row)),
-      pruned && h("footer", null, pruned),
+      pruned && h("footer", null, pruned, reported()),
     );
   }
 

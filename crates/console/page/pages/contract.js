@@ -2,7 +2,7 @@
 
 import { senderView } from "../proof/sender.js";
 import { hex } from "../sdk/index.js";
-import { label, name, value, wholeHash } from "../ui/data.js";
+import { label, name, preview, wholeHash } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { card, empty, fields, link, reported, table, verified } from "../ui/parts.js";
 import { decoded, to } from "../ui/routes.js";
@@ -51,7 +51,7 @@ function callsCard({ calls, unproven }, replica, sender) {
     cells: [
       h("b", { title: moment(outcome.timeMs) }, number(outcome.height)),
       name(outcome.signed.transaction.payload),
-      value(outcome.output),
+      preview(outcome.output),
       sender(outcome.signed.transaction.sender, false),
       outcome.kind === "failed" ? h("span.tag.warning", { title: outcome.why }, "failed") : "committed",
       reported(number(fuel)),

@@ -1,6 +1,6 @@
 // The lists of keys, topics and leases. A page of a list is one call, so a list opens equally fast at any length.
 
-import { name, value } from "../ui/data.js";
+import { name, preview } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { empty, heading, icon, linkButton, reported, table } from "../ui/parts.js";
 import { address, to } from "../ui/routes.js";
@@ -24,7 +24,7 @@ function row(item) {
   if ("key" in item) {
     const cells = [
       name(item.key),
-      item.value && value(item.value),
+      item.value && preview(item.value),
       h("span.soft", null, `block ${number(item.revision.height)}`),
     ];
     return { key: to.key(item.key), href: to.key(item.key), cells };
@@ -39,7 +39,7 @@ function row(item) {
   return {
     key: to.lease(item.name),
     href: to.lease(item.name),
-    cells: [name(item.name), item.about.length > 0 && value(item.about), h("span.soft", null, left)],
+    cells: [name(item.name), item.about.length > 0 && preview(item.about), h("span.soft", null, left)],
   };
 }
 

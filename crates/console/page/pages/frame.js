@@ -68,7 +68,7 @@ function search() {
 /** @param {import("../live/lies.js").Lie} lie @param {Live["cluster"]} cluster */
 function lieNotice(lie, cluster) {
   // With a wrong genesis or address, an honest replica's answers fail the checks too.
-  const isStranger = cluster.reports[lie.gateway]?.gateway.error?.startsWith("it serves another ledger");
+  const isStranger = cluster.reports[lie.gateway]?.gateway.is_stranger;
   const toggle = button(
     lie.isShown ? "Hide the false answer" : "Show the false answer",
     () => (lie.isShown = !lie.isShown),
@@ -88,7 +88,7 @@ function lieNotice(lie, cluster) {
         "section.card",
         null,
         h(
-          "pre.whole",
+          "pre.whole.scrolls",
           { tabindex: 0 },
           lie.answer.split("\n").map((line) => [line, h("br")]),
         ),

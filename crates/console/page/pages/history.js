@@ -1,10 +1,11 @@
 // The proven history of a key or a topic, newest first. A search may take long, so it goes a step at a time.
 
+import { anchorOf } from "../proof/operations.js";
 import { ReadDeniedError, hex } from "../sdk/index.js";
-import { value } from "../ui/data.js";
+import { preview } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import { button, card, empty, notice, table, verified } from "../ui/parts.js";
-import { to } from "../ui/routes.js";
+import { button, card, empty, notice, reported, table, verified } from "../ui/parts.js";
+import { address } from "../ui/routes.js";
 import { Task, causeOf, forbidden } from "../ui/task.js";
 import { age, moment, number } from "../ui/words.js";
 import { reopenedFrom } from "./reopened.js";
@@ -18,10 +19,11 @@ const WRITES_AT_A_TIME = 20;
 
 /**
  * Returns the card's view.
+ * @param {Uint8Array} subject The key or the topic.
  * @param {Search} search @param {"block" | "entry"} unit What the search counts its progress in.
  * @param {ReturnType<typeof import("../proof/sender.js").senderView>} sender
  */
-export function historyCard(search, unit, sender) {
+export function historyCard(subject, search, unit, sender) {
   /** @type {Write[]} */
   const writes = [];
   const task = new Task(async () => {
@@ -34,10 +36,11 @@ export function historyCard(search, unit, sender) {
     const { value: written, height, timeMs, sender: key, txid } = write;
     const how = write.how === "append" ? `entry ${number(write.place)}` : write.how.replace("IfAbsent", " if absent");
     const when = age(timeMs);
-    const what = written ? value(written) : h("span.soft", null, how === "expire" ? "expired" : "deleted");
+    const what = written ? preview(written) : h("span.soft", null, how === "expire" ? "expired" : "deleted");
     const time = h("span.soft", { title: moment(timeMs) }, when);
     const cells = [h("b", null, number(height)), h("span.soft", null, how), what, sender(key, false), time];
-    return { key: `${index} ${hex(txid)}`, href: to.transaction(txid), cells };
+    const show = anchorOf(subject, write.how === "append" ? write.place : undefined);
+    return { key: `${index} ${hex(txid)}`, href: address(`transaction/${hex(txid)}`, { show }), cells };
   }
 
   function progress() {
@@ -45,8 +48,8 @@ export function historyCard(search, unit, sender) {
     if (task.isBusy) return writes.length > 0 ? `Searching${from}…` : "Searching…";
     if (search.ended === "complete") return "This is the whole history.";
     if (search.ended === "reopened" && search.predecessor)
-      return `Searched back to the opening. ${reopenedFrom(search.predecessor)}`;
-    if (search.ended === "pruned") return `Searched${from}. The replicas keep no earlier blocks.`;
+      return [`Searched back to the opening. ${reopenedFrom(search.predecessor)}`, reported()];
+    if (search.ended === "pruned") return [`Searched${from}. The replicas keep no earlier blocks.`, reported()];
     return [
       from && `Searched${from}.`,
       h(

@@ -1,16 +1,27 @@
 // Who runs the ledger and who may use it: members and epochs, which are verified, and the registry, which is reported.
 
-import { accessDeeds, memberDeeds } from "../proof/governance.js";
-import { MAX_SHOWN, deedList } from "../proof/operations.js";
-import { hex, publicKeyText } from "../sdk/index.js";
-import { wholeHash } from "../ui/data.js";
+import { hex } from "../sdk/index.js";
+import { wholeHash, wholeKey } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import { button, card, empty, fields, heading, link, reported, table, verified } from "../ui/parts.js";
+import {
+  button,
+  card,
+  disclosure,
+  empty,
+  fields,
+  folded,
+  heading,
+  link,
+  reported,
+  table,
+  verified,
+} from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
-import { count, list, moment, number, shortHash, shortKey } from "../ui/words.js";
+import { count, list, moment, number, shortKey } from "../ui/words.js";
 import { hearingCard } from "./hearing.js";
-import { firstBlock, predecessorCard } from "./reopened.js";
+import { proposalsCard } from "./proposals.js";
+import { predecessorCard } from "./reopened.js";
 
 /** @typedef {import("../live/live.js").Live} Live */
 /** @typedef {import("../sdk/index.js").Trust} Trust */
@@ -34,13 +45,21 @@ function membersCard({ epoch, members }) {
         h("b", null, name),
         members.isPair && [" ", seat === 0 ? h("span.tag.primary", null, "Primary") : h("span.tag", null, "Standby")],
       ],
-      h("code.soft", { title: publicKeyText(vote) }, shortKey(vote)),
+      h("code.soft", null, shortKey(vote)),
     ],
   }));
   return card(
     `Members of epoch ${number(epoch)}`,
     verified(),
     rows.length > PAGE ? table("pairs dense", [], rows) : table("pairs", ["Name", "Key that signs its votes"], rows),
+    disclosure(members, "keys", () =>
+      fields(
+        members.members.map(({ name, vote, transport }) => [
+          name,
+          [h("p", null, "vote: ", wholeKey(vote)), h("p", null, "transport: ", wholeKey(transport))],
+        ]),
+      ),
+    ),
   );
 }
 
@@ -71,19 +90,21 @@ function changeOf({ sets }, epoch) {
   return told.join("; ") || `tolerates ${count(sets[epoch].faults, "faulty member")}`;
 }
 
-/** @param {Trust} trust @param {bigint} first The ledger's first block. */
-function epochsCard(trust, first) {
+/** @param {Trust} trust */
+function epochsCard(trust) {
   const rows = trust.sets.map(({ after }, epoch) => {
     const cells = [
       [h("b", null, number(epoch)), h("span.soft", null, `\u2003${changeOf(trust, epoch)}`)],
-      h("span.soft", null, `from block ${number(epoch === 0 ? first : after + 1n)}`),
+      h("span.soft", null, epoch === 0 ? "from the start" : `from block ${number(after + 1n)}`),
     ];
     return { key: String(epoch), href: epoch > 0 ? to.block(after) : undefined, cells };
   });
-  const earlier =
-    rows.length > MAX_EPOCHS &&
-    h("footer", null, `And ${count(rows.length - MAX_EPOCHS, "earlier epoch")}, all verified.`);
-  return card("Epochs", verified(), table("pairs", [], rows.reverse().slice(0, MAX_EPOCHS)), earlier);
+  const newest = folded(rows.length, "epochs", () => ({
+    items: rows.toReversed(),
+    isFirst: (index) => index < MAX_EPOCHS,
+    view: (shown) => table("pairs wraps", [], shown),
+  }));
+  return card("Epochs", verified(), newest);
 }
 
 /** @param {Live} live */
@@ -134,51 +155,12 @@ function registryCard({ ledger }, list, signal) {
   return () => card(list === "clients" ? "Clients" : "Operators", reported(), task.show(`the ${list}`, body));
 }
 
-/** Returns the view of the proposals that wait. @param {Live} live @param {AbortSignal} signal */
-function proposalsCard({ ledger }, signal) {
-  const task = new Task(async () => {
-    const [members, access] = await Promise.all([
-      ledger.members({ signal }),
-      ledger.access({ list: "proposals", limit: PAGE, signal }),
-    ]);
-    const all = [
-      ...members.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: memberDeeds(proposal.change) })),
-      ...access.proposals.slice(0, PAGE).map((proposal) => ({ ...proposal, deeds: accessDeeds(proposal.changes) })),
-    ];
-    return { all, needed: members.approvals, hasMore: access.next !== null || members.proposals.length > PAGE };
-  });
-  /** @param {NonNullable<typeof task.value>} found */
-  function body({ all, needed, hasMore }) {
-    const proposals = all.map(({ id, deeds, approvals, untilMs }) => [
-      deedList(deeds.slice(0, MAX_SHOWN)),
-      h(
-        "p.aside-note",
-        null,
-        deeds.length > MAX_SHOWN && `And ${number(deeds.length - MAX_SHOWN)} more. `,
-        "Proposal ",
-        link(to.transaction(id), h("code", null, shortHash(id))),
-        ` has ${approvals.length} of ${count(needed, "approval")}, and ends on ${moment(untilMs)}.`,
-      ),
-    ]);
-    const command = [
-      hasMore ? "More wait. " : "",
-      h("code", null, "quorate proposal list"),
-      " also shows proposals to raise the rules.",
-    ];
-    return [
-      all.length > 0 ? proposals : empty("No proposal waits for approvals."),
-      h("footer", null, h("p", null, command)),
-    ];
-  }
-  return () => card("Proposals", reported(), task.show("the proposals", body));
-}
-
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
 export function membersPage({ live, signal }) {
   const [clients, operators, proposals] = [
     registryCard(live, "clients", signal),
     registryCard(live, "operators", signal),
-    proposalsCard(live, signal),
+    proposalsCard(live.ledger, signal),
   ];
   function view() {
     const [{ trust }, { names, quorum, faults, isPair }] = [live.ledger, live.members];
@@ -187,7 +169,7 @@ export function membersPage({ live, signal }) {
         ? `The ledger stays correct even if ${count(faults, "member lies", "members lie")}.`
         : "The ledger tolerates no member that lies.";
     const stacks = [
-      [membersCard(trust), epochsCard(trust, firstBlock(live)), genesisCard(live), predecessorCard(live), proposals()],
+      [membersCard(trust), epochsCard(trust), genesisCard(live), predecessorCard(live), proposals()],
       [hearingCard(live.cluster.replicas), operators(), clients()],
     ];
     return [

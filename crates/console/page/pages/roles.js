@@ -13,7 +13,7 @@ import { currentOrProven, outOfDate, subjectView } from "./subjects.js";
 /** @typedef {import("./frame.js").Page} Page */
 
 const PAGE = 10;
-/** The list shows so many permissions of a role, and the role's own page all. */
+/** The list shows so many permissions of a role at first. */
 const MAX_LISTED = 8;
 /** No true name is longer. */
 const MAX_NAME = 255;
@@ -60,12 +60,18 @@ export function rolesPage({ live: { ledger }, query, signal }) {
   }
 
   /** @param {NonNullable<typeof applications.value>} page */
-  function applicationsCard({ found }) {
+  function applicationsCard({ found, whyNotCurrent }) {
     const rows = found.applications.map((name, index) => ({
       key: name,
       cells: [h("b", null, name), h("span.soft", null, index === 0 ? "in the genesis" : "added by operators")],
     }));
-    return card("Applications", verified(), table("pairs", [], rows));
+    return card(
+      "Applications",
+      verified("Each verified"),
+      table("pairs", [], rows),
+      found.guarantee !== "current" && outOfDate(whyNotCurrent),
+      h("footer", null, "Each application above is proven, but a replica could leave one out."),
+    );
   }
 
   const view = () => [

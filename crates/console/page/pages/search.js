@@ -3,7 +3,7 @@
 
 import { readHeaders } from "../live/chain.js";
 import { fromHex, isContractName, parsePublicKey, utf8 } from "../sdk/index.js";
-import { asText, name, value } from "../ui/data.js";
+import { asText, name, preview } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { card, empty, heading, notice, reported, table } from "../ui/parts.js";
 import { address, to, wholeNumber } from "../ui/routes.js";
@@ -59,7 +59,7 @@ async function clients({ ledger, text, options }) {
   });
   if (/^qpk1\w{58}$/i.test(text)) return [match("Client", { name: text, key: parsePublicKey(text) })];
   if (text === "" || utf8(text).length > MAX_NAME_BYTES) return [];
-  const [{ clients }, { operators }] = await Promise.all([
+  const [{ clients, next }, { operators, next: nextOperator }] = await Promise.all([
     ledger.access({ ...options, list: "clients", name: text }),
     ledger.access({ ...options, list: "operators" }),
   ]);
@@ -67,7 +67,14 @@ async function clients({ ledger, text, options }) {
     ...clients.map((each) => match("Client", each)),
     ...operators.filter(({ name }) => name === text).map((each) => match("Operator", each)),
   ];
-  return named.slice(0, MAX_MATCHES);
+  const more = {
+    kind: "",
+    href: "#/members",
+    title: h("span.link", null, "More keys may have this name"),
+    isExact: false,
+  };
+  const isCut = named.length > MAX_MATCHES || (named.length > 0 && (next || nextOperator));
+  return isCut ? [...named.slice(0, MAX_MATCHES), more] : named;
 }
 
 /** @param {Query} query @returns {Promise<Match[]>} */
@@ -84,7 +91,7 @@ async function listed({ ledger, hasKv, bytes, options }, list) {
   const matches = items.map((item) => {
     const own = "key" in item ? item.key : item.name;
     const common = { title: name(own), isExact: own.length === bytes.length };
-    if ("key" in item) return { ...common, kind: "Key", href: to.key(own), detail: item.value && value(item.value) };
+    if ("key" in item) return { ...common, kind: "Key", href: to.key(own), detail: item.value && preview(item.value) };
     if ("length" in item)
       return { ...common, kind: "Topic", href: to.topic(own), detail: count(item.length, "entry", "entries") };
     return { ...common, kind: "Lease", href: to.lease(own) };

@@ -21,7 +21,6 @@ import { BLOCKS_AT_A_TIME, historyCard } from "./history.js";
 
 /** Without a quorum no read is current. The page then settles for a proven one, and says so. */
 const TIMEOUT_MS = 4000;
-const MAX_NAME = 1024;
 
 /** @template T @param {(options: ReadOptions) => Promise<T>} read @param {AbortSignal} signal */
 export async function currentOrProven(read, signal) {
@@ -94,11 +93,16 @@ export function keyPage(visit) {
   const view = subjectView(visit, {
     what: "value",
     read: (options) => ledger.get(key, options),
-    title: () => name(key, MAX_NAME),
+    title: () => name(key),
     body: (read) =>
       read.value ? [h("div.prose", null, wholeValue(read.value)), valueFields(read)] : empty("The key has no value."),
     history: () =>
-      historyCard(ledger.history(key, { maxBlocks: BLOCKS_AT_A_TIME, signal }), "block", senderView(ledger, signal)),
+      historyCard(
+        key,
+        ledger.history(key, { maxBlocks: BLOCKS_AT_A_TIME, signal }),
+        "block",
+        senderView(ledger, signal),
+      ),
   });
   return { title: label(key), section: "Data", view };
 }
@@ -113,9 +117,9 @@ export function topicPage(visit) {
   const view = subjectView(visit, {
     what: "topic",
     read: (/** @type {ReadOptions} */ options) => ledger.topic(topic, options),
-    title: () => name(topic, MAX_NAME),
+    title: () => name(topic),
     body: topicFields,
-    history: () => historyCard(ledger.topicHistory(topic, { signal }), "entry", senderView(ledger, signal)),
+    history: () => historyCard(topic, ledger.topicHistory(topic, { signal }), "entry", senderView(ledger, signal)),
   });
   return { title: label(topic), section: "Data", view };
 }
@@ -130,7 +134,7 @@ export function leasePage(visit) {
   const view = subjectView(visit, {
     what: "lease",
     read: (options) => ledger.lease(lease, options),
-    title: () => name(lease, MAX_NAME),
+    title: () => name(lease),
     body: (read) => (read.lease ? leaseFields(read.lease, sender) : empty("Nobody holds this lease.")),
   });
   return { title: label(lease), section: "Data", view };

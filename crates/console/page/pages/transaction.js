@@ -1,7 +1,7 @@
 // One transaction: its outcome, its operations and the proof of both.
 
 import { provenView } from "../proof/proven.js";
-import { ReadDeniedError, fromHex, verifyProof } from "../sdk/index.js";
+import { ReadDeniedError, fromHex, fromUtf8, verifyProof } from "../sdk/index.js";
 import { redraw } from "../ui/dom.js";
 import { button, heading, saveButton } from "../ui/parts.js";
 import { Task } from "../ui/task.js";
@@ -10,9 +10,9 @@ import { reopenedFrom } from "./reopened.js";
 const FILE_NAME = "receipt.json";
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
-export function transactionPage({ live, subject, signal }) {
+export function transactionPage({ live, subject, query, signal }) {
   const { ledger } = live;
-  const proven = provenView(ledger, signal);
+  const proven = provenView(ledger, signal, fromUtf8(query.get("show") ?? null));
   let copyTitle = "Copy link";
   const task = new Task(async () => {
     if (!/^[0-9a-f]{64}$/i.test(subject)) throw new Error("a transaction’s id has 64 hex digits");

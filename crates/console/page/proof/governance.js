@@ -1,20 +1,20 @@
 // Changes of members, clients, operators, roles, contracts and rules, in words.
 
-import { isContractName, permissionsOf, utf8 } from "../sdk/index.js";
-import { name, wholeHash } from "../ui/data.js";
+import { hex, isContractName, permissionsOf, utf8 } from "../sdk/index.js";
+import { name, value, wholeHash, wholeKey } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { to } from "../ui/routes.js";
-import { count, duration, shortHash, shortKey, size } from "../ui/words.js";
+import { count, exactDuration, exactSize, moment, shortHash, size } from "../ui/words.js";
 import { budgetText, permissionDeeds } from "./roles.js";
 
-/** @typedef {import("./operations.js").Deed} Deed */
+/** @typedef {import("./deeds.js").Deed} Deed */
 /** @typedef {ReturnType<typeof import("../sdk/index.js").decodeMembersPayload>} Payload */
 /** @typedef {Extract<Payload, { kind: "proposeAccess" }>["changes"][number]} Change */
 
 /** @param {string} verb @param {Deed["subject"]} what @param {Uint8Array} key @returns {Deed} */
 const aboutKey = (verb, what, key) => ({
   verb,
-  subject: [what, " ", h("code", null, shortKey(key))],
+  subject: [what, " ", wholeKey(key)],
   href: to.client(key),
 });
 
@@ -33,7 +33,7 @@ const aboutContract = (verb, contract, detail) => ({
 function accessDeed(change) {
   switch (change.kind) {
     case "addClient":
-      return aboutKey("add", `client ${change.name}`, change.key);
+      return aboutKey("add", ["client ", h("b", null, change.name)], change.key);
     case "removeClient":
       return aboutKey("remove", "client", change.key);
     case "freezeClient":
@@ -42,8 +42,8 @@ function accessDeed(change) {
       return aboutKey("unfreeze", "client", change.key);
     case "addOperator":
       return {
-        ...aboutKey("add", `operator ${change.name}`, change.key),
-        detail: change.spareOf && `as a spare key of ${shortKey(change.spareOf)}`,
+        ...aboutKey("add", ["operator ", h("b", null, change.name)], change.key),
+        detail: change.spareOf && ["as a spare key of ", wholeKey(change.spareOf)],
       };
     case "removeOperator":
       return aboutKey("remove", "operator", change.key);
@@ -60,7 +60,7 @@ function accessDeed(change) {
     case "setViewTimeouts":
       return {
         verb: "set",
-        subject: `the view timeouts to ${duration(Number(change.firstMs))} and ${duration(Number(change.longestMs))}`,
+        subject: `the view timeouts to ${exactDuration(change.firstMs)} and ${exactDuration(change.longestMs)}`,
       };
     case "endLease":
       return { verb: "end", subject: ["the lease ", name(change.name)], href: to.lease(change.name) };
@@ -68,8 +68,8 @@ function accessDeed(change) {
       return { verb: "add", subject: `the application ${change.name}` };
     case "deployContract":
       return aboutContract(change.replaces ? "upgrade" : "deploy", change.name, [
-        [`with ${size(change.module.bytes)} of code, whose SHA-256 is `, wholeHash(change.module.hash)],
-        change.replaces && [" in place of ", h("code", null, shortHash(change.replaces))],
+        [`with ${exactSize(change.module.bytes)} of code, whose SHA-256 is `, wholeHash(change.module.hash)],
+        change.replaces && [" in place of ", wholeHash(change.replaces)],
       ]);
     case "pauseContract":
       return aboutContract("pause", change.name);
@@ -88,6 +88,37 @@ function accessDeed(change) {
   }
 }
 
+/** Names what `change` decides, if a later change can decide it anew. @param {Change} change */
+function settingOf(change) {
+  switch (change.kind) {
+    case "setApprovals":
+    case "setRegistry":
+    case "setViewTimeouts":
+      return change.kind;
+    case "setBudget":
+      return `budget ${change.role}`;
+    case "setMemberAddress":
+      return `address ${change.peer !== null} ${change.api !== null} ${change.member}`;
+    case "addClient":
+    case "removeClient":
+      return `client ${hex(change.key)}`;
+    case "addOperator":
+    case "removeOperator":
+      return `operator ${hex(change.key)}`;
+    case "freezeClient":
+    case "unfreezeClient":
+      return `frozen ${hex(change.key)}`;
+    case "giveRole":
+    case "takeRole":
+      return `role ${hex(change.key)} ${change.role}`;
+    case "deployContract":
+      return `code ${change.name}`;
+    case "pauseContract":
+    case "resumeContract":
+      return `paused ${change.name}`;
+  }
+}
+
 /** One permission can take three changes, so neighbours that do the same to one role are stated together. @param {Change[]} changes */
 export function accessDeeds(changes) {
   /** @type {Deed[]} */
@@ -96,7 +127,7 @@ export function accessDeeds(changes) {
   let grants = [];
   for (const [index, change] of changes.entries()) {
     if (change.kind !== "addGrant" && change.kind !== "removeGrant") {
-      deeds.push(accessDeed(change));
+      deeds.push({ ...accessDeed(change), sets: settingOf(change) });
       continue;
     }
     grants.push(change.grant);
@@ -105,18 +136,31 @@ export function accessDeeds(changes) {
     const [verb, whom] =
       kind === "addGrant" ? ["allow", [theRole(role), " to"]] : ["revoke", ["from ", theRole(role), " the right to"]];
     for (const right of permissionDeeds(permissionsOf(grants))) {
-      deeds.push({ verb, subject: [whom, ` ${right.verb} `, right.subject], href: to.role(role) });
+      deeds.push({
+        verb,
+        subject: [whom, ` ${right.verb} `, right.subject],
+        href: to.role(role),
+        sets: JSON.stringify([role, right]),
+      });
     }
     grants = [];
   }
   return deeds;
 }
 
+/** @param {NonNullable<Extract<Payload, { kind: "propose" }>["change"]["add"]>} member */
+const joiner = ({ peer, api, vote, transport, store }) => [
+  h("p", null, `peers: ${peer}, API: ${api}`),
+  h("p", null, "vote key: ", wholeKey(vote)),
+  h("p", null, "transport key: ", wholeKey(transport)),
+  h("p", null, "data directory: ", h("code", null, hex(store))),
+];
+
 /** @param {Extract<Payload, { kind: "propose" }>["change"]} change @returns {Deed[]} */
 export function memberDeeds({ remove, add, faults }) {
   return [
     ...(remove === null ? [] : [{ verb: "remove", subject: `member ${remove}` }]),
-    ...(add ? [{ verb: "add", subject: `member ${add.name}`, detail: `peers: ${add.peer}, API: ${add.api}` }] : []),
+    ...(add ? [{ verb: "add", subject: `member ${add.name}`, detail: joiner(add) }] : []),
     { verb: "tolerate", subject: count(faults, "faulty member") },
   ];
 }
@@ -142,18 +186,33 @@ export function governanceDeeds(payload) {
       ];
     case "recover":
       return [
-        { verb: "recover", subject: ["the member with the vote key ", h("code", null, shortKey(payload.ready.vote))] },
+        {
+          verb: "recover",
+          subject: ["the member with the vote key ", wholeKey(payload.ready.vote)],
+          detail: ["with the data directory ", h("code", null, hex(payload.ready.store))],
+        },
       ];
     case "raiseRules":
       return [
         {
           verb: "raise",
           subject: `the rules${payload.application && ` of ${payload.application}`} to version ${payload.version}`,
+          detail: [
+            `by ${moment(payload.untilMs)}, with approvals in the name of`,
+            payload.approvals.map(({ key }) => h("p", null, wholeKey(key))),
+          ],
         },
       ];
     case "upload":
-      return [{ verb: "upload", subject: `${size(payload.part.length)} of a contract’s code` }];
+      return [
+        { verb: "upload", subject: `${size(payload.part.length)} of a contract’s code`, detail: value(payload.part) },
+      ];
     case "rotate":
-      return [aboutKey("replace", "the sender’s key with", payload.key)];
+      return [
+        {
+          ...aboutKey("replace", "the sender’s key with", payload.key),
+          detail: payload.atOnce && "the old key ends at once",
+        },
+      ];
   }
 }

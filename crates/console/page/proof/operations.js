@@ -5,24 +5,23 @@ import {
   decodeMembersPayload,
   decodeOperations,
   decodeOutputs,
+  hex,
   isContractName,
   utf8,
 } from "../sdk/index.js";
-import { name, value } from "../ui/data.js";
+import { change } from "../ui/change.js";
+import { MAX_KEY_BYTES, name, value, wholeKey } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { to } from "../ui/routes.js";
-import { count, duration, number, size } from "../ui/words.js";
+import { count, exactDuration, moment, number, size } from "../ui/words.js";
 import { governanceDeeds } from "./governance.js";
 
 /** @typedef {import("../ui/dom.js").Child} Child */
 /** @typedef {import("../sdk/index.js").Output} Output */
 /** @typedef {{ transaction: { app: string, payload: Uint8Array }, result?: import("../sdk/index.js").Result }} Executed */
-/** One operation. `href` leads to its subject. @typedef {{ verb: string, subject: Child, href?: string, detail?: Child }} Deed */
+/** @typedef {import("./deeds.js").Deed} Deed */
+/** @typedef {import("../sdk/index.js").Operation} Operation */
 
-/** The first operations of a transaction, which may have 1,024. */
-export const MAX_SHOWN = 20;
-/** A failed transaction can name a far longer key. None exists, and its address would take long to write. */
-const MAX_KEY_BYTES = 1024;
 /** How much of a request a line shows. */
 const MAX_REQUEST = 60;
 /** By payload. Any client can send 1,024 grants, which take too long to put into words at every redraw. @type {WeakMap<Uint8Array, Deed[]>} */
@@ -30,13 +29,16 @@ const governance = new WeakMap();
 
 /** @param {Output | undefined} output @returns {Child} */
 function found(output) {
-  if (output?.kind === "value") return ["found ", value(output.value)];
-  if (output?.kind === "lease") return `held with fence ${output.fence}`;
+  if (output?.kind === "value") return ["found ", value(output.value), ` from block ${number(output.height)}`];
+  if (output?.kind === "lease") {
+    const about = output.about.length > 0 && [": ", value(output.about)];
+    return [`held with fence ${output.fence} until ${moment(output.expiresMs)} by `, wholeKey(output.sender), about];
+  }
   if (output?.kind === "free") return "nobody held it";
   return output?.kind === "absent" && "found no value";
 }
 
-/** @param {import("../sdk/index.js").Operation} operation @param {Output} [output] @returns {Child} */
+/** @param {Operation} operation @param {Output} [output] @returns {Child} */
 function detail(operation, output) {
   const missed = output?.kind === "done" && !output.existed;
   switch (operation.kind) {
@@ -44,17 +46,19 @@ function detail(operation, output) {
     case "putIfAbsent":
       return ["to ", value(operation.value)];
     case "cas":
-      return ["from ", operation.expected ? value(operation.expected) : "no value", " to ", value(operation.value)];
+      return operation.expected
+        ? change(operation.expected, operation.value)
+        : ["from no value to ", value(operation.value)];
     case "append":
       return [output?.kind === "appended" ? `entry ${number(output.index)}: ` : "entry: ", value(operation.entry)];
     case "acquire":
       return [
-        `for ${duration(Number(operation.lastsMs))}`,
-        output?.kind === "lease" && `, with fence ${output.fence}`,
+        `for ${exactDuration(operation.lastsMs)}`,
+        output?.kind === "lease" && `, with fence ${output.fence}, until ${moment(output.expiresMs)}`,
         operation.about.length > 0 && [": ", value(operation.about)],
       ];
     case "expire":
-      return missed ? "the key had no value" : `after ${duration(Number(operation.lastsMs))}`;
+      return missed ? "the key had no value" : `after ${exactDuration(operation.lastsMs)}`;
     case "guard":
       return `only with fence ${operation.fence}`;
     case "delete":
@@ -65,6 +69,22 @@ function detail(operation, output) {
       return found(output);
   }
 }
+
+/** What an operation has decided, if it committed. @param {Operation} operation @param {Output} [output] @returns {Pick<Deed, "sets" | "expiry" | "anchor">} */
+function effect(operation, output) {
+  if (!output) return {};
+  const isIdle = output.kind === "done" && !output.existed && !("value" in operation);
+  if (isIdle || ["get", "guard", "holder"].includes(operation.kind)) return {};
+  if ("topic" in operation)
+    return output.kind === "appended" ? { anchor: anchorOf(operation.topic, output.index) } : {};
+  if ("name" in operation) return { sets: `lease ${hex(operation.name)}` };
+  const anchor = anchorOf(operation.key);
+  const expiry = `expiry ${anchor}`;
+  return operation.kind === "expire" ? { sets: expiry, anchor } : { sets: `value ${anchor}`, expiry, anchor };
+}
+
+/** Names the writes of a key, or one entry of a topic, in a link to a transaction. @param {Uint8Array} subject @param {bigint} [entry] */
+export const anchorOf = (subject, entry) => hex(subject) + (entry === undefined ? "" : `.${entry}`);
 
 /** @param {Executed} executed @param {number} limit @returns {{ deeds: Deed[], total: number }} */
 function keyValueDeeds({ transaction, result }, limit) {
@@ -78,18 +98,22 @@ function keyValueDeeds({ transaction, result }, limit) {
           ? [operation.topic, to.topic]
           : [operation.name, to.lease];
     const hasFailed = result?.kind === "failed" && result.operation === index;
-    const said = detail(operation, result?.kind === "committed" ? outputs[index] : undefined);
-    const failure =
-      hasFailed && h("span.failure", null, said && " – ", "failed", outputs[0] && [": ", found(outputs[0])]);
+    const output = result?.kind === "committed" ? outputs[index] : undefined;
+    const said = detail(operation, output);
+    const failure = hasFailed && h("div.failure", null, "failed", outputs[0] && [": ", found(outputs[0])]);
     const verb = operation.kind === "putIfAbsent" ? "put if absent" : operation.kind;
-    const page = subject.length <= MAX_KEY_BYTES ? href(subject) : undefined;
-    return { verb, subject: name(subject), href: page, detail: (said || failure) && [said, failure] };
+    const canExist = subject.length <= MAX_KEY_BYTES;
+    const named = canExist
+      ? { subject: name(subject), href: href(subject) }
+      : { subject: `a name of ${size(subject.length)}` };
+    const details = [!canExist && value(subject), said, failure];
+    return { verb, ...named, detail: details.some(Boolean) && details, hasFailed, ...effect(operation, output) };
   });
   return { deeds, total: operations.length };
 }
 
 /** The first `limit` deeds of a transaction, and how many it has. @param {Executed} executed @param {number} limit */
-export function deedsOf(executed, limit) {
+export function deedsOf(executed, limit = Infinity) {
   const { app, payload } = executed.transaction;
   if (isContractName(app)) {
     /** @type {Deed} */
@@ -127,19 +151,3 @@ export function oneLine(executed, others = 0) {
   const request = isContractName(app) && [" ", name(payload, MAX_REQUEST)];
   return h("span.soft", null, first ? [`${first.verb} `, first.subject, request] : "an empty transaction", more);
 }
-
-/** @param {Deed[]} deeds */
-export const deedList = (deeds) =>
-  h(
-    "ol.operations",
-    null,
-    deeds.map(({ verb, subject, href, detail }) =>
-      h(
-        "li",
-        null,
-        h("span.verb", null, verb),
-        h(href ? "a.link" : "span", { href }, subject),
-        detail && h("p", null, detail),
-      ),
-    ),
-  );

@@ -1,44 +1,40 @@
 // The page of a verified proof of any kind: what it says, what it does not say, and its steps.
 
-import { contractRefusal, describeFailure, isContractName } from "../sdk/index.js";
-import { name, wholeHash, wholeValue } from "../ui/data.js";
+import { contractRefusal, describeFailure } from "../sdk/index.js";
+import { name, wholeValue } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import { card, cardHeader, fields, heading, link, linkButton, seal, verified } from "../ui/parts.js";
+import { card, cardHeader, heading, link, linkButton, seal, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { count, moment, number, ordinal, sentence, shortKey } from "../ui/words.js";
-import { MAX_SHOWN, deedList, deedsOf } from "./operations.js";
+import { deedsOf } from "./operations.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "./state.js";
 import { senderView } from "./sender.js";
 import { proofCard, signedBy, whoSigned } from "./steps.js";
+import { transactionCard } from "./transaction.js";
 
 /** @typedef {import("../sdk/index.js").VerifiedProof} Proof */
 /** @typedef {import("../ui/dom.js").Child} Child */
 /** @typedef {ReturnType<typeof senderView>} SenderView */
 /** `limit` is what the proof leaves open, and `href` where the user can settle that. @typedef {{ title: Child, card: Child, limit: Child, href?: string }} Statement */
 
-/** @param {Extract<Proof, { kind: "receipt" | "expiry" }>} proof @param {SenderView} sender @param {string} title */
-function transactionCard(proof, sender, title) {
-  const { deeds, total } = deedsOf(proof, MAX_SHOWN);
+/** @param {Extract<Proof, { kind: "receipt" | "expiry" }>} proof @param {SenderView} sender @param {string} title @param {string | null} [wanted] */
+function provenCard(proof, sender, title, wanted) {
   const { height, timeMs, transactionCount } = proof.header;
   const place = proof.kind === "receipt" && [
     transactionCount > 1 ? `${ordinal(proof.index + 1)} of ${number(transactionCount)} in ` : "alone in ",
     link(to.block(height), `block ${number(height)}`),
   ];
-  const isCall = isContractName(proof.transaction.app);
-  const facts = fields([
-    ["Request", isCall && wholeValue(proof.transaction.payload)],
-    ["Output", isCall && proof.kind === "receipt" && wholeValue(proof.result.output)],
-    ["More", total > deeds.length && count(total - deeds.length, "further operation")],
+  /** @type {[string, Child][]} */
+  const facts = [
     ["Sender", sender(proof.transaction.sender)],
     ["Time", proof.kind === "receipt" && moment(timeMs)],
     ["Place", place],
-    ["Id", wholeHash(proof.txid)],
-  ]);
-  return card(title, verified(), deedList(deeds), facts);
+  ];
+  return transactionCard(title, proof, facts, wanted);
 }
 
-/** @param {Extract<Proof, { kind: "receipt" }>} proof @param {SenderView} sender @returns {Statement} */
-function receipt(proof, sender) {
+/** @param {Extract<Proof, { kind: "receipt" }>} proof @param {SenderView} sender @param {string | null} wanted @returns {Statement} */
+function receipt(proof, sender, wanted) {
   const block = `in block ${number(proof.header.height)}.`;
   const subject = deedsOf(proof, 1).deeds[0];
   const isKv = proof.transaction.app === "kv" && subject?.href;
@@ -46,14 +42,14 @@ function receipt(proof, sender) {
     const title = [h("em.inline", null, "Failed"), ` ${block}`];
     return {
       title,
-      card: transactionCard(proof, sender, "What it tried"),
+      card: provenCard(proof, sender, "What it tried"),
       limit: "This transaction changed nothing, but its sender may have tried again with another.",
     };
   }
   if (contractRefusal(proof.result, proof.transaction.app)) {
     return {
       title: ["The proposal was ", h("em.inline", null, "refused"), ` ${block}`],
-      card: transactionCard(proof, sender, "What it did"),
+      card: provenCard(proof, sender, "What it did", wanted),
       limit: "This approval committed, and ended the proposal without a change. Operators may have made another.",
     };
   }
@@ -64,7 +60,7 @@ function receipt(proof, sender) {
   ];
   return {
     title: `Committed ${block}`,
-    card: transactionCard(proof, sender, "What it did"),
+    card: provenCard(proof, sender, "What it did", wanted),
     limit,
     href: isKv || undefined,
   };
@@ -100,14 +96,14 @@ function state(proof, sender) {
     : told(title, undefined, box);
 }
 
-/** @param {Proof} proof @param {SenderView} sender @returns {Statement} */
-function statementOf(proof, sender) {
-  if (proof.kind === "receipt") return receipt(proof, sender);
+/** @param {Proof} proof @param {SenderView} sender @param {string | null} wanted @returns {Statement} */
+function statementOf(proof, sender, wanted) {
+  if (proof.kind === "receipt") return receipt(proof, sender, wanted);
   if (proof.kind === "state") return state(proof, sender);
   if (proof.kind === "expiry") {
     return {
       title: "Expired, and never executed.",
-      card: transactionCard(proof, sender, "What it would have done"),
+      card: provenCard(proof, sender, "What it would have done"),
       limit: "Its sender may have done the same with another transaction.",
     };
   }
@@ -122,12 +118,12 @@ function statementOf(proof, sender) {
 /** @param {string} title @param {Child[]} body */
 const aside = (title, ...body) => h("section.card.aside", null, cardHeader(title, null), h("div.prose", null, body));
 
-/** Returns the view of a proof, whose file has `text`. @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal */
-export function provenView(ledger, signal) {
+/** Returns the view of a proof, whose file has `text`. @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal @param {string | null} wanted The anchor of operations to show. */
+export function provenView(ledger, signal, wanted = null) {
   const [sender, steps] = [senderView(ledger, signal), proofCard()];
   /** @param {Proof} proof @param {{ text: () => string, fileName: string, actions: Child }} file */
   return (proof, { text, fileName, actions }) => {
-    const said = statementOf(proof, sender);
+    const said = statementOf(proof, sender, wanted);
     const failure =
       proof.kind === "receipt" &&
       (describeFailure(proof.result, proof.transaction.app, proof.transaction.payload) ??

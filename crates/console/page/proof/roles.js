@@ -4,8 +4,8 @@ import { describeRange } from "../sdk/index.js";
 import { h } from "../ui/dom.js";
 import { empty, fields, link } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
-import { number, size } from "../ui/words.js";
-import { deedList } from "./operations.js";
+import { exactSize } from "../ui/words.js";
+import { deedList } from "./deeds.js";
 
 /** @typedef {import("../sdk/index.js").Role} Role */
 /** @typedef {Pick<Role, "permissions" | "otherGrants">} Stated */
@@ -14,7 +14,7 @@ import { deedList } from "./operations.js";
 const MAX_PERMISSIONS = 256;
 
 /** @param {bigint | null} budget */
-export const budgetText = (budget) => (budget === null ? "no limit" : `${size(budget)} a day`);
+export const budgetText = (budget) => (budget === null ? "no limit" : `${exactSize(budget)} a day`);
 
 /** The holders of a role without a budget have that of their other roles. @param {Role} role */
 export const roleBudget = ({ name, budget }) =>
@@ -26,7 +26,7 @@ const roleLink = (name) => link(to.role(name), name);
 /** @param {string | null} app */
 const inApp = (app) => h("span.soft", null, app === null ? "all applications" : ["in ", app]);
 
-/** Each permission as a verb and what it applies to. @param {Stated} stated @returns {import("./operations.js").Deed[]} */
+/** Each permission as a verb and what it applies to. @param {Stated} stated @returns {import("./deeds.js").Deed[]} */
 export function permissionDeeds({ permissions, otherGrants }) {
   const stated = permissions.map(({ verb, range, app }) => ({
     verb: verb === "write" && !range ? "read and write" : verb,
@@ -44,14 +44,9 @@ export function permissionDeeds({ permissions, otherGrants }) {
 }
 
 /** @param {Stated} stated @param {string} none */
-export function permissionList({ permissions, otherGrants }, none, limit = MAX_PERMISSIONS) {
-  const deeds = permissionDeeds({ permissions: permissions.slice(0, limit), otherGrants: otherGrants.slice(0, limit) });
-  if (deeds.length === 0) return empty(none);
-  const more = permissions.length + otherGrants.length - limit;
-  return [
-    deedList(deeds.slice(0, limit)),
-    more > 0 && h("p.aside-note", null, `And ${number(more)} more. A role’s own page has all its permissions.`),
-  ];
+export function permissionList(stated, none, limit = MAX_PERMISSIONS) {
+  if (stated.permissions.length + stated.otherGrants.length === 0) return empty(none);
+  return deedList(stated, () => permissionDeeds(stated), { what: "permissions", limit });
 }
 
 /** A client's roles, and its use of its budget. @param {Awaited<ReturnType<import("../sdk/index.js").Ledger["rightsOf"]>>} rights */
@@ -59,5 +54,5 @@ export const allowanceFields = ({ roles, budget, used, isExhausted }) =>
   fields([
     ["Roles", roles.map(({ name }, index) => [index > 0 && ", ", roleLink(name)])],
     ["Budget", budgetText(budget)],
-    ["Used", budget !== null && [size(used), isExhausted && [" ", h("span.tag.warning", null, "Exhausted")]]],
+    ["Used", budget !== null && [exactSize(used), isExhausted && [" ", h("span.tag.warning", null, "Exhausted")]]],
   ]);

@@ -1,11 +1,11 @@
 // The facts of a key, a topic, a lease and a client, whether a current read or a proof file has proven them.
 
-import { publicKeyText } from "../sdk/index.js";
-import { value, wholeHash } from "../ui/data.js";
+import { hex } from "../sdk/index.js";
+import { value, wholeHash, wholeKey } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { fields, link } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
-import { moment, number, ordinal, shortKey, size } from "../ui/words.js";
+import { exactSize, moment, number, ordinal, shortKey } from "../ui/words.js";
 
 /** @param {bigint} height */
 const block = (height) => link(to.block(height), `block ${number(height)}`);
@@ -13,7 +13,7 @@ const block = (height) => link(to.block(height), `block ${number(height)}`);
 /** @param {{ value: Uint8Array | null, revision: { height: bigint, index: number } | null, expiresMs: bigint | null }} stored */
 export const valueFields = ({ value, revision, expiresMs }) =>
   fields([
-    ["Size", value && size(value.length)],
+    ["Size", value && exactSize(value.length)],
     ["Written", revision && [`by the ${ordinal(revision.index + 1)} transaction of `, block(revision.height)]],
     ["Expires", expiresMs === null ? "never" : moment(expiresMs)],
   ]);
@@ -29,6 +29,7 @@ export const topicFields = ({ length, hash }) =>
 export const leaseFields = (lease, sender) =>
   fields([
     ["Holder", sender(lease.sender)],
+    ["Holder’s id", h("code", null, hex(lease.holder))],
     ["About", lease.about.length > 0 && value(lease.about)],
     ["Fence", String(lease.fence)],
     ["Ends", moment(lease.expiresMs)],
@@ -51,7 +52,7 @@ function standing({ record, operatorRecord }) {
 /** @param {import("../sdk/index.js").KeyRights} rights */
 export const rightsFields = (rights) =>
   fields([
-    ["Key", h("code", null, publicKeyText(rights.key))],
+    ["Key", wholeKey(rights.key)],
     ["Client", rights.client ?? "not registered"],
     ["Operator", rights.operator ?? "no"],
     ["Standing", standing(rights)],

@@ -1,5 +1,7 @@
 // The checks that a proof has passed in this browser, one below the other.
 
+import { utf8 } from "../sdk/index.js";
+import { wholeValue } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, icon, verified } from "../ui/parts.js";
 import { count, moment, number, shortHash } from "../ui/words.js";
@@ -11,8 +13,6 @@ import { merkleTree } from "./tree.js";
 
 /** More members than this get small tiles. */
 const MAX_TILES = 8;
-/** So much of a file is shown as text. */
-const MAX_SHOWN = 100_000;
 
 /** A tile for each member, green if its signature is valid. @param {{ names: readonly string[], signers: readonly number[], isPair?: boolean }} signed */
 export function signerTiles({ names, signers, isPair }) {
@@ -118,7 +118,8 @@ function drawStep({ title, text, hash, figure }) {
 
 /** Returns a view that remembers whether it shows the proof file's `text`. */
 export function proofCard() {
-  let showsBytes = false;
+  /** @type {Uint8Array | null} */
+  let bytes = null;
   /** @param {Proof} proof @param {() => string} text */
   return (proof, text) =>
     card(
@@ -128,22 +129,10 @@ export function proofCard() {
         h(
           "div.end",
           null,
-          button(showsBytes ? "Hide bytes" : "Show bytes", () => (showsBytes = !showsBytes)),
+          button(bytes ? "Hide bytes" : "Show bytes", () => (bytes = bytes ? null : utf8(text().trimEnd()))),
         ),
       ],
-      showsBytes &&
-        h(
-          "div.bytes",
-          null,
-          h(
-            "pre.whole",
-            { tabindex: 0 },
-            text()
-              .slice(0, MAX_SHOWN)
-              .split("\n")
-              .map((line) => [line, h("br")]),
-          ),
-        ),
+      bytes && h("div.bytes", null, wholeValue(bytes)),
       h(
         "ol.proof",
         null,

@@ -6,10 +6,10 @@
 import { escaped } from "./escape.js";
 
 /** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => unknown)>} Props */
-/** @typedef {{ tag: string, props: Props, children: Child[] }} View */
+/** @typedef {{ tag: string, props: Props, children: Child[], part?: { subject: unknown, start: () => () => Child } }} View */
 /** @typedef {View | string | false | null | undefined | Children} Child */
 /** @typedef {{ readonly [index: number]: Child, readonly length: number }} Children */
-/** @typedef {{ node: Element | Text, tag: string, props: Props, children: Map<string, Drawn> }} Drawn */
+/** @typedef {{ node: Element | Text, tag: string, props: Props, children: Map<string, Drawn>, part?: { subject: unknown, view: () => Child, isStale: boolean }, parent?: Drawn }} Drawn */
 
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -23,6 +23,17 @@ export function h(spec, props, ...children) {
   if (props?.class) classes.push(String(props.class));
   return { tag, props: { ...props, class: classes.join(" ") || null }, children };
 }
+
+/**
+ * A part of a page with a state of its own, such as whether it is unfolded. `start` returns its view, and runs again
+ * only if `subject` becomes another object. Otherwise only an event within the part draws it again, so a long one costs
+ * nothing while the rest of the page is live.
+ * @param {unknown} subject @param {() => () => Child} start @returns {View}
+ */
+export const part = (subject, start) => ({ ...h("div.part", null), part: { subject, start } });
+
+/** Text whose line breaks stay. @param {string} text */
+export const lines = (text) => h("span.lines", null, text);
 
 /** @type {(() => void) | null} */
 let draw = null;
@@ -84,7 +95,7 @@ function drawChildren(parent, children) {
 
 /** @param {View | string} view @param {Drawn} parent @returns {Drawn} */
 function create(view, parent) {
-  const empty = { props: {}, children: new Map() };
+  const empty = { parent, props: {}, children: new Map() };
   if (typeof view === "string") return { node: document.createTextNode(""), tag: "", ...empty };
   const isSvg = view.tag === "svg" || parent.node instanceof SVGElement;
   const node = isSvg ? document.createElementNS(SVG, view.tag) : document.createElement(view.tag);
@@ -95,11 +106,21 @@ function create(view, parent) {
 function update(drawn, view) {
   if (typeof view !== "string") {
     for (const name of Object.keys({ ...drawn.props, ...view.props })) set(drawn, name, view.props[name]);
+    if (view.part) return drawPart(drawn, view.part);
+    drawn.part = undefined;
     drawChildren(drawn, view.children);
   } else if (drawn.props.text !== view) {
     drawn.props.text = view;
-    drawn.node.nodeValue = escaped(view);
+    drawn.node.nodeValue =
+      drawn.parent?.props.class === "lines" ? view.split("\n").map(escaped).join("\n") : escaped(view);
   }
+}
+
+/** @param {Drawn} drawn @param {NonNullable<View["part"]>} wanted */
+function drawPart(drawn, { subject, start }) {
+  if (!drawn.part || drawn.part.subject !== subject) drawn.part = { subject, view: start(), isStale: true };
+  if (drawn.part.isStale) drawChildren(drawn, [drawn.part.view()]);
+  drawn.part.isStale = false;
 }
 
 /** @param {Drawn} drawn @param {string} name @param {Props[string]} value */
@@ -107,14 +128,16 @@ function set(drawn, name, value) {
   const element = /** @type {Element} */ (drawn.node);
   if (name === "key" || drawn.props[name] === value) return;
   if (name.startsWith("on")) {
-    if (!(name in drawn.props)) element.addEventListener(name.slice(2), (event) => notify(drawn.props[name], event));
+    if (!(name in drawn.props)) element.addEventListener(name.slice(2), (event) => notify(drawn, name, event));
   } else if (value === false || value === null || value === undefined) element.removeAttribute(name);
   else element.setAttribute(name, value === true ? "" : escaped(String(value)));
   drawn.props[name] = value;
 }
 
-/** @param {Props[string]} listener @param {Event} event */
-function notify(listener, event) {
+/** @param {Drawn} drawn @param {string} name @param {Event} event */
+function notify(drawn, name, event) {
+  const listener = drawn.props[name];
   if (typeof listener === "function") listener(event);
+  for (let outer = drawn.parent; outer; outer = outer.parent) if (outer.part) outer.part.isStale = true;
   redraw();
 }

@@ -1,8 +1,8 @@
 // The parts from which all pages are built. Green has one meaning: this browser has verified it. So only `verified` and
 // `seal` are green here.
 
-import { h } from "./dom.js";
-import { list } from "./words.js";
+import { h, part } from "./dom.js";
+import { list, number } from "./words.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {import("./dom.js").Props} Props */
@@ -79,10 +79,10 @@ export function fileButton(text, take, className = "") {
   return h("label.button", { class: className }, text, h("input.unseen", { type: "file", onchange }));
 }
 
-/** A button that downloads `text` as a file. @param {string} title @param {string} fileName @param {() => string} text */
-export function saveButton(title, fileName, text, className = "strong") {
+/** A button that downloads a file. @param {string} title @param {string} fileName @param {() => BlobPart} contents */
+export function saveButton(title, fileName, contents, className = "strong") {
   const save = () => {
-    const href = URL.createObjectURL(new Blob([text()], { type: "application/json" }));
+    const href = URL.createObjectURL(new Blob([contents()], { type: "application/octet-stream" }));
     Object.assign(document.createElement("a"), { href, download: fileName }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
   };
@@ -91,7 +91,7 @@ export function saveButton(title, fileName, text, className = "strong") {
 
 /**
  * Rows in columns. On a narrow screen, the style sheet arranges the cells of each `kind` of table anew.
- * @param {string} kind @param {string[]} titles @param {{ key: string, href?: string, cells: Child[] }[]} rows
+ * @param {string} kind @param {string[]} titles @param {readonly { key: string, href?: string, cells: Child[] }[]} rows
  */
 export function table(kind, titles, rows) {
   const head = h(
@@ -116,6 +116,50 @@ export function table(kind, titles, rows) {
   );
   return h("ol.rows", { class: kind }, titles.length > 0 && head, body);
 }
+
+/**
+ * A list that begins with some of its items, says so, and offers the rest. It stays as it is while `subject` does.
+ * @template T
+ * @param {unknown} subject @param {string} what The items, in the plural.
+ * @param {() => { items: readonly T[], isFirst: (index: number) => boolean, view: (shown: readonly T[]) => Child }} make
+ */
+export const folded = (subject, what, make) =>
+  part(subject, () => {
+    const { items, isFirst, view } = make();
+    const [first, all] = [items.filter((_, index) => isFirst(index)), `${number(items.length)} ${what}`];
+    let isOpen = false;
+    const bar = () =>
+      first.length < items.length &&
+      h(
+        "div.tools.fold",
+        null,
+        isOpen ? all : `${number(first.length)} of ${all}`,
+        toggle(isOpen, "Show all", "Show fewer", (to) => (isOpen = to)),
+      );
+    return () => [bar(), view(isOpen ? items : first), !isOpen && bar()];
+  });
+
+/** The first `limit` of `items`, and the rest on request. @template T @param {readonly T[]} items @param {number} limit @param {string} what @param {(shown: readonly T[]) => Child} view */
+export const shortList = (items, limit, what, view) =>
+  folded(items, what, () => ({ items, isFirst: (index) => index < limit, view }));
+
+/** Details of `subject` that few readers need. @param {unknown} subject @param {string} what @param {() => Child} view */
+export const disclosure = (subject, what, view) =>
+  part(subject, () => {
+    let isOpen = false;
+    return () => [
+      h(
+        "div.tools.inset",
+        null,
+        toggle(isOpen, `Show all ${what}`, `Hide these ${what}`, (to) => (isOpen = to)),
+      ),
+      isOpen && view(),
+    ];
+  });
+
+/** @param {boolean} isOpen @param {string} opens @param {string} closes @param {(isOpen: boolean) => unknown} set */
+export const toggle = (isOpen, opens, closes, set) =>
+  button(isOpen ? closes : opens, () => set(!isOpen), { "aria-expanded": String(isOpen) });
 
 /** The arcs and the tick of a seal, within 24 by 24 units. @param {number} members @param {readonly number[]} signers */
 export function sealArcs(members, signers) {

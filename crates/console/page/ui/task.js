@@ -18,7 +18,8 @@ export const causeOf = (error) => reword(sentence(error instanceof Error ? error
 
 /** Says that the console's key may not read `what` on this private ledger. @param {string} what @param {unknown} error */
 export function forbidden(what, error) {
-  const why = /[^:]*roles lack the right to.*/.exec(causeOf(error))?.[0].trim() ?? causeOf(error);
+  const right = error instanceof ReadDeniedError && error.right;
+  const why = right ? `its roles lack the right to ${right}` : causeOf(error);
   const fix = ["Start the console with another ", h("code", null, "--key"), ", or ask an operator for the right."];
   return notice("hint", `The console’s key may not read ${what}.`, [sentence(why), " ", fix]);
 }

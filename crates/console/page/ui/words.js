@@ -32,6 +32,14 @@ export function duration(ms) {
   return `${number(Math.round(ms / 86_400_000))} days`;
 }
 
+/** A duration that is not rounded, such as "1 min 30 s". @param {bigint} ms */
+export function exactDuration(ms) {
+  const days = ms / 86_400_000n;
+  const rest = { h: (ms / 3_600_000n) % 24n, min: (ms / 60_000n) % 60n, s: (ms / 1000n) % 60n, ms: ms % 1000n };
+  const parts = Object.entries(rest).map(([unit, value]) => value && `${value} ${unit}`);
+  return [days && count(days, "day"), ...parts].filter(Boolean).join(" ") || "0 ms";
+}
+
 /** How long ago a ledger time was, by this machine's clock. @param {bigint} timeMs */
 export function age(timeMs, now = Date.now()) {
   const ms = now - Number(timeMs);
@@ -51,6 +59,12 @@ export function size(bytes) {
   if (value < 1024) return count(value, "byte");
   const [unit, name] = value < 1024 ** 2 ? [1024, "KiB"] : value <= 1024 ** 3 ? [1024 ** 2, "MiB"] : [1024 ** 3, "GiB"];
   return `${number(Math.round((value / unit) * 10) / 10)} ${name}`;
+}
+
+/** A size that is not rounded. @param {number | bigint} bytes */
+export function exactSize(bytes) {
+  const unit = bytes < 1024 ** 2 ? 1024n : bytes <= 1024 ** 3 ? 1024n ** 2n : 1024n ** 3n;
+  return BigInt(bytes) % unit === 0n ? size(bytes) : count(bytes, "byte");
 }
 
 /** The two ends of a hash. @param {Uint8Array} hash */

@@ -19,6 +19,7 @@ export const change = {
   addClient: (name, key) => concat(u8(1), text(name), key.publicKey),
   setApprovals: (number) => Uint8Array.of(7, 0, number),
   addOperator: (name, key) => concat(u8(5), text(name), key.publicKey, u8(0)),
+  removeOperator: (key) => concat(u8(6), key.publicKey),
   addApplication: (name) => concat(u8(12), text(name)),
   allow: (role, grant) => concat(u8(13), text(role), encodeGrant(grant)),
   revoke: (role, grant) => concat(u8(14), text(role), encodeGrant(grant)),
@@ -29,7 +30,11 @@ export const change = {
 
 /** Returns a function that proposes changes as the operator. It throws unless the proposal commits. */
 export async function operatorOf(net) {
-  const ledger = await net.connect({ key: await loadKey(await net.read("keys/operator.pem")) });
+  return proposeAs(await net.connect({ key: await loadKey(await net.read("keys/operator.pem")) }));
+}
+
+/** The same for the operator whose key `ledger` has. */
+export function proposeAs(ledger) {
   return (...changes) => ledger.executePayload("members", concatAll([u8(6), u32(changes.length), ...changes]));
 }
 
