@@ -70,7 +70,8 @@ class ReadDeniedError(ClientError):
     missing_right: str | None = None
 
     def __str__(self) -> str:
-        return f"the gateways refuse the read: {super().__str__()}"
+        need = f", which needs the right to {self.missing_right}" if self.missing_right else ""
+        return f"the gateways refuse the read{need}: {super().__str__()}"
 
 
 class BlocksError(QuorateError):

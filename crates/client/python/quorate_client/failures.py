@@ -57,9 +57,10 @@ def conclusion(reading: Reading, what: str, errors: Sequence[Exception], lie: ty
 
 def blocks_error(reading: Reading, height: int, errors: Sequence[Exception]) -> BlocksError:
     """The `conclusion` for a stream that does not get the block at `height`."""
-    code = conclusion(reading, "", errors).code
-    is_removed, kind = code == RemovedError.code, _BadBlocksError if code == ProofError.code else BlocksError
-    error = kind(f"no gateway sends block {height}{f' ({code})' if is_removed else ''}: {summary(errors)}")._coded(code)
+    found = conclusion(reading, "", errors)
+    is_removed, kind = isinstance(found, RemovedError), _BadBlocksError if isinstance(found, ProofError) else BlocksError
+    why = found if isinstance(found, ReadDeniedError) else summary(errors)
+    error = kind(f"no gateway sends block {height}{f' ({found.code})' if is_removed else ''}: {why}")._coded(found.code)
     error.is_removed, error.removed_by, error.first_kept = is_removed, sum(map(says_removed, errors)), first_kept(errors, height)
     return error
 

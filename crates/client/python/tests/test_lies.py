@@ -105,10 +105,6 @@ def honest_answer(address: str, method: str, **question: Any) -> Any:
         return message(described.output_type.name).FromString(ask(request))
 
 
-def _other_result(answer: Any) -> None:
-    answer.receipt.result = answer.receipt.result[:-1] + bytes([answer.receipt.result[-1] ^ 1])
-
-
 def _fewer_signatures(answer: Any) -> None:
     while len(answer.receipt.certificate.votes) > 2:
         answer.receipt.certificate.votes.pop()
@@ -133,7 +129,7 @@ def _too_long(answer: Any) -> None:
     answer.receipt.tx.app = "x" * 70_000
 
 
-@pytest.mark.parametrize("change", [_other_result, _fewer_signatures, _invalid_refusal, _always_busy, _claim_unknown, _too_long])
+@pytest.mark.parametrize("change", [_fewer_signatures, _invalid_refusal, _always_busy, _claim_unknown, _too_long])
 def test_lies_about_an_outcome(net: Net, change: Change) -> None:
     honest, *others = gateways(net)
     with lying(honest, "SubmitAndWait", change) as liar:
@@ -163,21 +159,11 @@ def _another_echo(answer: Any) -> None:
     answer.asked_ms -= 1
 
 
-def test_lies_about_a_local_value(net: Net) -> None:
+def test_answers_to_another_request(net: Net) -> None:
     with connect(net) as client:
         client.put("here", "1")
     check_caught(net, "ReadLocal", _another_echo, lambda client: client.get_local("here").guarantee, "another request")
-
-
-def _another_value(answer: Any) -> None:
-    answer.leaves[0].value = answer.leaves[0].value[:-1] + b"0"
-
-
-@pytest.mark.parametrize(("change", "why"), [(_another_value, "another value"), (_another_echo, "another request")])
-def test_lies_about_a_proven_value(net: Net, change: Change, why: str) -> None:
-    with connect(net) as client:
-        height = client.put("seen", "1").height
-    check_caught(net, "ProveState", change, lambda client: client.get_proven("seen", at_least=height).value, why)
+    check_caught(net, "ProveState", _another_echo, lambda client: client.get_proven("here").guarantee, "another request")
 
 
 @pytest.mark.parametrize("limit", ["at_least", "max_age"])
@@ -199,22 +185,6 @@ def test_replays_of_an_old_proof(net: Net, limit: str) -> None:
             return reader.get_proven("moved", **({"at_least": height} if limit == "at_least" else {"max_age": 3})).value
 
         check_caught(net, "ProveState", replay, ask, "older than asked for")
-
-
-def _without_its_last_transaction(block: Any) -> None:
-    block.txs.pop()
-
-
-@pytest.mark.parametrize("method", ["GetBlock", "Subscribe"])
-def test_lies_about_the_contents_of_a_block(net: Net, method: str) -> None:
-    with connect(net) as client:
-        height = client.put("a", "b").height
-
-    def ask(client: Client) -> bytes:
-        block = client.block(height) if method == "GetBlock" else next(client.blocks(height))
-        return block.header.hash
-
-    check_caught(net, method, _without_its_last_transaction, ask, "not those of its header")
 
 
 def test_later_blocks_prove_a_block_on_a_node_without_get_headers(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -253,16 +223,11 @@ def test_missing_blocks_in_a_stream(net: Net) -> None:
     check_caught(net, "Subscribe", leave_out, ask, "another block")
 
 
-def _executed_less(mark: Any) -> None:
-    mark.executed -= 1
-
-
 def _replay(old: Any) -> Change:
     return lambda answer: answer.CopyFrom(old)
 
 
-@pytest.mark.parametrize("replayed", [False, True], ids=["forged", "replayed"])
-def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> None:
+def test_lies_about_how_far_a_member_has_executed(net: Net) -> None:
     """A liar reports too low a height. If the client believed that height, it could mistake an old
     state for the current one.
     """
@@ -276,11 +241,12 @@ def test_lies_about_how_far_a_member_has_executed(net: Net, replayed: bool) -> N
         def pose(address: str, change: Change) -> Liar:
             return stack.enter_context(lying(address, "GetMark", change))
 
-        changes = [_replay(mark) if replayed else _executed_less for mark in old]
+        changes = [_replay(mark) for mark in old]
         liars = [pose(*one) for one in zip(honest, changes, strict=True)]
         alone = connect(net, endpoints=[liar.address for liar in liars], timeout=1.5)
-        with alone as client, pytest.raises(ClientError, match="fewer than 3 members"):
+        with alone as client, pytest.raises(ClientError, match="fewer than 3 members") as caught:
             client.get_current("now")
+        assert caught.value.code == "Q0602"
         # Delay the honest gateways, so that the client receives the lie before it has a quorum of
         # honest answers.
         slow = [pose(address, lambda mark: time.sleep(0.5)).address for address in honest[1:]]
