@@ -1,6 +1,6 @@
 // The gateways that have sent provably false answers. Their notices last as long as the page.
 
-import { hex } from "../sdk/index.js";
+import { toJson } from "../sdk/index.js";
 import { redraw } from "../ui/dom.js";
 
 /** The newest false answer of one gateway. @typedef {{ gateway: number, name: string, what: string, check: string, answer: string, times: number, isShown: boolean }} Lie */
@@ -17,13 +17,13 @@ const WHAT = new Map([
   ["GetActivity", "vote"],
 ]);
 /** How much of a false answer the page keeps. */
-const [MAX_BYTES, MAX_ITEMS, MAX_TEXT] = [256, 32, 30_000];
+const [MAX_STRING, MAX_ITEMS, MAX_TEXT] = [512, 32, 30_000];
 
 /** @param {string} _ @param {unknown} value */
 function printable(_, value) {
-  if (value instanceof Uint8Array) return hex(value.subarray(0, MAX_BYTES)) + (value.length > MAX_BYTES ? "…" : "");
+  if (typeof value === "string" && value.length > MAX_STRING) return `${value.slice(0, MAX_STRING)}…`;
   if (Array.isArray(value) && value.length > MAX_ITEMS) return [...value.slice(0, MAX_ITEMS), "…"];
-  return typeof value === "bigint" ? String(value) : (value ?? undefined);
+  return value ?? undefined;
 }
 
 export class Lies {
@@ -39,7 +39,7 @@ export class Lies {
   /** @param {{ gateway: { index: number }, method: string, check: string, answer: unknown }} lie */
   add({ gateway: { index }, method, check, answer }) {
     const { times = 0, isShown = false } = this.#byGateway.get(index) ?? {};
-    const text = JSON.stringify(answer, printable, 2) ?? "";
+    const text = JSON.stringify(toJson(answer), printable, 2) ?? "";
     const what = WHAT.get(method) ?? "answer";
     this.#byGateway.set(index, {
       gateway: index,
