@@ -42,9 +42,36 @@ fn answers_need_no_sdk() {
     control_characters_are_escaped(&net);
     a_proof_waits_for_its_block(&net);
     members_and_proposals_are_listed(&net);
-    let paths = &get(&net, "/v1/openapi.json").json()["paths"];
+    let description = get(&net, "/v1/openapi.json").json();
+    suits_generators(&description, &description);
+    let paths = &description["paths"];
     assert!(paths["/v1/kv"]["get"]["responses"]["401"].is_object());
     assert!(paths["/v1/status"]["get"]["responses"]["401"].is_null());
+}
+
+/// Checks a `part` of the OpenAPI `description` for what breaks generators of clients.
+fn suits_generators(part: &Value, description: &Value) {
+    for response in part["responses"].as_object().into_iter().flat_map(|all| all.values()) {
+        assert!(response["description"].is_string(), "a response lacks its description: {part}");
+    }
+    let types = types_of(part, description);
+    let is_repeated = |at: usize| types[..at].contains(&types[at]);
+    assert!(!(0..types.len()).any(is_repeated), "only its JSON type can tell a choice apart: {part}");
+    let fields = part.as_object().into_iter().flat_map(|fields| fields.values());
+    for inner in fields.chain(part.as_array().into_iter().flatten()) {
+        suits_generators(inner, description);
+    }
+}
+
+/// The JSON type of each choice that `schema` offers.
+fn types_of(schema: &Value, description: &Value) -> Vec<Value> {
+    if let Some(name) = schema["$ref"].as_str() {
+        return types_of(description.pointer(&name[1..]).expect(name), description);
+    }
+    match schema["oneOf"].as_array().or(schema["anyOf"].as_array()) {
+        Some(choices) => choices.iter().flat_map(|choice| types_of(choice, description)).collect(),
+        None => vec![schema["type"].clone()],
+    }
 }
 
 fn outcomes_have_the_outputs_of_the_command_line(net: &Net<'_>) {

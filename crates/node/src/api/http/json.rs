@@ -78,7 +78,7 @@ pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Rout
         .with_state(service)
         .split_for_parts();
     description.merge(others);
-    description::add_refusals(&mut description);
+    description::complete(&mut description);
     let description = description.to_pretty_json().expect("the description must have a JSON form");
     let json = [(header::CONTENT_TYPE, "application/json")];
     router.route("/v1/openapi.json", axum::routing::get(move || async move { (json, description) }))

@@ -1,14 +1,24 @@
-//! Completes the OpenAPI document with what the layers around the routes can answer.
+//! Completes the OpenAPI document with what the layers around the routes can answer, and with
+//! the meaning of common statuses.
 
 use super::problem;
 use crate::api::auth::Demand;
 use crate::api::serving::PROBES;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder};
+use utoipa::openapi::{Content, OpenApi, Ref, RefOr, ResponseBuilder};
 
 const TOKEN: &str = "token";
 
-pub(super) fn add_refusals(description: &mut OpenApi) {
+/// OpenAPI demands a description of each response. These apply where a route gives none.
+const MEANINGS: [(&str, &str); 5] = [
+    ("200", "success"),
+    ("400", "the request is malformed"),
+    ("404", "there is no such item"),
+    ("415", "the body is not declared as JSON"),
+    ("503", "this node cannot serve the request now"),
+];
+
+pub(super) fn complete(description: &mut OpenApi) {
     let how = "Only a private ledger, and a query of a contract, need it. `quorate key token` prints the whole header.";
     let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("authorization", how)));
     description.components.get_or_insert_default().add_security_scheme(TOKEN, scheme);
@@ -19,6 +29,13 @@ pub(super) fn add_refusals(description: &mut OpenApi) {
     for (path, item) in &mut description.paths.paths {
         for operation in item.get.iter_mut().chain(&mut item.post) {
             let responses = &mut operation.responses.responses;
+            for (status, meaning) in MEANINGS {
+                if let Some(RefOr::T(response)) = responses.get_mut(status)
+                    && response.description.is_empty()
+                {
+                    response.description = meaning.to_owned();
+                }
+            }
             if !PROBES.contains(&path.as_str()) {
                 let why = "the node listens on a loopback address, and the request names another host";
                 responses.insert("403".to_owned(), refusal(why));

@@ -14,28 +14,24 @@ use utoipa::ToSchema;
 /// key is not set. `append` returns `appended`. `acquire` and `holds` return `lease`, which is null
 /// if nobody holds it. The others return `done`, where `existed` says whether the key was set
 /// before, or whether the holder had the lease.
-#[derive(Debug, Serialize, ToSchema)]
-#[serde(untagged)]
-pub(super) enum Output {
-    Done {
-        #[schema(inline)]
-        done: Done,
-    },
-    Value {
-        #[schema(required)]
-        value: Option<Bytes>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        #[schema(nullable = false)]
-        revision: Option<String>,
-    },
-    Appended {
-        #[schema(inline)]
-        appended: Index,
-    },
-    Lease {
-        #[schema(required)]
-        lease: Option<Lease>,
-    },
+// Not an enum: generated clients cannot tell the objects of a `oneOf` apart.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub(super) struct Output {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    done: Option<Done>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Bytes>)]
+    value: Option<Option<Bytes>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    revision: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    appended: Option<Index>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Lease>)]
+    lease: Option<Option<Lease>>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -51,13 +47,16 @@ pub(super) struct Index {
 impl From<OperationOutput> for Output {
     fn from(output: OperationOutput) -> Self {
         match output {
-            OperationOutput::Done { existed } => Self::Done { done: Done { existed } },
-            OperationOutput::Value(found) => Self::Value {
+            OperationOutput::Done { existed } => Self { done: Some(Done { existed }), ..Self::default() },
+            OperationOutput::Value(found) => Self {
                 revision: found.as_ref().map(|found| revision(found.height, found.index)),
-                value: found.map(|found| found.value.into()),
+                value: Some(found.map(|found| found.value.into())),
+                ..Self::default()
             },
-            OperationOutput::Appended { index } => Self::Appended { appended: Index { index } },
-            OperationOutput::Lease(lease) => Self::Lease { lease: lease.map(Lease::from) },
+            OperationOutput::Appended { index } => {
+                Self { appended: Some(Index { index }), ..Self::default() }
+            }
+            OperationOutput::Lease(lease) => Self { lease: Some(lease.map(Lease::from)), ..Self::default() },
         }
     }
 }
