@@ -1183,6 +1183,32 @@ pub struct Status {
     /// Present if this ledger was reopened from another one, and this node knows from which.
     #[prost(message, optional, tag = "70")]
     pub predecessor: ::core::option::Option<Predecessor>,
+    /// The same warnings as in `alarms`, for programs. Earlier versions of the node send none.
+    #[prost(message, repeated, tag = "71")]
+    pub alarm_details: ::prost::alloc::vec::Vec<Alarm>,
+    /// What `why` says, for programs. One of: lacks-opening, not-admitted, admitted, lost-votes,
+    /// other. Only earlier versions of the node leave it empty.
+    #[prost(string, tag = "72")]
+    pub why_kind: ::prost::alloc::string::String,
+}
+/// A warning for the operator.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Alarm {
+    /// One of: disk-space, slow-disk, fork, kept-ahead, history-gap, old-entries-damaged, old-entries-
+    /// missing, primary-clock, clock-leap.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    /// For a fork, the block that differs. For kept-ahead, the first block that is set aside.
+    #[prost(uint64, tag = "3")]
+    pub height: u64,
+    /// For kept-ahead, the last block that is set aside.
+    #[prost(uint64, tag = "4")]
+    pub last_height: u64,
+    /// For a fork, the name of the member that has the other block.
+    #[prost(string, tag = "5")]
+    pub peer: ::prost::alloc::string::String,
 }
 /// How far a pair's standby has followed its primary, as one of the two sees it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,6 +1,8 @@
 //! The gRPC client API: generated code, and conversions between its messages and `quorate-types`.
 
+mod cause;
 mod certificates;
+pub mod condition;
 mod convert;
 mod endpoint;
 pub mod raises;
@@ -22,6 +24,7 @@ pub use convert::{
     transaction_from, transaction_to,
 };
 
+pub use cause::{Cause, Reason};
 pub use certificates::{certificates, identity, private_key, refusal, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
 pub use tls_files::TlsFiles;

@@ -109,11 +109,7 @@ pub(crate) async fn if_sealed(client: &Client, id: TransactionId, failure: Failu
 async fn first_block(client: &Client) -> Option<(u64, u64)> {
     let block = match client.block(1).await {
         Ok(block) => block,
-        Err(error) => {
-            let text = error.to_string();
-            let first = text.split_once("it has the blocks from ")?.1.split(' ').next()?.parse().ok()?;
-            client.block(first).await.ok()?
-        }
+        Err(error) => client.block(error.first_kept()?).await.ok()?,
     };
     Some((block.header.height.get(), block.header.time.0))
 }

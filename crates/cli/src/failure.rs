@@ -6,11 +6,11 @@ mod silence;
 mod testnet;
 mod tls;
 
-pub(crate) use denied_read::denied_read;
 pub(crate) use tls::tls_fix;
 
 use crate::escape::{escaped, harmless, shell_word};
-use quorate_client::ClientError;
+use denied_read::denied_read;
+use quorate_client::{Cause, ClientError, Reason};
 use quorate_crypto::KeyError;
 use quorate_node::NodeError;
 use quorate_node::config::ConfigError;
@@ -29,6 +29,8 @@ pub(crate) struct Failure {
     why: Option<String>,
     fix: Vec<String>,
     txid: Option<String>,
+    /// Why gateways have refused.
+    causes: Vec<Cause>,
     /// Overrides the exit code that belongs to `code`.
     exit: Option<u8>,
 }
@@ -39,7 +41,7 @@ pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 impl Failure {
     /// Creates a failure with the default messages for `code`.
     pub(crate) fn new(code: ErrorCode) -> Self {
-        Self { code, what: None, why: None, fix: Vec::new(), txid: None, exit: None }
+        Self { code, what: None, why: None, fix: Vec::new(), txid: None, causes: Vec::new(), exit: None }
     }
 
     #[must_use]
@@ -90,6 +92,11 @@ impl Failure {
     /// Whether this failure is that no gateway answered, and none refused either.
     pub(crate) fn is_silence(&self) -> bool {
         self.code == ErrorCode::Unreachable && self.why.as_deref().is_none_or(is_silence)
+    }
+
+    /// Whether a gateway has refused for `reason`.
+    pub(crate) fn has_reason(&self, reason: Reason) -> bool {
+        self.causes.iter().any(|cause| cause.reason == reason)
     }
 
     /// What happened, without the cause.
@@ -178,6 +185,7 @@ impl Failure {
     /// The failure as the user sees it on stderr.
     pub(crate) fn text(&self, as_json: bool) -> String {
         let (text, (what, why, fix)) = (self.code.text(), self.texts());
+        let (what, why) = (&Cause::untagged(what), &Cause::untagged(why));
         if as_json {
             let mut document = json!({
                 "schema": "quorate.error.v1", "code": text.code, "what": what, "why": why, "fix": fix,
@@ -185,6 +193,9 @@ impl Failure {
             });
             if let Some(txid) = &self.txid {
                 document["txid"] = json!(txid);
+            }
+            if let Some(first) = self.causes.iter().filter_map(Cause::first_kept).min() {
+                document["first_kept"] = json!(first);
             }
             return escaped(&document.to_string());
         }
@@ -195,23 +206,22 @@ impl Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        if let ClientError::MayNotRead(why) | ClientError::Unreachable(why) = &error
-            && let Some(failure) = denied_read(why)
+        if let ClientError::MayNotRead(_) | ClientError::Unreachable(_) = &error
+            && let Some(cause) = error.because(Reason::MissingRight)
         {
-            return failure;
+            return Self { causes: error.causes(), ..denied_read(&cause) };
         }
-        let failure = Self::new(error.code());
+        let failure = Self { causes: error.causes(), ..Self::new(error.code()) };
         match error {
             ClientError::Key(error) => Self::from(error).recoded(failure.code),
             ClientError::NoTrustRoot | ClientError::NoEndpoint => failure,
-            ClientError::Unreachable(why) if why.contains(quorate_node::BLOCK_DAMAGED) => {
-                Self::new(ErrorCode::NotReady)
-                    .what("the replica cannot read a block at present")
-                    .why(why)
-                    .fix("ask another replica with --endpoint URL, or try again later")
-            }
-            ClientError::Unreachable(why) if why.contains(ErrorCode::MayNotRead.text().what) => {
-                Self::new(ErrorCode::MayNotRead).why(why)
+            ClientError::Unreachable(why) if failure.has_reason(Reason::BlockDamaged) => failure
+                .recoded(ErrorCode::NotReady)
+                .what("the replica cannot read a block at present")
+                .why(why)
+                .fix("ask another replica with --endpoint URL, or try again later"),
+            ClientError::Unreachable(why) if failure.has_reason(Reason::NotRegistered) => {
+                failure.recoded(ErrorCode::MayNotRead).why(why)
             }
             ClientError::Unreachable(why) => failure.fix(unreachable_fix(&why)).why(why),
             ClientError::Endpoint(error) => error.into(),
@@ -325,7 +335,7 @@ impl From<NodeError> for Failure {
 /// Suggests a fix for the case that no gateway answered. `why` contains the client's error
 /// messages.
 pub(crate) fn unreachable_fix(why: &str) -> &'static str {
-    tls_fix(why).unwrap_or(if why.contains(quorate_node::WAITS_TO_JOIN) {
+    tls_fix(why).unwrap_or(if Reason::WaitsToJoin.is_in(why) {
         "ask a member; to see what that node lacks, run on its machine: quorate node status --dir DIR"
     } else if is_silence(why) && was_closed(why) {
         "if the port is forwarded, start the node behind it: quorate node run; otherwise check the address \
@@ -347,7 +357,7 @@ fn holder(protocol: &str, port: u16) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{ClientError, Failure};
+    use super::{Cause, ClientError, Failure, Reason};
     use std::io::{Error, ErrorKind};
 
     #[test]
@@ -356,6 +366,22 @@ mod tests {
         assert!(fix("https://a:1: invalid peer certificate: UnknownIssuer").contains("--tls-trust"));
         assert!(fix("https://a:1: invalid peer certificate: certificate expired: ...").contains("renew"));
         assert!(fix("http://a:1: tcp connect error").contains("start the replicas"));
+    }
+
+    #[test]
+    fn the_cause_decides_whatever_the_sentence() {
+        let json = |cause: Cause| Failure::from(ClientError::Unreachable(cause.tagged("?"))).text(true);
+        for (cause, expected) in [
+            (Reason::BlockDamaged.into(), "Q0503"),
+            (Reason::NotRegistered.into(), "Q0304"),
+            (Reason::WaitsToJoin.into(), "ask a member"),
+            (Reason::Stopping.into(), "start the replicas"),
+            (Reason::Busy.into(), r#""why":"?""#),
+            (Cause::from(Reason::MissingRight).with("scope", Some("all")), "--all-apps"),
+            (Cause::from(Reason::BlockPruned).with("first_kept", Some(9)), r#""first_kept":9"#),
+        ] {
+            assert!(json(cause).contains(expected), "{expected}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub(crate) type Document = (&'static str, Fields, Fields);
 const ERROR: Document = (
     "error",
     &[("code", "string"), ("what", "string"), ("why", "string"), ("fix", "strings"), ("exit", "integer")],
-    &[("txid?", "hash")],
+    &[("txid?", "hash"), ("first_kept?", "integer")],
 );
 
 pub(crate) const WRITTEN: Fields = &[

@@ -21,6 +21,7 @@ pub use download::{Leaves, StateDownload};
 use crate::checks::{check_application, check_operations};
 use crate::error::{ClientError, TRANSACTION};
 use crate::gateways::Pool;
+use crate::link::NO_ANSWER;
 use crate::read::ReadBatcher;
 use crate::session::Session;
 use crate::submit::Submitter;
@@ -111,7 +112,7 @@ impl Client {
         read: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
         let Some(timeout) = self.read_timeout else { return read.await };
-        let late = |_| ClientError::Unreachable(format!("there was no answer within {timeout:?}"));
+        let late = |_| ClientError::Unreachable(format!("there was {NO_ANSWER} within {timeout:?}"));
         tokio::time::timeout(timeout, read).await.map_err(late)?
     }
 

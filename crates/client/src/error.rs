@@ -4,10 +4,11 @@
 
 use crate::checks::too_large;
 use crate::lease::LeaseError;
+use crate::link::reason;
 use crate::session::SessionError;
 use crate::submit::{Denial, NotCommitted};
 use crate::writer::WriteError;
-use quorate_api::EndpointError;
+use quorate_api::{Cause, EndpointError, Reason};
 use quorate_crypto::KeyError;
 use quorate_proof::{ExpiryError, TrustFileError, genesis_file::GenesisFileError};
 use quorate_types::ErrorCode;
@@ -201,15 +202,47 @@ const PRUNED: &str = "the block was removed: ";
 
 /// Whether a gateway's `refusal` says that it has pruned a block, or joined after it.
 pub(crate) fn says_pruned(refusal: &str) -> bool {
-    refusal.contains("has removed")
+    Cause::all_in(refusal).any(|cause| cause.reason.code() == ErrorCode::Pruned)
 }
 
 /// The first block that a gateway still has, if its `refusal` names one.
 pub(crate) fn first_kept(refusal: &str) -> Option<u64> {
-    refusal.split_once("it has the blocks from ")?.1.split(' ').next()?.parse().ok()
+    Cause::all_in(refusal).filter_map(|cause| cause.first_kept()).min()
 }
 
 impl ClientError {
+    /// The error for the `status` with which a call to the gateway at `url` has failed.
+    pub(crate) fn of_status(url: &str, status: &tonic::Status) -> Self {
+        let why = format!("{url}: {}", reason(url, status));
+        match status.code() {
+            tonic::Code::FailedPrecondition => Self::TooOld(why),
+            tonic::Code::NotFound => Self::lacking(why),
+            tonic::Code::OutOfRange if says_pruned(&why) => Self::pruned(&why),
+            tonic::Code::Unauthenticated => Self::MayNotRead(why),
+            _ => Self::Unreachable(why),
+        }
+    }
+
+    /// Why gateways have refused the call, as they claim. Empty if none has answered.
+    pub fn causes(&self) -> Vec<Cause> {
+        match self {
+            Self::Unreachable(why) | Self::MayNotRead(why) | Self::TooOld(why) | Self::NotFound(why) => {
+                Cause::all_in(why).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The first of [`ClientError::causes`] that has this `reason`.
+    pub fn because(&self, reason: Reason) -> Option<Cause> {
+        self.causes().into_iter().find(|cause| cause.reason == reason)
+    }
+
+    /// If the call needs a pruned block, the first block that a gateway claims to have.
+    pub fn first_kept(&self) -> Option<u64> {
+        self.causes().iter().filter_map(Cause::first_kept).min()
+    }
+
     pub(crate) fn pruned(why: &str) -> Self {
         Self::NotFound(format!("{PRUNED}{why}"))
     }

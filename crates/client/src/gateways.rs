@@ -11,9 +11,9 @@ mod handshake;
 mod hedging;
 mod meter;
 mod pool;
-mod reason;
 mod trust;
 
+pub(crate) use crate::link::reason;
 pub(crate) use addresses::{Addresses, keeps_tls};
 pub(crate) use auth::{Api, Credentials, token_header};
 pub(crate) use clock::{Clock, wall_ms};
@@ -24,5 +24,4 @@ pub(crate) use handshake::{HANDSHAKE_TIMEOUT, Handshake};
 pub(crate) use hedging::straggler_wait;
 pub(crate) use meter::Meter;
 pub(crate) use pool::{Pool, READ_TIMEOUT};
-pub(crate) use reason::reason;
 pub(crate) use trust::{Trust, epoch_of};

@@ -77,6 +77,7 @@ mod gateways;
 mod history;
 mod kv;
 pub mod lease;
+mod link;
 mod read;
 pub mod relay;
 mod session;
@@ -92,6 +93,7 @@ pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
 pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
+pub use link::{LinkFault, NO_ANSWER};
 pub use read::{
     Appended, Blocks, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue, ListHeights, Listing,
     LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
@@ -101,7 +103,7 @@ pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};
 pub use writer::{PendingWrite, WriteError, Writer, Written};
 
 pub use futures_util::stream::{BoxStream, Stream};
-pub use quorate_api::{EndpointError, raises, v1};
+pub use quorate_api::{Cause, EndpointError, Reason, condition, raises, v1};
 pub use quorate_crypto::{
     Ed25519Signer, KeyError, MerklePath, Signer, SparsePath, public_key_from_text, public_key_to_text,
     transaction_id,

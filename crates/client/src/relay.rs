@@ -8,8 +8,10 @@ use crate::gateways::{
     Addresses, Certificates, Clock, Credentials, Follower, Gateway, Known, Trust, keeps_tls, needs_token,
     reason,
 };
+use crate::link::NO_ANSWER;
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::stream::{self, BoxStream, StreamExt};
+use quorate_api::Cause;
 use quorate_proof::TrustRoot;
 use std::error::Error;
 use std::sync::Arc;
@@ -140,11 +142,16 @@ impl Route {
         &self.0.url
     }
 
+    /// The text that a client has for `status`, an error of this route. It is tagged with the [`Cause`].
+    pub fn describe(&self, status: &Status) -> String {
+        reason(self.url(), status)
+    }
+
     /// Calls `method`, such as `GetStatus`, with an encoded request, and returns the encoded answer.
     ///
     /// # Errors
-    /// If the call fails, or the answer has more than `most_bytes`. The status has only a code and a
-    /// short message. A failure of the connection has the code `UNAVAILABLE`.
+    /// If the call fails, or the answer has more than `most_bytes`. The status has only a code, a
+    /// [`Cause`] and a short message. A failure of the connection has the code `UNAVAILABLE`.
     pub async fn ask(
         &self,
         method: &'static str,
@@ -193,7 +200,10 @@ impl Route {
                 // A call with one answer is the same on the wire as a stream of one.
                 let mut answers = grpc.server_streaming(request, path, Encoded).await?.into_inner();
                 let first = answers.message().await?;
-                Ok((first.ok_or_else(|| Status::unavailable("the call ended with no answer"))?, answers))
+                Ok((
+                    first.ok_or_else(|| Status::unavailable(format!("the call ended with {NO_ANSWER}")))?,
+                    answers,
+                ))
             };
             match call.await {
                 Err(status) if !had_token && needs_token(&status) && self.0.credentials.send() => {}
@@ -203,10 +213,14 @@ impl Route {
     }
 }
 
-/// `status` without the headers and details that the gateway at `url` has added.
+/// `status` without the headers that the gateway at `url` has added. Of its details, only the cause stays.
 fn bare(url: &str, status: &Status) -> Status {
     let code = if status.source().is_some() { tonic::Code::Unavailable } else { status.code() };
-    Status::new(code, reason(url, status).chars().take(MAX_MESSAGE_CHARS).collect::<String>())
+    let short = |text: &str| String::from_iter(text.chars().take(MAX_MESSAGE_CHARS));
+    match Cause::of(status) {
+        Some(cause) => cause.into_status(code, short(status.message())),
+        None => Status::new(code, short(&reason(url, status))),
+    }
 }
 
 /// A gRPC codec that leaves messages encoded.

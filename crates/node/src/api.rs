@@ -15,6 +15,7 @@ pub(crate) mod chain;
 pub(crate) mod connections;
 pub(crate) mod contracts;
 pub(crate) mod delivery;
+pub(crate) mod errors;
 pub(crate) mod expiring;
 pub(crate) mod headers;
 pub(crate) mod health;

@@ -204,6 +204,7 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
     }
     let first = ask(address, "GET /v1/topics/log", "").json();
     assert!(first["detail"].as_str().unwrap().contains("entries from 1 on"), "{first}");
+    assert_eq!([&first["reason"], &first["figures"]["first_index"]], ["ENTRY_PRUNED", "1"]);
     assert_eq!(ask(address, "GET /v1/topics/log?from=1", "").json()["entries"][0]["index"], 1);
     // The replica can never serve events from the missing blocks, so a retry would be useless.
     // Status 204 tells a browser's EventSource not to reconnect.

@@ -116,6 +116,7 @@ fn a_listed_page_reads_a_private_ledger_while_its_token_holds() {
     for method in ["GetBlock", "GetHeaders", "GetActivity"] {
         let answer = call(&net, "POST", method, &[WEB, PAGE], &());
         answer.has(&[allowed, "grpc-status: 16\r\n", "expose-headers: grpc-status, grpc-message"]);
+        answer.has(&[", grpc-status-details-bin\r\n", "\r\ngrpc-status-details-bin: "]);
     }
     let answer = block("POST", &[WEB, PAGE, &token, "Accept: application/grpc-web-text\r\n"]);
     answer.has(&[" 200 ", allowed, "content-type: application/grpc-web+proto"]);

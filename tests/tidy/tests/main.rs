@@ -4,6 +4,7 @@ mod architecture;
 mod assurance;
 mod builds;
 mod circles;
+mod errors;
 mod links;
 #[path = "../../cluster/support/needs.rs"]
 mod needs;

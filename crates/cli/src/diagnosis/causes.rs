@@ -21,7 +21,7 @@ use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::diagnosis::traffic::Link;
 use crate::failure::Result;
 pub(crate) use links::CONNECT_LIMIT;
-use quorate_client::ErrorCode;
+use quorate_client::{Cause, Reason};
 use quorate_proof::TrustRoot;
 use serde_json::{Value, json};
 use snapshot::{Commits, Snapshot};
@@ -234,7 +234,8 @@ impl Snapshot<'_> {
             )
         });
         let details = self.withheld.as_ref().map(|why| {
-            let is_private = why.contains(ErrorCode::MayNotRead.text().what);
+            let is_private = Reason::NotRegistered.is_in(why);
+            let why = Cause::untagged(why);
             let advice = if is_private { "pass a registered key: --key FILE" } else { "try again later" };
             format!(
                 "the votes that replicas wait for, since they gave only their public status ({why}); {advice}"

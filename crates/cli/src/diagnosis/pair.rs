@@ -4,9 +4,13 @@
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT};
 use crate::escape::shell_word;
 use crate::names::word;
+use quorate_client::condition::{Condition, alarm};
 use quorate_client::v1;
 use quorate_types::Members;
 use serde_json::{Value, json};
+
+/// The command in every advice to reopen a ledger.
+pub(crate) const REOPEN_ALL: &str = "quorate reopen all";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
@@ -45,7 +49,7 @@ pub(crate) struct Pair {
 /// The command that reopens a pair from its standby, whose directory usually has the member's name.
 pub(crate) fn reopen_command(standby: &str) -> String {
     let directory = if standby.starts_with('-') { format!("./{standby}") } else { standby.to_owned() };
-    format!("quorate reopen all {} --out new --accept-loss", shell_word(directory.as_bytes()))
+    format!("{REOPEN_ALL} {} --out new --accept-loss", shell_word(directory.as_bytes()))
 }
 
 impl Pair {
@@ -85,7 +89,7 @@ impl Pair {
         let is_forked = [first, second]
             .into_iter()
             .flatten()
-            .any(|status| quorate_node::Fork::among(&status.alarms).is_some());
+            .any(|status| Condition::of(status).alarm(alarm::FORK).is_some());
         let state = match first {
             Some(first) if first.epoch < epoch || says(first, "handing-over") => State::HandingOver,
             Some(first) if first.state != "normal" => State::PrimaryAway,

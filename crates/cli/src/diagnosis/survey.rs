@@ -9,7 +9,7 @@ use crate::diagnosis::quorum::{NO_QUORUM_EXIT, Voters};
 use crate::failure::{Failure, Result, is_silence};
 use crate::options::Follow;
 use futures_util::future::{join, join_all};
-use quorate_client::{Client, ErrorCode, v1};
+use quorate_client::{Client, ErrorCode, Reason, v1};
 use quorate_testnet::Testnet;
 use quorate_testnet::control::{self, Request};
 pub(crate) use roster::Roster;
@@ -40,7 +40,7 @@ impl Report {
     pub(crate) fn state(&self) -> &str {
         match &self.answer {
             Ok(status) => &status.state,
-            Err(why) if why.contains(quorate_node::WAITS_TO_JOIN) => "joining",
+            Err(why) if Reason::WaitsToJoin.is_in(why) => "joining",
             Err(_) if self.is_refused() => "refused",
             Err(_) => "unreachable",
         }

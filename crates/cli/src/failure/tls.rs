@@ -1,7 +1,7 @@
 //! Advice for mistakes with addresses and TLS.
 
 use super::Failure;
-use quorate_client::EndpointError;
+use quorate_client::{EndpointError, LinkFault};
 
 const TRUST: &str =
     "trust the authority that issued the node's certificate: --tls-trust FILE, or QUORATE_TLS_TRUST";
@@ -31,30 +31,27 @@ impl From<EndpointError> for Failure {
 
 /// Suggests a fix if `why`, the reason why gateways gave no answer, names a problem with TLS.
 pub(crate) fn tls_fix(why: &str) -> Option<&'static str> {
-    let fixes = [
-        ("peer certificate: UnknownIssuer", TRUST),
-        ("peer certificate: BadSignature", TRUST),
-        (
-            "not valid for name",
+    LinkFault::all_in(why).flatten().find_map(fix)
+}
+
+fn fix(fault: LinkFault) -> Option<&'static str> {
+    Some(match fault {
+        LinkFault::Untrusted => TRUST,
+        LinkFault::OtherHost => {
             "use a host name that the certificate contains, or create a certificate for this host: \
-             quorate tls add",
-        ),
-        ("certificate expired", "renew the certificate on the node's machine: quorate tls add"),
-        (
-            "certificate not valid yet",
-            "check the clock of this machine, and the dates of the node's certificate",
-        ),
-        ("of an authority", "create a certificate for the node: quorate tls new"),
-        (
-            "client certificate, which has expired",
-            "renew the certificate in the file that --tls-identity names",
-        ),
-        ("client certificate", "present a client certificate that the node accepts: --tls-identity FILE"),
-        (
-            "write https://",
-            "put https:// before the address (--endpoint URL), and name its authority: --tls-trust FILE",
-        ),
-        ("write http://", "begin the address with http://: --endpoint URL"),
-    ];
-    fixes.iter().find(|(cause, _)| why.contains(cause)).map(|(_, fix)| *fix)
+             quorate tls add"
+        }
+        LinkFault::Expired => "renew the certificate on the node's machine: quorate tls add",
+        LinkFault::NotYetValid => "check the clock of this machine, and the dates of the node's certificate",
+        LinkFault::Authority => "create a certificate for the node: quorate tls new",
+        LinkFault::IdentityExpired => "renew the certificate in the file that --tls-identity names",
+        LinkFault::NoIdentity | LinkFault::PerhapsNoIdentity | LinkFault::IdentityRefused => {
+            "present a client certificate that the node accepts: --tls-identity FILE"
+        }
+        LinkFault::NeedsTls => {
+            "put https:// before the address (--endpoint URL), and name its authority: --tls-trust FILE"
+        }
+        LinkFault::NoTls => "begin the address with http://: --endpoint URL",
+        _ => return None,
+    })
 }

@@ -69,7 +69,8 @@ impl Client {
     /// # Errors
     /// [`ClientError::NotFound`] if f + 1 gateways have no such state, as before the first checkpoint.
     /// [`ClientError::MayNotRead`] if the client's key may not read the whole ledger.
-    /// [`ClientError::Unreachable`] if no gateway sends the state.
+    /// [`ClientError::Unreachable`] if no gateway sends the state, or [`ClientError::BadAnswer`] if one has
+    /// also sent a false one.
     pub async fn download_leaves(&self, app: &str, not_before: Seq) -> Result<Leaves, Error> {
         let (height, mut leaves) = self.download_leaves_into::<Vec<_>>(app, not_before).await?;
         // The leaves arrive in sorted batches, which the stable sort only merges.
@@ -109,7 +110,7 @@ async fn leaves_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
     not_before: Seq,
     grace: Duration,
 ) -> Result<(Seq, C), ClientError> {
-    let mut why = String::new();
+    let (mut why, mut lie) = (String::new(), None);
     for factor in ROUNDS {
         let mut tried = Vec::new();
         while tried.len() < pool.gateways().len() {
@@ -122,12 +123,13 @@ async fn leaves_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
             match download.keep_below(prefix, grace * factor, TIME_PER_BYTE * factor).await {
                 Ok(leaves) => return Ok(leaves),
                 Err(ClientError::NotFound(text) | ClientError::Unreachable(text)) => why = text,
+                Err(error @ ClientError::BadAnswer { .. }) => why = lie.insert(error).to_string(),
                 Err(error) => return Err(error),
             }
             tracing::warn!(why, "the download of the state begins again");
         }
     }
-    Err(ClientError::Unreachable(why))
+    Err(lie.unwrap_or(ClientError::Unreachable(why)))
 }
 
 impl StateDownload {

@@ -4,6 +4,7 @@ use super::{Client, deadline_after};
 use crate::checks::check_application;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Limit, epoch_of, needs_token};
+use crate::link::{NO_ANSWER, reason};
 use crate::read::read_expiry;
 use crate::submit::{Outcome, outcome_of, permanent_fault};
 use futures_util::StreamExt;
@@ -22,11 +23,6 @@ use tokio::time::Instant;
 /// Extra time for a gateway to answer. If the client asks a gateway to wait for an outcome, the
 /// request's timeout is that wait plus this margin.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
-
-/// Whether a gateway knows no outcome, and says that it may have pruned the transaction's block.
-fn may_be_pruned(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Unknown { why, .. } if why.contains(ErrorCode::Pruned.code()))
-}
 
 impl Client {
     /// Signs and submits `operations` as a transaction for the `kv` application. Waits until the
@@ -240,7 +236,7 @@ impl Client {
         // A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
         // still sending must finish by `end`, or it could hold this call.
         let (end, mut lacking) = (deadline_after(wait) + 2 * ANSWER_MARGIN, 0);
-        let mut forbidding = 0;
+        let (mut forbidding, mut lie) = (0, None);
         loop {
             let answer = if lacking < self.pool.weak_quorum() {
                 asked.next().await
@@ -253,7 +249,8 @@ impl Client {
                 // Keep an earlier refusal, which is more informative than `Unknown`. For example,
                 // the refusal may say that a gateway has pruned the transaction's block.
                 Ok(Outcome::Unknown { .. }) if matches!(last, Ok(Outcome::Refused { .. })) => {}
-                Ok(Outcome::Unknown { .. }) if last.as_ref().is_ok_and(may_be_pruned) => {}
+                Ok(Outcome::Unknown { .. })
+                    if last.as_ref().is_ok_and(|last| last.is_unknown_for(ErrorCode::Pruned)) => {}
                 Ok(Outcome::Unknown { .. } | Outcome::Refused { .. }) => last = answer,
                 Ok(outcome) => {
                     if let Some(pending) = self.session.pending() {
@@ -271,11 +268,13 @@ impl Client {
                     }
                     last = last.or(Err(ClientError::Unreachable(why)));
                 }
+                Err(error @ ClientError::BadAnswer { .. }) => lie = Some(error),
                 Err(_) if last.is_ok() => {}
                 Err(_) => last = answer,
             }
         }
-        last
+        // A transaction that is still pending stays unknown, whatever a liar says.
+        lie.filter(|_| !matches!(last, Ok(Outcome::Unknown { .. }))).map_or(last, Err)
     }
 
     /// Polls `gateway` for the outcome of transaction `id`, for at most `wait`. Only a limited
@@ -321,9 +320,9 @@ impl Client {
             async move { api.get_outcome(request).await }
         };
         let answer = gateway.call_waiting(Limit::Stall(wait + ANSWER_MARGIN), ask).await;
-        let answer = answer.ok_or_else(|| ClientError::Unreachable(format!("{endpoint}: no answer")))?;
+        let answer = answer.ok_or_else(|| ClientError::Unreachable(format!("{endpoint}: {NO_ANSWER}")))?;
         let answer = answer.map(tonic::Response::into_inner).map_err(|status| {
-            let why = format!("{endpoint}: {}", status.message());
+            let why = format!("{endpoint}: {}", reason(endpoint, &status));
             if needs_token(&status) { ClientError::MayNotRead(why) } else { ClientError::Unreachable(why) }
         })?;
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;

@@ -2,6 +2,7 @@
 //! reads its certificate files again, since a client can outlive both.
 
 use super::first_bytes::{FirstBytes, Refusal};
+use crate::link::NO_ANSWER;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use quorate_api::{Tls, TlsFiles};
@@ -84,7 +85,8 @@ impl Connector {
         let config = tokio::task::spawn_blocking(move || certificates.config()).await??;
         let host = self.gateway.host().unwrap_or_default().trim_matches(['[', ']']);
         let shake = TlsConnector::from(config).connect(ServerName::try_from(host.to_owned())?, tcp);
-        let too_slow = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake got no answer");
+        let too_slow =
+            |_| io::Error::new(io::ErrorKind::TimedOut, format!("the TLS handshake got {NO_ANSWER}"));
         let tls = tokio::time::timeout(TLS_TIMEOUT, shake).await.map_err(too_slow)?.map_err(unanswered)?;
         if tls.get_ref().1.alpn_protocol() != Some(b"h2") {
             return Err("the server does not offer HTTP/2, which gRPC needs".into());
@@ -99,7 +101,7 @@ fn unanswered(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     match error.kind() {
         BrokenPipe | ConnectionReset | UnexpectedEof => {
-            io::Error::other("the TLS handshake got no answer: connection closed")
+            io::Error::other(format!("the TLS handshake got {NO_ANSWER}: connection closed"))
         }
         _ => error,
     }

@@ -5,7 +5,7 @@
 //! reports whatever it meets first: the alert, a broken pipe, or a cancelled request. So the client
 //! looks at the first bytes itself.
 
-use super::reason::USES_TLS;
+use crate::link::USES_TLS;
 use std::error::Error;
 use std::io;
 use std::pin::Pin;

@@ -4,8 +4,9 @@ use super::auth::{Api, Credentials};
 use super::connector::{Certificates, Connector};
 use super::first_bytes::Refusal;
 use super::meter::{Meter, Metered};
-use super::reason::{explained, reason};
 use crate::error::ClientError;
+use crate::link::NO_ANSWER;
+use crate::link::{explained, reason};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{MAX_MESSAGE_BYTES, endpoint};
 use std::sync::Arc;
@@ -251,7 +252,7 @@ impl Gateway {
                 None => {
                     return Err((
                         tonic::Code::DeadlineExceeded,
-                        format!("no answer within {:?}", limit.time()),
+                        format!("{NO_ANSWER} within {:?}", limit.time()),
                     ));
                 }
             }

@@ -4,7 +4,7 @@
 //! link. The client instead waits for as long as the answer keeps arriving.
 
 use super::first_bytes::Refusal;
-use super::reason::{explained, reason};
+use crate::link::{explained, reason};
 use http_body_util::BodyExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

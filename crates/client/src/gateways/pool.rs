@@ -7,6 +7,7 @@ use super::gateway::{Gateway, Limit};
 use super::hedging::HedgeDelay;
 use super::trust::Trust;
 use crate::error::ClientError;
+use crate::link::NO_ANSWER;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
@@ -212,16 +213,8 @@ impl Pool {
                     }
                 }
             }
-            Some(Err(status)) => {
-                let why = format!("{endpoint}: {}", status.message());
-                Err(match status.code() {
-                    tonic::Code::FailedPrecondition => ClientError::TooOld(why),
-                    tonic::Code::NotFound => ClientError::lacking(why),
-                    tonic::Code::Unauthenticated => ClientError::MayNotRead(why),
-                    _ => ClientError::Unreachable(why),
-                })
-            }
-            None => Err(ClientError::Unreachable(format!("{endpoint}: no answer"))),
+            Some(Err(status)) => Err(ClientError::of_status(&endpoint, &status)),
+            None => Err(ClientError::Unreachable(format!("{endpoint}: {NO_ANSWER}"))),
         }
     }
 
@@ -231,7 +224,7 @@ impl Pool {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let (ask, silent) = (&ask, || Err(format!("no answer within {REPORT_TIMEOUT:?}")));
+        let (ask, silent) = (&ask, || Err(format!("{NO_ANSWER} within {REPORT_TIMEOUT:?}")));
         let gateways = self.gateways();
         let mut answers: Vec<_> = gateways.iter().map(|gateway| (gateway.url.clone(), silent())).collect();
         let asked = gateways.iter().enumerate();
@@ -268,11 +261,10 @@ fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
         (_, ClientError::TooOld(_)) => false,
         // Any answer is more informative than no answer.
         (ClientError::Unreachable(_), last) => matches!(last, ClientError::Unreachable(_)),
-        // An invalid answer must not replace an honest gateway's refusal, which is more
-        // informative.
-        (ClientError::BadAnswer { .. }, last) => {
-            matches!(last, ClientError::Unreachable(_) | ClientError::BadAnswer { .. })
-        }
+        // Callers have other ways to read for a key that lacks a right, and a liar must not bar those.
+        (ClientError::BadAnswer { .. }, ClientError::MayNotRead(_)) => false,
+        // A caught lie must not pass for missing data.
+        (ClientError::NotFound(_), ClientError::BadAnswer { .. }) => false,
         _ => true,
     }
 }

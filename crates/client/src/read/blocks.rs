@@ -228,7 +228,11 @@ impl Blocks {
             return Ok(());
         }
         self.feeds.remove(at);
-        let why = format!("{}: {}", self.gateways[gateway].url, status.message());
+        let why = format!(
+            "{}: {}",
+            self.gateways[gateway].url,
+            crate::link::reason(&self.gateways[gateway].url, status)
+        );
         self.failures.insert(gateway, (status.code(), why.clone()));
         // If the gateway was racing, it has shown nothing about the others.
         self.next_race = 0;

@@ -8,6 +8,7 @@ use super::proven::{Freshness, read_keys};
 use super::scan::ask_page;
 use crate::checks::MAX_KEYS;
 use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT, wall_ms};
+use crate::link::NO_ANSWER;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::v1::read_list_request::{ExpiringSince, List};
@@ -44,7 +45,7 @@ pub(super) struct Expiring {
 pub(super) async fn read_expiring(pool: &Pool, prefix: &[u8], since: (u64, LedgerTime)) -> Expiring {
     let mut found = Expiring::default();
     let done = tokio::time::timeout(TIME_LIMIT, found.collect(pool, prefix, since)).await;
-    found.failure = done.unwrap_or_else(|_| Err(format!("no answer within {TIME_LIMIT:?}"))).err();
+    found.failure = done.unwrap_or_else(|_| Err(format!("{NO_ANSWER} within {TIME_LIMIT:?}"))).err();
     found
 }
 

@@ -4,6 +4,7 @@ use crate::gateways::Api;
 use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query};
 use quorate_api::v1::{ListPage, ReadListRequest, ReadLocalRequest, ReadLocalResponse};
+use quorate_api::{Cause, Reason};
 use tonic::{Code, Response, Status};
 
 /// Asks one gateway for a page of `list`. `height` is that of the first page, or 0 to ask for the
@@ -22,7 +23,10 @@ pub(super) async fn ask_page(
         List::Keys(scan) => (Query::KvScan(scan), u64::MAX),
         List::Topics(topics) => (Query::TopicPage(topics), u64::MAX),
         List::Expiring(since) => (Query::KvExpiring(since.keys.unwrap_or_default()), since.block_time_ms),
-        List::Leases(_) => return Err(Status::unimplemented("its version cannot list leases")),
+        List::Leases(_) => {
+            let why = "its version cannot list leases".to_owned();
+            return Err(Cause::from(Reason::Unsupported).into_status(Code::Unimplemented, why));
+        }
     };
     Ok(ask_local(api, query, asked_ms).await?.map(|page| {
         let may_lack = page.block_time_ms > since_ms;

@@ -135,6 +135,12 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Whether the outcome is unknown, and a gateway has named `code` as a possible cause:
+    /// [`ErrorCode::Pruned`] if it lacks old blocks, or [`ErrorCode::Busy`] if it has turned the client away.
+    pub fn is_unknown_for(&self, code: ErrorCode) -> bool {
+        matches!(self, Self::Unknown { why, .. } if why.contains(code.code()))
+    }
+
     /// The outcome of an executed transaction: committed or failed, as its receipt says.
     pub(crate) fn executed(proven: ProvenOutcome) -> Self {
         let committed = matches!(proven.verified.result, TransactionResult::Committed { .. });

@@ -2,6 +2,7 @@
 //! (section A of `docs/internals/protocol.md`).
 
 use crate::api::access_log;
+use crate::api::errors::{Reason, refuse};
 use crate::api::reads::max_entries;
 use crate::api::service::Service;
 use crate::api::status::QUARANTINED;
@@ -24,10 +25,10 @@ impl Service {
     pub(crate) fn access(&self, asked: &v1::GetAccessRequest) -> Result<v1::Access, Status> {
         access_log::reads(|| json!({ "access": asked.list.as_ref().map(list_name) }));
         if self.shared.status().phase == Phase::Halted {
-            return Err(Status::unavailable(QUARANTINED));
+            return Err(refuse(Reason::Halted, QUARANTINED));
         }
         if matches!(&asked.list, Some(List::RightsOf(key)) if key.len() != PublicKey::LEN) {
-            return Err(Status::invalid_argument("`rights_of` must be a public key of 32 bytes"));
+            return Err(refuse(Reason::BadRequest, "`rights_of` must be a public key of 32 bytes"));
         }
         let now = LedgerTime(self.shared.clock.now_ms());
         Ok(access(&self.shared.state.read(), asked, now))

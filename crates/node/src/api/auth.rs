@@ -9,6 +9,7 @@ pub(crate) use routes::{Demand, is_public};
 
 use crate::api::access_log;
 use crate::api::delivery::BLOCK_STREAMS;
+use crate::api::errors::{self, Reason};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::pipeline::channel::lock;
@@ -21,10 +22,11 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use http_body::{Body as _, Frame};
 use http_body_util::StreamBody;
+use quorate_api::Cause;
 use quorate_ledger::State as LedgerState;
 use quorate_proof::AccessToken;
 use quorate_types::roles::{DEFAULT, Grant};
-use quorate_types::{ErrorCode, KeyRecord, PublicKey, RegistryMode, StateKey};
+use quorate_types::{KeyRecord, PublicKey, RegistryMode, StateKey};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
@@ -43,6 +45,13 @@ pub(crate) enum Denied {
 }
 
 impl Denied {
+    fn cause(&self) -> Cause {
+        match self {
+            Self::Token(_) => Reason::NotRegistered.into(),
+            Self::Right(need) => need.cause(),
+        }
+    }
+
     fn why(&self) -> String {
         match self {
             Self::Token(why) => why.clone(),
@@ -53,16 +62,18 @@ impl Denied {
 
 impl From<Denied> for tonic::Status {
     fn from(denied: Denied) -> Self {
-        Self::unauthenticated(format!("{}: {}", ErrorCode::MayNotRead.text().what, denied.why()))
+        errors::may_not_read(denied.cause(), &denied.why())
     }
 }
 
 impl From<Denied> for Problem {
     fn from(denied: Denied) -> Self {
-        match denied {
+        let cause = denied.cause();
+        let problem = match denied {
             Denied::Token(why) => Self::unauthenticated(why),
             Denied::Right(need) => Self::lacks_right(need.refusal()),
-        }
+        };
+        problem.caused_by(cause)
     }
 }
 

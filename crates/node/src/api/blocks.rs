@@ -4,6 +4,7 @@
 use crate::api::access_log;
 use crate::api::budget::Call;
 use crate::api::delivery::append_message;
+use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::{Service, with_blocks};
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
@@ -20,7 +21,7 @@ use serde_json::json;
 use std::sync::{Arc, Mutex};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// Encodes a block for a subscriber. It gets the blocks in order, but may get one several times.
 type Encode = Arc<Mutex<Box<dyn FnMut(v1::Block) -> Result<Vec<u8>, Status> + Send>>>;
@@ -51,8 +52,10 @@ impl Service {
         };
         match stored(&self.shared, height, asked.without_outputs)? {
             Some(block) => Ok(block),
-            None if self.is_pruned(height) => Err(Status::not_found(self.lacks(height))),
-            None => Err(Status::not_found(format!("this node has no block {height}"))),
+            None if height > Seq::ZERO && self.is_pruned(height) => {
+                Err(lacks(&self.shared, Code::NotFound, height))
+            }
+            None => Err(errors::no_block(height)),
         }
     }
 
@@ -61,22 +64,19 @@ impl Service {
         with_blocks(&self.shared, |blocks| Ok(blocks.first()))
     }
 
-    /// The error message for a missing block at `height`. The message also says which blocks this
-    /// node has.
-    pub(crate) fn lacks(&self, height: Seq) -> String {
-        lacks(&self.shared, height)
-    }
-
     /// Takes a place for a subscriber who asks for the blocks from `from_height` on.
     pub(crate) fn subscriber_place(&self, from_height: u64) -> Result<Place, Status> {
         access_log::reads(|| json!({ "blocks-from": from_height }));
         let permit = self.subscriptions.clone().try_acquire_owned();
         let permit = permit.map_err(|_| {
             let most = limits::SUBSCRIPTIONS;
-            Status::unavailable(format!(
-                "this node has reached its limit of {most} block subscribers: ask another node, or \
+            refuse(
+                Reason::Full,
+                format!(
+                    "this node has reached its limit of {most} block subscribers: ask another node, or \
                  close an unused stream"
-            ))
+                ),
+            )
         })?;
         self.shared.metrics.stream_opened();
         Ok(Place { shared: self.shared.clone(), _permit: permit })
@@ -155,7 +155,7 @@ impl Subscription {
             let _ = proven.wait_for(|proven| *proven >= height).await;
             let read = self.service.slowly(move |Service { shared, .. }| {
                 let block = stored(shared, height, without_outputs)?;
-                let block = block.ok_or_else(|| Status::out_of_range(lacks(shared, height)))?;
+                let block = block.ok_or_else(|| lacks(shared, Code::OutOfRange, height))?;
                 lock(&encode)(block)
             });
             let encoded = read.await?;
@@ -180,19 +180,12 @@ pub(crate) fn oldest_served(shared: &Shared, first: Seq) -> Seq {
     shared.opening().filter(|opening| opening.next() == first).unwrap_or(first)
 }
 
-/// The error message for a missing block at `height`. The message also says which blocks this node
-/// has.
-fn lacks(shared: &Shared, height: Seq) -> String {
-    let first = with_blocks(shared, |blocks| Ok(blocks.first())).map(|first| oldest_served(shared, first));
-    if let (Some(opening), Ok(first)) = (shared.opening().filter(|opening| height < *opening), &first) {
-        // The SDKs recognise a pruned block by the words "has removed block".
-        return format!(
-            "the reopening at block {opening} has removed block {height}: ask an archive of the old ledger; \
-             as for this node, it has the blocks from {first} on"
-        );
+/// The error, with `code`, for a block at `height` that is too old for this node.
+pub(crate) fn lacks(shared: &Shared, code: Code, height: Seq) -> Status {
+    match with_blocks(shared, |blocks| Ok(blocks.first())) {
+        Ok(first) => errors::block_pruned(code, height, oldest_served(shared, first), shared.opening()),
+        Err(status) => status,
     }
-    let first = first.map_or_else(|_| String::new(), |first| format!("; it has the blocks from {first} on"));
-    format!("this node has removed block {height}, or joined later: ask another node{first}")
 }
 
 /// The block at `height`, if this node has it. Includes the block's certificate, if there is one.

@@ -2,6 +2,7 @@
 
 use crate::api::access_log;
 use crate::api::auth::Reader;
+use crate::api::errors::{Reason, refuse};
 use crate::api::service::Service;
 use crate::pipeline::channel::lock;
 use quorate_api::v1;
@@ -38,7 +39,8 @@ impl Queries {
         let all: usize = queues.values().map(Weak::strong_count).sum();
         let own = queues.entry(sender).or_default();
         if all >= MAX_QUERIES || own.strong_count() >= MAX_QUERIES_EACH {
-            return Err(Status::resource_exhausted(
+            return Err(refuse(
+                Reason::Busy,
                 "too many queries wait at this node: ask another one, or try again later",
             ));
         }
@@ -60,11 +62,11 @@ impl Service {
     ) -> Result<v1::ContractAnswer, Status> {
         let sender = reader.key()?;
         check_name(&asked.name)
-            .map_err(|why| Status::not_found(format!("there is no such contract: {why}")))?;
+            .map_err(|why| refuse(Reason::NoContract, format!("there is no such contract: {why}")))?;
         access_log::reads(|| json!({ "contract": asked.name }));
         let most = self.shared.trust.genesis().parameters.max_transaction_bytes as usize;
         if asked.payload.len() > most {
-            return Err(Status::invalid_argument(format!("a payload may have at most {most} bytes")));
+            return Err(refuse(Reason::BadRequest, format!("a payload may have at most {most} bytes")));
         }
         let place = self.reading.queries.place(sender)?;
         self.reach((asked.at_least, 0), BLOCK_WAIT).await?;
@@ -79,14 +81,16 @@ impl Service {
     ) -> Result<v1::ContractAnswer, Status> {
         self.check_readable()?;
         let query = self.shared.state.read().query(&asked.name, sender);
-        let query =
-            query.ok_or_else(|| Status::not_found(format!("the ledger has no contract {}", asked.name)))?;
-        let Answer { height, time, execution, fuel, .. } = match query
-            .run(&asked.payload, LedgerTime(self.shared.clock.now_ms()))
-        {
-            Err(error) if is_engine_failure(&error) => return Err(Status::unavailable(error.to_string())),
-            answer => self.or_stop(answer)?,
-        };
+        let query = query.ok_or_else(|| {
+            refuse(Reason::NoContract, format!("the ledger has no contract {}", asked.name))
+        })?;
+        let Answer { height, time, execution, fuel, .. } =
+            match query.run(&asked.payload, LedgerTime(self.shared.clock.now_ms())) {
+                Err(error) if is_engine_failure(&error) => {
+                    return Err(refuse(Reason::EngineFailed, error.to_string()));
+                }
+                answer => self.or_stop(answer)?,
+            };
         let (reason, output) = match execution {
             Execution::Committed { output } => (0, output),
             Execution::Failed { reason, output, .. } => (reason.code().into(), output),

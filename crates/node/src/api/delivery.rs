@@ -2,6 +2,7 @@
 //! must fit into the node's [budget](super::budget).
 
 use crate::api::budget::{Account, Call};
+use crate::api::errors::{Reason, refuse};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::pipeline::channel::lock;
@@ -143,13 +144,13 @@ enum BodyFailure {
 
 impl BodyFailure {
     fn response(self, is_grpc: bool) -> Response {
-        let (code, status) = match self {
-            Self::Late => (tonic::Code::DeadlineExceeded, StatusCode::REQUEST_TIMEOUT),
-            Self::TooLarge => (tonic::Code::OutOfRange, StatusCode::PAYLOAD_TOO_LARGE),
+        let (reason, status) = match self {
+            Self::Late => (Reason::LateRequest, StatusCode::REQUEST_TIMEOUT),
+            Self::TooLarge => (Reason::TooLarge, StatusCode::PAYLOAD_TOO_LARGE),
         };
         match is_grpc {
-            true => tonic::Status::new(code, self.to_string()).into_http(),
-            false => Problem::new(status, self.to_string()).into_response(),
+            true => refuse(reason, self.to_string()).into_http(),
+            false => Problem::new(status, self.to_string()).caused_by(reason.into()).into_response(),
         }
     }
 }

@@ -4,14 +4,14 @@
 //! all of it. Hashes take its place: the walk begins at a certificate, and follows the parents down.
 
 use crate::api::access_log;
-use crate::api::blocks::oldest_served;
+use crate::api::blocks::{lacks, oldest_served};
 use crate::api::service::{Service, with_blocks};
 use prost::Message;
 use quorate_api::{certificate_to, header_to, v1};
 use quorate_types::{Header, Seq};
 use serde_json::json;
 use std::ops::RangeInclusive;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The most headers in one answer. With the signatures of 100 members, they take less than 2 MiB.
 const MAX_HEADERS: u32 = 256;
@@ -36,7 +36,7 @@ impl Service {
         let (oldest, certified) =
             with_blocks(&self.shared, |blocks| Ok((blocks.first(), blocks.proven().get())))?;
         let oldest = oldest_served(&self.shared, oldest).get();
-        let removed = |height| Status::out_of_range(self.lacks(height));
+        let removed = |height| lacks(&self.shared, Code::OutOfRange, height);
         let heights =
             heights(asked, oldest, certified).ok_or_else(|| removed(Seq::new(asked.from_height)))?;
         let (mut headers, mut hash) = (Vec::new(), None);

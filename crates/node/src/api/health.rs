@@ -1,6 +1,7 @@
 //! The readiness check: can this node accept transactions? The answer appears in the gRPC service
 //! `grpc.health.v1`, at `/readyz` and in the node's status.
 
+use crate::api::errors::{Reason, refuse};
 use crate::diagnostics::stall::results_text;
 use crate::pipeline::pair::{self, needed_in_touch};
 use crate::pipeline::shared::{MAX_SILENCE_MS, Shared};
@@ -89,7 +90,7 @@ fn status_of(shared: &Shared) -> ServingStatus {
 
 fn need_known(asked: &HealthCheckRequest) -> Result<(), Status> {
     let known = KNOWN_SERVICES.contains(&asked.service.as_str());
-    known.then_some(()).ok_or_else(|| Status::not_found("this node has no such service"))
+    known.then_some(()).ok_or_else(|| refuse(Reason::NoService, "this node has no such service"))
 }
 
 fn response(status: ServingStatus) -> HealthCheckResponse {

@@ -4,6 +4,7 @@ pub(crate) mod json;
 pub(crate) mod paths;
 
 use crate::api::certificate::RenewedTls;
+use crate::api::errors::{self, Reason, refuse};
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
 use crate::api::serving::PROBES;
@@ -79,7 +80,7 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
 /// would send a misleading answer: status 200 and no content.
 async fn only_grpc(request: Request, next: Next) -> Response {
     if is_grpc(request.headers()) {
-        return next.run(request).await;
+        return errors::detailed(next.run(request).await);
     }
     let why = "this path is for gRPC; /v1/openapi.json lists the paths for HTTP";
     Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, why).into_response()
@@ -88,7 +89,7 @@ async fn only_grpc(request: Request, next: Next) -> Response {
 async fn unknown_path(request: Request) -> Response {
     let path = request.uri().path();
     if is_grpc(request.headers()) {
-        return tonic::Status::unimplemented(format!("this node has no method {path}")).into_http();
+        return refuse(Reason::Unsupported, format!("this node has no method {path}")).into_http();
     }
     let what = match path {
         "/" => "this Quorate node serves no web page: to see the ledger in a browser, run `quorate console`"

@@ -3,6 +3,7 @@
 pub(super) mod held;
 
 use crate::api::access_log;
+use crate::api::errors::{Reason, refuse};
 use crate::api::expiring::{expiring, may_lack};
 use crate::api::reads::{add_keys, add_topics, max_entries};
 use crate::api::service::Service;
@@ -23,7 +24,7 @@ const EXAMINED_LEASES: usize = 2_048;
 impl Service {
     /// Reads one page. This is a slow read.
     pub(crate) fn list_page(&self, asked: v1::ReadListRequest) -> Result<v1::ListPage, Status> {
-        let list = asked.list.ok_or_else(|| Status::invalid_argument("the request names no list"))?;
+        let list = asked.list.ok_or_else(|| refuse(Reason::BadRequest, "the request names no list"))?;
         access_log::reads(|| list_text(&list));
         let (newest, response) = self.begin_read()?;
         let response = v1::ReadLocalResponse { asked_ms: asked.asked_ms, ..response };

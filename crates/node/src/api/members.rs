@@ -1,6 +1,7 @@
 //! Answers clients' requests for the member set and for the handovers between epochs. Also signs
 //! READY and READ-MARK statements for clients.
 
+use crate::api::errors::{Reason, refuse};
 use crate::api::service::Service;
 use crate::config::FileConfig;
 use crate::pipeline::channel::lock;
@@ -53,7 +54,7 @@ impl Service {
 
     pub(crate) fn handovers(&self, from: u64) -> Result<v1::Handovers, Status> {
         let found = self.shared.handovers.from(Epoch::new(from), MAX_HANDOVERS);
-        let found = found.map_err(|error| Status::data_loss(error.to_string()))?;
+        let found = found.map_err(|error| refuse(Reason::Unreadable, error.to_string()))?;
         Ok(v1::Handovers { handovers: found.iter().map(handover_to).collect() })
     }
 
@@ -89,13 +90,14 @@ impl Service {
 
     /// X1: supports linearizable reads by signing the height of this member's last executed block.
     pub(crate) fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
-        let nonce: Nonce = nonce.try_into().map_err(|_| Status::invalid_argument("a nonce has 32 bytes"))?;
+        let nonce: Nonce =
+            nonce.try_into().map_err(|_| refuse(Reason::BadRequest, "a nonce has 32 bytes"))?;
         let members = self.shared.trust.members();
         if self.shared.is_standby() {
-            return Err(Status::unavailable("a standby serves no linearizable reads: ask the primary"));
+            return Err(refuse(Reason::NotVoting, "a standby serves no linearizable reads: ask the primary"));
         }
         let (Some(executed), Some(key)) = (self.shared.read_index(), self.seated_key()) else {
-            return Err(Status::unavailable("this node cannot serve linearizable reads now"));
+            return Err(refuse(Reason::NotVoting, "this node cannot serve linearizable reads now"));
         };
         let bytes = ReadMark::signed_bytes(&self.shared.trust.ledger(), members.epoch(), &nonce, executed);
         Ok(v1::Mark {

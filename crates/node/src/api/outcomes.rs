@@ -2,6 +2,7 @@
 
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
+use crate::api::errors::{Reason, refuse};
 use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use crate::pipeline::channel::lock;
@@ -55,7 +56,7 @@ impl Service {
 
     async fn find_outcome(&self, request: v1::GetOutcomeRequest) -> Result<v1::Outcome, Status> {
         let id = request.txid[..].try_into().map(TransactionId);
-        let id = id.map_err(|_| Status::invalid_argument("txid must have 32 bytes"))?;
+        let id = id.map_err(|_| refuse(Reason::BadRequest, "txid must have 32 bytes"))?;
         access_log::reads(|| json!({ "transaction": id.to_string() }));
         let (place, stored) = self.slowly(move |service| service.stored_outcome(id)).await?;
         if let Some(outcome) = stored {

@@ -2,9 +2,10 @@
 
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
+use crate::api::errors::{Reason, refuse};
 use crate::api::service::{Service, with_blocks};
 use crate::pipeline::channel::lock;
-use quorate_api::{proven_state_to, v1};
+use quorate_api::{Cause, proven_state_to, v1};
 use quorate_ledger::Snapshot;
 use quorate_proof::{ProvenLeaf, ProvenState};
 use quorate_storage::blocks::ProvenHeader;
@@ -23,6 +24,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum time that a call waits for a newer block, even if the client asks for longer.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
+fn too_old(height: Seq) -> Cause {
+    Cause::from(Reason::TooOld).with("height", Some(height))
+}
+
 impl Service {
     /// Returns the values that the requested keys have after the last executed block, with a proof.
     /// The proof needs a certificate that covers the block, so the call waits for one.
@@ -32,7 +37,7 @@ impl Service {
         asked: v1::ProveStateRequest,
     ) -> Result<v1::ProvenState, Status> {
         if asked.keys.is_empty() || asked.keys.len() > MAX_KEYS {
-            return Err(Status::invalid_argument(format!("ask for 1 to {MAX_KEYS} keys")));
+            return Err(refuse(Reason::BadRequest, format!("ask for 1 to {MAX_KEYS} keys")));
         }
         access_log::reads(|| asked.keys.iter().map(|key| access_log::state_key(key)).collect());
         reader.needs(asked.keys.iter().cloned().map(Need::Key))?;
@@ -41,7 +46,8 @@ impl Service {
         self.check_readable()?;
         let Snapshot { height, tree, .. } = self.shared.state.snapshot();
         if height == Seq::ZERO {
-            return Err(Status::failed_precondition(
+            return Err(refuse(
+                too_old(height),
                 "no block is committed yet, and the state of the genesis has no signatures",
             ));
         }
@@ -71,9 +77,10 @@ impl Service {
         };
         if self.within(wait, new_enough).await.is_none() {
             let height = self.shared.state.read().height();
-            return Err(Status::failed_precondition(format!(
-                "this replica's last block, {height}, is older than the request allows"
-            )));
+            return Err(refuse(
+                too_old(height),
+                format!("this replica's last block, {height}, is older than the request allows"),
+            ));
         }
         Ok(())
     }
@@ -100,8 +107,9 @@ impl Service {
             let most_links = service.shared.trust.genesis().parameters.most_links();
             with_blocks(&service.shared, |blocks| blocks.proven_header(height, most_links))
         });
-        let found =
-            read.await?.ok_or_else(|| Status::unavailable("no quorum has signed the last block yet"))?;
+        let found = read
+            .await?
+            .ok_or_else(|| refuse(Reason::NotCertified, "no quorum has signed the last block yet"))?;
         *lock(&self.reading.last_proven) = Some(found.clone());
         Ok(found)
     }

@@ -3,6 +3,7 @@
 //! The file is no part of the store: the replica never reads it, and a backup omits it. If it is
 //! lost, the other members still have the proposals.
 
+use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::Service;
 use crate::pipeline::channel::lock;
 use prost::Message;
@@ -36,9 +37,9 @@ impl Service {
         })?;
         held.map_err(|refusal: RaiseRefusal| match refusal {
             RaiseRefusal::Malformed | RaiseRefusal::FalseSignature => {
-                Status::invalid_argument(refusal.to_string())
+                refuse(Reason::BadRequest, refusal.to_string())
             }
-            _ => Status::failed_precondition(refusal.to_string()),
+            _ => refuse(Reason::RaiseRefused, refusal.to_string()),
         })
     }
 
@@ -52,7 +53,7 @@ impl Service {
 
     /// Runs `work` on the proposals that have not expired, and stores them if they have changed.
     fn with_raises<T>(&self, work: impl FnOnce(&mut RaiseBoard, &RaiseFacts) -> T) -> Result<T, Status> {
-        let stopping = |_| Status::unavailable("this node is stopping");
+        let stopping = |_| errors::stopping();
         let active = self.rules().into_iter().map(|rules| (rules.application, rules.active)).collect();
         let facts = {
             let state = self.shared.state.read();

@@ -2,6 +2,7 @@
 //! proof.
 
 use crate::api::access_log;
+use crate::api::errors::{Reason, refuse};
 use crate::api::expiring::expiring;
 use crate::api::service::Service;
 use crate::api::status::QUARANTINED;
@@ -30,7 +31,7 @@ impl Service {
         request: v1::ReadLocalRequest,
     ) -> Result<v1::ReadLocalResponse, Status> {
         let asked_ms = request.asked_ms;
-        let answer = match request.query.ok_or_else(|| Status::invalid_argument("no query"))? {
+        let answer = match request.query.ok_or_else(|| refuse(Reason::BadRequest, "no query"))? {
             short @ (Query::KvGet(_) | Query::Topic(_) | Query::Session(_)) => self.read(short)?,
             Query::KvList(KvList { prefix, after, limit }) => {
                 self.keys_without_cursor(KvKeys { prefix, after, limit }, false).await?
@@ -118,7 +119,7 @@ impl Service {
             }
             Query::Session(query) => {
                 let sender = query.sender[..].try_into().map(PublicKey);
-                let sender = sender.map_err(|_| Status::invalid_argument("sender must have 32 bytes"))?;
+                let sender = sender.map_err(|_| refuse(Reason::BadRequest, "sender must have 32 bytes"))?;
                 let leaf =
                     self.or_stop(state.get(&StateKey::Session(sender, SessionId::new(query.session))))?;
                 let held = leaf.and_then(|leaf| SessionLeaf::from_bytes(&leaf).ok());
@@ -133,10 +134,13 @@ impl Service {
     /// damaged state.
     pub(crate) fn check_readable(&self) -> Result<(), Status> {
         if self.shared.status().phase == Phase::Halted {
-            return Err(Status::unavailable(QUARANTINED));
+            return Err(refuse(Reason::Halted, QUARANTINED));
         }
         if self.shared.state.read().height() < self.shared.given_up {
-            return Err(Status::unavailable("this replica is replacing a damaged state: ask another one"));
+            return Err(refuse(
+                Reason::Repairing,
+                "this replica is replacing a damaged state: ask another one",
+            ));
         }
         Ok(())
     }

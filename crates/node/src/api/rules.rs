@@ -2,6 +2,7 @@
 //! of its rules. Before a raise, members sign a declaration that their program supports that
 //! version.
 
+use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::Service;
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::rules::known;
@@ -42,10 +43,10 @@ impl Service {
         &self,
         asked: v1::DeclareRulesRequest,
     ) -> Result<v1::RulesDeclaration, Status> {
-        let refused = |why: String| Status::failed_precondition(why);
+        let refused = |why: String| refuse(Reason::RaiseRefused, why);
         let approvals: Vec<Approval> =
             asked.approvals.iter().map(approval_from).collect::<Option<_>>().ok_or_else(|| {
-                Status::invalid_argument("an approval needs a 32-byte key and a 64-byte signature")
+                refuse(Reason::BadRequest, "an approval needs a 32-byte key and a 64-byte signature")
             })?;
         let target = RaiseTarget {
             application: asked.application,
@@ -65,11 +66,7 @@ impl Service {
         };
         let newest = newest_known(&target.application);
         if version != active + 1 {
-            return Err(refused(format!(
-                "{subject} follows version {active} of its rules, and can only be raised to the next \
-                 version, {}",
-                active + 1
-            )));
+            return Err(errors::not_next_version(subject, active));
         }
         if version > newest {
             return Err(refused(format!(
@@ -81,22 +78,18 @@ impl Service {
         // while no blocks are executed.
         let now = time.max(LedgerTime(self.shared.clock.now_ms()));
         if target.until <= time || target.until > now.plus_millis(raise::LONGEST_MS) {
-            return Err(refused(
-                "the raise must end at a time in the future, at most a day from now".to_owned(),
-            ));
+            return Err(errors::bad_deadline());
         }
         let members = self.shared.trust.members();
         let phase = self.shared.status().phase;
         let Some(key) = self.seated_key().filter(|_| self.shared.may_vote && phase == Phase::Normal) else {
-            return Err(Status::unavailable(
-                "this replica does not vote now, so it cannot declare that its program knows the new rules",
-            ));
+            return Err(errors::cannot_declare());
         };
         self.check_approvals(&target, &approvals, &key.public_key()).map_err(refused)?;
         match self.shared.directory.with(|directory| directory.mark_for(&target)) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => disk_failed("data directory", &error),
-            Err(_) => return Err(Status::unavailable("this node is stopping")),
+            Err(_) => return Err(errors::stopping()),
         }
         tracing::info!(
             event = "rules_declared",

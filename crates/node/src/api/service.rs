@@ -6,11 +6,11 @@
 use crate::api::auth::{Need, Reader};
 use crate::api::certificate::RenewedTls;
 use crate::api::delivery::Encoded;
+use crate::api::errors::{self, Reason, refuse};
 use crate::api::members::Readiness;
 use crate::api::raise_proposals::HeldRaises;
 use crate::api::slow_reads::Reading;
 use crate::pipeline::channel::{Sender, post};
-use crate::pipeline::history::BLOCK_DAMAGED;
 use crate::pipeline::inputs::{CoreInput, Explanation, StateInput};
 use crate::pipeline::shared::{Closed, Shared};
 use crate::pipeline::verify::VerifyQueue;
@@ -43,7 +43,7 @@ pub(crate) struct Service {
 }
 
 fn stopping(_: Closed) -> Status {
-    Status::unavailable("this node is stopping")
+    errors::stopping()
 }
 
 fn reader_of<T>(request: &Request<T>) -> Reader {
@@ -55,14 +55,10 @@ pub(crate) fn with_blocks<R>(
     shared: &Shared,
     work: impl FnOnce(&mut BlockStore<RealDisk>) -> std::io::Result<R>,
 ) -> Result<R, Status> {
-    let failed =
-        |error| if is_damage(&error) { damaged(error) } else { Status::data_loss(error.to_string()) };
+    let failed = |error| {
+        if is_damage(&error) { errors::damaged(error) } else { refuse(Reason::Unreadable, error.to_string()) }
+    };
     shared.with_blocks(work).map_err(stopping)?.map_err(failed)
-}
-
-/// The error for a read that needs a damaged block.
-pub(crate) fn damaged(detail: impl std::fmt::Display) -> Status {
-    Status::data_loss(format!("{BLOCK_DAMAGED} ({detail}): ask another replica, or try again later"))
 }
 
 impl Service {
@@ -97,7 +93,7 @@ impl Service {
     pub(crate) async fn explanation(&self) -> Result<Explanation, Status> {
         let (to, answer) = oneshot::channel();
         post(&self.core, CoreInput::Explain(to));
-        answer.await.map_err(|_| Status::unavailable("this node is stopping"))
+        answer.await.map_err(|_| errors::stopping())
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::api::access_log::Caller;
 use crate::api::budget::{Account, Budget};
 use crate::api::connections::Limited;
+use crate::api::errors::{Reason, refuse};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::api::{access_log, delivery};
@@ -135,9 +136,9 @@ async fn refuse_others(request: Request, next: Next) -> Response {
     }
     let why = "all connections of this node's client API are taken: ask another node, or try again later";
     if is_grpc(request.headers()) {
-        tonic::Status::unavailable(why).into_http()
+        refuse(Reason::Full, why).into_http()
     } else {
-        Problem::unavailable(why).into_response()
+        Problem::from(refuse(Reason::Full, why)).into_response()
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::api::access_log;
 use crate::api::budget::Call;
 use crate::api::contracts::Queries;
+use crate::api::errors;
 use crate::api::http::json::expiry_tables::ExpiryTables;
 use crate::api::lists::held::HeldStates;
 use crate::api::receipts::Receipts;
@@ -75,7 +76,7 @@ impl Service {
         match tokio::task::spawn_blocking(read).await {
             Ok((found, ..)) => found,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_) => Err(Status::unavailable("this node is stopping").into()),
+            Err(_) => Err(errors::stopping().into()),
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::diagnostics::metrics::process_usage;
 use crate::diagnostics::names::suspicion_name;
 use crate::pipeline::inputs::Explanation;
 use crate::pipeline::shared::{Published, Shared};
+use quorate_api::condition::{alarm, why};
 use quorate_api::v1;
 use quorate_network::Traffic;
 use quorate_pbft::{Phase, ReplicaStatus, SlotStep, WaitTimer, Waits};
@@ -43,26 +44,14 @@ impl Service {
                 }
             })
             .collect();
-        let (mut state, mut why) = describe(published, shared);
-        if state == "normal" && shared.is_standby() {
-            state = "standby";
-        }
-        if shared.is_pair_primary() {
-            // P6: the ledger admits no other data directory for a pair's primary.
-            why.truncate(why.find(TO_ADMIT).unwrap_or(why.len()));
-        }
-        if let Some(from) = self.named_from().filter(|_| state == "learner") {
-            why = format!("{VOTES_FROM} {from} on");
-        }
-        if shared.is_sealed && state == "learner" {
-            why = SEALED.to_owned();
-        }
+        let (state, why_kind, why) = self.describe(status);
         // Release the lock at the end of this scope. The code below locks the state again, and a
         // thread that holds the lock twice can deadlock.
         let (ledger_time_ms, registry, spare_operator_keys) = {
             let state = shared.state.read();
             (state.time().0, state.registry_mode(), spare_operator_keys(&state))
         };
+        let alarms = alarms(shared, ledger_time_ms);
         v1::Status {
             pair: shared.pair_status(status),
             node: shared.member_name(shared.me).to_owned(),
@@ -80,6 +69,7 @@ impl Service {
             quorum_text: quorums.explain(),
             state: state.to_owned(),
             why,
+            why_kind: why_kind.to_owned(),
             base: status.stable_checkpoint.get(),
             stable: status.local_checkpoint.get(),
             proposed: status.proposed.get(),
@@ -95,13 +85,8 @@ impl Service {
             pid: u64::from(std::process::id()),
             crash_only: quorums.is_crash_only(),
             uptime_ms: u64::try_from(shared.started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            alarms: [shared.disk_alarm(), shared.metrics.slow_disk()]
-                .into_iter()
-                .chain(shared.history.alarms())
-                .chain([shared.inherited.alarm()])
-                .flatten()
-                .chain(shared.clock_alarm(ledger_time_ms))
-                .collect(),
+            alarms: alarms.iter().map(|alarm| alarm.text.clone()).collect(),
+            alarm_details: alarms,
             rules: self.rules(),
             application_panic: shared.application_panic().map(|panic| match registry {
                 RegistryMode::Private => {
@@ -140,6 +125,47 @@ impl Service {
         Ok(waits_to(status, explanation))
     }
 
+    /// Names the node's state in one word. If the node is not voting, also says what it is waiting for: as a
+    /// kind, and in words.
+    fn describe(&self, status: &ReplicaStatus) -> (&'static str, &'static str, String) {
+        let shared = &self.shared;
+        let (state, text) = match status.phase {
+            Phase::Starting if lacks_opening(shared, status) => {
+                return ("starting", why::LACKS_OPENING, LACKS_OPENING.to_owned());
+            }
+            Phase::Starting => ("starting", why_starting(shared, status)),
+            Phase::Normal if shared.is_standby() => ("standby", String::new()),
+            Phase::Normal => ("normal", String::new()),
+            Phase::ViewChange => ("view-change", format!("waits for the NEW-VIEW of view {}", status.view)),
+            Phase::CatchingUp => (
+                "catching-up",
+                format!("executing blocks from {} to {}", status.executed, status.stable_checkpoint),
+            ),
+            Phase::Learner => {
+                let (kind, text) = self.why_learner();
+                return ("learner", kind, text);
+            }
+            Phase::Halted => ("halted", "its ledger contradicts a certificate: see its log".to_owned()),
+        };
+        (state, why::OTHER, text)
+    }
+
+    fn why_learner(&self) -> (&'static str, String) {
+        if self.shared.is_sealed {
+            (why::OTHER, SEALED.to_owned())
+        } else if let Some(from) = self.named_from() {
+            (why::ADMITTED, format!("{VOTES_FROM} {from} on"))
+        } else if self.shared.may_vote {
+            let text = ErrorCode::Amnesia.text();
+            (why::LOST_VOTES, format!("{}: {}", text.code, text.why))
+        } else if self.shared.is_pair_primary() {
+            // P6: the ledger admits no other data directory for a pair's primary.
+            (why::NOT_ADMITTED, NOT_ADMITTED.to_owned())
+        } else {
+            (why::NOT_ADMITTED, format!("{NOT_ADMITTED}{TO_ADMIT}quorate node recover --dir DIR --key FILE"))
+        }
+    }
+
     fn limits(&self) -> v1::Limits {
         let p = &self.shared.trust.genesis().parameters;
         v1::Limits {
@@ -155,6 +181,16 @@ impl Service {
             max_clock_skew_ms: p.max_clock_skew_ms,
         }
     }
+}
+
+fn alarms(shared: &Shared, ledger_time_ms: u64) -> Vec<v1::Alarm> {
+    [(alarm::DISK_SPACE, shared.disk_alarm()), (alarm::SLOW_DISK, shared.metrics.slow_disk())]
+        .into_iter()
+        .map(|(kind, text)| Some(v1::Alarm::new(kind, text?)))
+        .chain(shared.history.alarms())
+        .chain([shared.inherited.alarm(), shared.clock_alarm(ledger_time_ms)])
+        .flatten()
+        .collect()
 }
 
 fn waits_to(status: v1::Status, explanation: Explanation) -> v1::Waits {
@@ -248,6 +284,9 @@ pub(crate) const QUARANTINED: &str =
 /// learner starts to vote.
 pub const VOTES_FROM: &str = "votes with this store from block";
 
+/// Why a learner with a new data directory does not vote.
+pub const NOT_ADMITTED: &str = "its data directory is not admitted to vote";
+
 /// In the status of a learner with a new data directory, this text stands between the cause and the
 /// command that mends it.
 pub const TO_ADMIT: &str = "; to admit it, run: ";
@@ -257,32 +296,12 @@ pub const LACKS_OPENING: &str = "waits for a member that has the state with whic
 
 /// What a starting node waits for.
 pub(super) fn why_starting(shared: &Shared, status: &ReplicaStatus) -> String {
-    if status.stable_checkpoint == Seq::ZERO && quorate_ledger::reopen::has_opening(shared.trust.genesis()) {
+    if lacks_opening(shared, status) {
         return LACKS_OPENING.to_owned();
     }
     format!("before it votes, {} more members must answer its HELLO", status.hello_missing)
 }
 
-/// Returns two texts. The first names the node's state in one word. If the node is not voting, the
-/// second says what it is waiting for.
-fn describe(published: &Published, shared: &Shared) -> (&'static str, String) {
-    let status = &published.status;
-    match status.phase {
-        Phase::Starting => ("starting", why_starting(shared, status)),
-        Phase::Normal => ("normal", String::new()),
-        Phase::ViewChange => ("view-change", format!("waits for the NEW-VIEW of view {}", status.view)),
-        Phase::CatchingUp => (
-            "catching-up",
-            format!("executing blocks from {} to {}", status.executed, status.stable_checkpoint),
-        ),
-        Phase::Learner if !shared.may_vote => {
-            let command = "quorate node recover --dir DIR --key FILE";
-            ("learner", format!("its data directory is not admitted to vote{TO_ADMIT}{command}"))
-        }
-        Phase::Learner => {
-            let text = ErrorCode::Amnesia.text();
-            ("learner", format!("{}: {}", text.code, text.why))
-        }
-        Phase::Halted => ("halted", "its ledger contradicts a certificate: see its log".to_owned()),
-    }
+fn lacks_opening(shared: &Shared, status: &ReplicaStatus) -> bool {
+    status.stable_checkpoint == Seq::ZERO && quorate_ledger::reopen::has_opening(shared.trust.genesis())
 }

@@ -5,6 +5,7 @@ mod queue;
 use crate::api::access_log;
 use crate::api::auth::{self, Need};
 use crate::api::budget;
+use crate::api::errors::{Reason, refuse};
 use crate::api::outcomes::{answered, refused, unknown};
 use crate::api::pace::Pace;
 use crate::api::service::Service;
@@ -230,7 +231,7 @@ impl Service {
             }
             if let Some(invalid) = pace.too_many_invalid() {
                 let why = format!("{invalid} transactions of this stream had signatures that do not verify");
-                let _ = outcomes.send(Err(Status::permission_denied(why))).await;
+                let _ = outcomes.send(Err(refuse(Reason::BadSignatures, why))).await;
                 break;
             }
         }

@@ -2,7 +2,8 @@
 //! there are, and a running hash over them. So this module reads the entries from the blocks that
 //! this replica still has, and on a reopened ledger the older ones from `reopened.redb` (O7).
 
-use crate::api::service::{Service, damaged, with_blocks};
+use crate::api::errors::{self, Reason, refuse};
+use crate::api::service::{Service, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
 use quorate_crypto::transaction_id;
 use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId, limits};
@@ -84,16 +85,16 @@ impl Service {
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
             if let Some(fault) = fault {
-                return Err(Status::data_loss(format!("{fault}: ask another node")));
+                return Err(refuse(Reason::Unreadable, format!("{fault}: ask another node")));
             }
             // Pruning removes only the oldest entries.
             if has_gap && (first == Seq::new(1) || (read.from > 0 && place(read.from - 1)?.is_some())) {
-                return Err(damaged(format_args!("it holds entry {} of the topic", read.from)));
+                return Err(errors::damaged(format_args!("it holds entry {} of the topic", read.from)));
             }
             let is_inherited = |index| inherited(index).is_ok_and(|old| old.is_some());
             let is_held = |index| Ok::<_, Status>(place(index)?.is_some() || is_inherited(index));
             let held = first_held(read.from, length, is_held)?;
-            return Err(Status::not_found(lacks(read.from, held)));
+            return Err(errors::entry_pruned(read.from, held, first));
         }
         Ok(entries)
     }
@@ -125,19 +126,6 @@ impl LastRead {
             _ => None,
         }))
     }
-}
-
-/// Builds the error message for a replica that lacks entry `from`. The message also says which
-/// later entries are available. `held` is the index of the first available entry.
-fn lacks(from: u64, held: Option<u64>) -> String {
-    let has = match held {
-        Some(held) => format!("it has the entries from {held} on"),
-        None => "it has none of the later entries either".to_owned(),
-    };
-    format!(
-        "this replica lacks entry {from} of the topic, because it has removed old blocks or joined later: \
-         ask another node; {has}"
-    )
 }
 
 /// Returns the index of the first available entry after the missing entry `from`. Entries can be

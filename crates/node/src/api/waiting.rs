@@ -2,6 +2,7 @@
 //! on another machine learns that the node runs and reaches the members (G3). Every other call gets
 //! the answer that the node is unavailable, so that clients turn to another gateway.
 
+use crate::api::errors::{self, Reason, WAITS_TO_JOIN, refuse};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::api::members::signed_ready;
@@ -25,8 +26,6 @@ use tokio::sync::Mutex;
 use tonic::Status;
 use tonic::server::{Grpc, UnaryService};
 
-/// How every refusal of a waiting node begins.
-pub const WAITS_TO_JOIN: &str = "this node waits to join the ledger";
 /// The file in the data directory that holds the address on which the waiting node listens.
 const ADDRESS_FILE: &str = "waiting";
 /// How long the node repeats an answer. Anybody may ask, and each new answer costs a connection to
@@ -62,7 +61,7 @@ impl Waiting {
         }
         let answer = match following::height(&self.config, &self.trust).await {
             Ok(height) => Ok(signed_ready(&self.trust.ledger(), self.store, height, &self.keys)),
-            Err(why) => Err(Status::unavailable(format!("{WAITS_TO_JOIN}, but {why}"))),
+            Err(why) => Err(refuse(Reason::WaitsToJoin, format!("{WAITS_TO_JOIN}, but {why}"))),
         };
         last.insert((Instant::now(), answer)).1.clone()
     }
@@ -73,7 +72,7 @@ pub(crate) fn routes(waiting: Waiting) -> Router {
     let router = Router::new()
         .route("/quorate.v1.Ledger/GetReady", post(get_ready))
         .route("/livez", get(async || "ok\n"))
-        .fallback(refuse)
+        .fallback(turn_away)
         .with_state(Arc::new(waiting));
     web::for_origins(router, &origins)
 }
@@ -89,9 +88,7 @@ impl UnaryService<v1::GetReadyRequest> for GetReady {
         // begin any number of rounds, and finish none.
         let waiting = self.0.clone();
         let answer = tokio::spawn(async move { waiting.ready().await });
-        Box::pin(async {
-            answer.await.map_err(|_| Status::unavailable("this node is stopping"))?.map(tonic::Response::new)
-        })
+        Box::pin(async { answer.await.map_err(|_| errors::stopping())?.map(tonic::Response::new) })
     }
 }
 
@@ -100,11 +97,11 @@ async fn get_ready(State(waiting): State<Arc<Waiting>>, request: Request) -> Res
     grpc.unary(GetReady(waiting), request).await.into_response()
 }
 
-async fn refuse(request: Request) -> Response {
+async fn turn_away(request: Request) -> Response {
     if is_grpc(request.headers()) {
-        Status::unavailable(WAITS_TO_JOIN).into_http()
+        refuse(Reason::WaitsToJoin, WAITS_TO_JOIN).into_http()
     } else {
-        Problem::unavailable(WAITS_TO_JOIN).into_response()
+        Problem::from(refuse(Reason::WaitsToJoin, WAITS_TO_JOIN)).into_response()
     }
 }
 

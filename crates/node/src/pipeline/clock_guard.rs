@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// Follows the release number in the version text of a program that tells and hears clocks.
 pub(crate) const FEATURE: &str = "+clock";
-/// How the primary's alarm begins. `quorate why` recognises the alarm by this text.
+/// How the primary's alarm begins. Released commands recognise the alarm by this text.
 pub const CLOCK_LEAP: &str = "this machine's clock has made a leap that the standby's has not";
 
 const TAG: &[u8; 4] = b"CLK!";

@@ -10,6 +10,8 @@ pub(crate) mod wire;
 use crate::pipeline::channel::{Sender, lock};
 use crate::pipeline::inputs::CoreInput;
 use crate::pipeline::shared::Shared;
+use quorate_api::condition::alarm;
+use quorate_api::v1::Alarm;
 use quorate_network::Network;
 use quorate_types::{BlockCertificate, ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +21,8 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 use wire::{Ask, Frame, Piece};
 
-pub use gap::{BLOCK_DAMAGED, Fork, HISTORY_GAP, KeptAhead};
+pub use gap::HISTORY_GAP;
+pub(crate) use gap::{Fork, KeptAhead};
 pub(crate) use wire::{ENTRIES_FEATURE, FEATURE};
 
 /// How many bytes a second a replica fetches or rewrites, and how many it sends to each peer.
@@ -124,10 +127,10 @@ impl History {
     }
 
     /// The warnings about this replica's blocks.
-    pub(crate) fn alarms(&self) -> [Option<String>; 3] {
+    pub(crate) fn alarms(&self) -> [Option<Alarm>; 3] {
         let mail = lock(&self.mail);
-        let kept = mail.kept_ahead.as_ref().map(KeptAhead::to_string);
-        [mail.forks.values().next().map(Fork::to_string), kept, mail.alarm.clone()]
+        let gap = mail.alarm.clone().map(|text| Alarm::new(alarm::HISTORY_GAP, text));
+        [mail.forks.values().next().map(Fork::alarm), mail.kept_ahead.map(KeptAhead::alarm), gap]
     }
 }
 

@@ -4,6 +4,8 @@
 //! thread fetches it from peers. An operator can also copy it in at any time, and the node notices that.
 
 use crate::pipeline::channel::lock;
+use quorate_api::condition::alarm;
+use quorate_api::v1::Alarm;
 use quorate_ledger::reopen::{has_opening, is_opening};
 use quorate_storage::reopened::{self, NAME, OldEntry, Predecessor, Reopened, Row, RowKey, Summary};
 use quorate_types::{Genesis, Header, LedgerId, Seq};
@@ -12,7 +14,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 
-/// How the alarm about a damaged `reopened.redb` begins. `quorate why` recognises it by this text.
+/// How the alarm about a damaged `reopened.redb` begins. Released commands recognise it by this text.
 pub const OLD_ENTRIES_DAMAGED: &str = "it cannot read the topic entries from before the reopening";
 /// How the alarm about a missing or incomplete `reopened.redb` begins.
 pub const OLD_ENTRIES_MISSING: &str = "it lacks topic entries from before the reopening";
@@ -173,10 +175,10 @@ impl Inherited {
         self.is_marked || self.opening.get().is_some()
     }
 
-    pub(crate) fn alarm(&self) -> Option<String> {
+    pub(crate) fn alarm(&self) -> Option<Alarm> {
         let (found, offer) = (self.look(), lock(&self.offer).clone());
         if let Some(fault) = &found.fault {
-            return Some(format!("{OLD_ENTRIES_DAMAGED}: {fault}"));
+            return Some(Alarm::new(alarm::OLD_ENTRIES_DAMAGED, format!("{OLD_ENTRIES_DAMAGED}: {fault}")));
         }
         let lack = match (found.entry_count(), offer) {
             (own, Some(Offer { member, entries })) if own < Some(entries) => {
@@ -185,7 +187,8 @@ impl Inherited {
             (None, _) if self.is_reopened() => format!("{NAME} is missing, and no peer has offered it"),
             _ => return None,
         };
-        (!self.data.join(GIVEN_UP).exists()).then(|| format!("{OLD_ENTRIES_MISSING}: {lack}"))
+        (!self.data.join(GIVEN_UP).exists())
+            .then(|| Alarm::new(alarm::OLD_ENTRIES_MISSING, format!("{OLD_ENTRIES_MISSING}: {lack}")))
     }
 
     /// The height of the ledger's opening, below which it has no blocks. A node without the file learns

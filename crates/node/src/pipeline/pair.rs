@@ -2,13 +2,14 @@
 
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::{Shared, wall_millis};
+use quorate_api::condition::alarm;
 use quorate_api::v1;
 use quorate_pbft::{PairState, ReplicaStatus};
 use quorate_types::{Members, ReplicaId, View};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// How the standby's alarm about the primary's clock begins. `quorate why` recognises the alarm by
+/// How the standby's alarm about the primary's clock begins. Released commands recognise the alarm by
 /// this text.
 pub const PRIMARY_CLOCK: &str = "the primary's clock is ahead of this machine's";
 
@@ -73,12 +74,13 @@ impl Shared {
 
     /// Either member's warning about the primary's clock. The core reports only the first of many blocks
     /// with a wrong time, so `ledger_time_ms` keeps the alarm on while they go on.
-    pub(crate) fn clock_alarm(&self, ledger_time_ms: u64) -> Option<String> {
+    pub(crate) fn clock_alarm(&self, ledger_time_ms: u64) -> Option<v1::Alarm> {
         let (now, ahead_ms) = (Instant::now(), ledger_time_ms.saturating_sub(wall_millis()));
         if self.is_standby() && ahead_ms > self.trust.genesis().parameters.max_clock_skew_ms {
             self.primary_clock.raise(now, ahead_ms);
         }
-        self.primary_clock.text(now).or_else(|| self.clock.alarm())
+        let ahead = self.primary_clock.text(now).map(|text| v1::Alarm::new(alarm::PRIMARY_CLOCK, text));
+        ahead.or_else(|| Some(v1::Alarm::new(alarm::CLOCK_LEAP, self.clock.alarm()?)))
     }
 
     pub(crate) fn pair_status(&self, status: &ReplicaStatus) -> Option<v1::PairStatus> {

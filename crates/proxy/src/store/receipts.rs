@@ -101,7 +101,7 @@ async fn answer(
         }
         Outcome::Refused { code: ErrorCode::Pruned, .. } => Err(Missing::Gone),
         // A gateway that has pruned the block may have forgotten the transaction too.
-        Outcome::Unknown { why, .. } if why.contains(ErrorCode::Pruned.code()) => Err(Missing::Gone),
+        ref unknown if unknown.is_unknown_for(ErrorCode::Pruned) => Err(Missing::Gone),
         _ => Err(Missing::Unavailable(format!("no gateway sends that of transaction {id}"))),
     }
 }

@@ -46,7 +46,7 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Aske
             Ok(read)
         };
         some_keys(scan, held).await.map_err(|failure| {
-            match failure.sentence().contains("cannot list leases") {
+            match failure.has_reason(quorate_client::Reason::Unsupported) {
                 true => failure
                     .what("the replicas that answer are too old to list locks")
                     .only_fix("upgrade them; or ask for one lock: quorate lease show NAME"),

@@ -289,7 +289,7 @@ async fn show(context: &Context, id: &str) -> Result {
 /// Whether the gateways know no outcome, and say that they have pruned the block, or may have.
 pub(crate) fn is_pruned(outcome: &Outcome) -> bool {
     match outcome {
-        Outcome::Unknown { why, .. } => why.contains(ErrorCode::Pruned.code()),
+        Outcome::Unknown { .. } => outcome.is_unknown_for(ErrorCode::Pruned),
         other => other.code() == Some(ErrorCode::Pruned),
     }
 }

@@ -162,10 +162,8 @@ async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit
 
 fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
     let code = outcome.code().unwrap_or(ErrorCode::Unknown);
-    let busy = ErrorCode::Busy.text().what;
     let is_denied = outcome.denial().is_some();
-    let is_busy =
-        matches!(&outcome, Outcome::Unknown { why, .. } if why.contains(busy)) || code == ErrorCode::Busy;
+    let is_busy = outcome.is_unknown_for(ErrorCode::Busy) || code == ErrorCode::Busy;
     // The transaction did not commit, so `committed` returns an error that explains why. Build the
     // failure message from that error.
     let Err(failure) = committed(outcome) else { return Failure::new(code) };

@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::diagnosis::causes::diagnose;
+use crate::diagnosis::pair::REOPEN_ALL;
 use crate::failure::Result;
 use crate::schema::Document;
 use quorate_types::ErrorCode;
@@ -19,7 +20,7 @@ pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
         super::status::show_links(context.output, &diagnosis.links);
     }
     if let Some(dir) = context.whole_network()
-        && diagnosis.document.to_string().contains("quorate reopen all")
+        && diagnosis.document.to_string().contains(REOPEN_ALL)
     {
         let is_here = std::env::current_dir().is_ok_and(|here| here == dir);
         let dir = if is_here { ".".to_owned() } else { super::reopen::files::typed(&dir) };

@@ -4,7 +4,8 @@
 use super::Finding;
 use super::snapshot::{Snapshot, index};
 use crate::diagnosis::pair::reopen_command;
-use quorate_node::{Fork, KeptAhead};
+use quorate_client::condition::{Condition, alarm};
+use quorate_client::v1::Alarm;
 
 const TWO_HISTORIES: &str = "two-histories";
 const LOST_BLOCKS: &str = "lost-blocks";
@@ -17,11 +18,11 @@ impl Snapshot<'_> {
     fn of_fork(&self) -> Option<Finding> {
         let forks: Vec<_> = self
             .statuses()
-            .filter_map(|status| Some((index(status.member), Fork::among(&status.alarms)?)))
+            .filter_map(|status| Some((index(status.member), Condition::of(status).alarm(alarm::FORK)?)))
             .collect();
         // One faulty member of a cluster must not make the operators stop all of them.
         let faults = (2 * self.quorum).saturating_sub(self.names.len() + 1);
-        let (member, Fork { height, peer }) = forks.last().filter(|_| forks.len() > faults)?;
+        let (member, Alarm { height, peer, .. }) = forks.last().filter(|_| forks.len() > faults)?;
         let cause = format!(
             "there are two histories: {} and {peer} have different blocks {height}, and both are certified. \
              A quorum has run on an empty disk or an old copy, and has forgotten what it had signed",
@@ -47,17 +48,17 @@ impl Snapshot<'_> {
         let stable = self.statuses().map(|status| status.stable_checkpoint).max()?;
         let mut reached = self.statuses().map(|status| status.executed.max(status.committed)).max()?;
         let mut kept: Vec<_> =
-            self.statuses().filter_map(|status| KeptAhead::among(&status.alarms)).collect();
-        kept.sort_by_key(|kept| kept.from);
+            self.statuses().filter_map(|status| Condition::of(status).alarm(alarm::KEPT_AHEAD)).collect();
+        kept.sort_by_key(|kept| kept.height);
         for kept in &kept {
-            if kept.from <= reached.saturating_add(1) {
-                reached = reached.max(kept.to);
+            if kept.height <= reached.saturating_add(1) {
+                reached = reached.max(kept.last_height);
             }
         }
         if reached >= stable || !self.statuses().all(|status| is_behind(&status.state)) {
             return None;
         }
-        let needed = kept.iter().find(|kept| kept.from > reached).map_or(stable, |kept| kept.from - 1);
+        let needed = kept.iter().find(|kept| kept.height > reached).map_or(stable, |kept| kept.height - 1);
         let silent = self.others(&Vec::from_iter(self.answered().map(|(member, _)| member)));
         if silent.iter().any(|member| self.heard_by(*member).next().is_some()) {
             return None;

@@ -4,7 +4,8 @@ use super::Finding;
 use super::snapshot::{Snapshot, index, indexes};
 use crate::diagnosis::quorum::cause_of;
 use crate::failure::{is_silence, unreachable_fix};
-use quorate_client::{ErrorCode, v1};
+use quorate_client::condition::{Condition, alarm, why};
+use quorate_client::v1;
 
 pub(super) fn finding(member: usize, phase: &str, cause: String, action: String) -> Finding {
     Finding { replica: Some(member), phase: phase.to_owned(), cause, action }
@@ -16,12 +17,13 @@ impl Snapshot<'_> {
         let name = self.names[member];
         let Some(waits) = self.waits(member) else { return self.of_silent(member) };
         let why = waits.status.as_ref().map(cause_of).unwrap_or_default();
+        let kind = waits.status.as_ref().map(|status| Condition::of(status).why).unwrap_or_default();
         let (cause, action) = match self.state(member) {
             _ if waits.status.as_ref().is_some_and(|status| status.sealed) => (
                 format!("{name} is an archive: its data directory is sealed, so it serves only old blocks"),
                 "none; stop it once nobody needs these blocks".to_owned(),
             ),
-            "starting" if why == quorate_node::LACKS_OPENING => super::reopening::of_empty(name),
+            "starting" if kind == why::LACKS_OPENING => super::reopening::of_empty(name),
             "starting" if self.pair.is_some() => (
                 format!("{name} has just started"),
                 "wait: a primary waits for its standby's answer for one view timeout at most".to_owned(),
@@ -31,10 +33,8 @@ impl Snapshot<'_> {
                 format!("start the other members, or repair their links to {name}"),
             ),
             "starting" => self.of_starting(member, waits),
-            "learner" if why.starts_with(quorate_node::VOTES_FROM) => {
-                (format!("{name} {why}"), "wait".to_owned())
-            }
-            "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(why)),
+            "learner" if kind == why::ADMITTED => (format!("{name} {why}"), "wait".to_owned()),
+            "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(&kind)),
             "view-change" if self.voting() >= self.quorum => {
                 let cause = format!(
                     "{name} {why}, while the others vote in an earlier view; once the maximum view \
@@ -64,12 +64,12 @@ impl Snapshot<'_> {
     }
 
     /// Returns advice for getting a replica out of the non-voting `learner` state.
-    fn learner_fix(&self, why: &str) -> String {
+    fn learner_fix(&self, kind: &str) -> String {
         if self.of_sealed().is_some() {
             "see sealed above: no quorum is left that could admit a new data directory".to_owned()
         } else if self.of_lost_votes().is_some() {
             "see lost-votes above: no quorum is left that could admit a new data directory".to_owned()
-        } else if why.starts_with(ErrorCode::Amnesia.code()) {
+        } else if kind == why::LOST_VOTES {
             "restore the right disk; if it is lost, move the data directory away, and run on its machine, before \
              and after the next start: quorate node recover --dir DIR --key FILE"
                 .to_owned()
@@ -168,49 +168,15 @@ impl Snapshot<'_> {
     /// Reports disks that are slow or nearly full, and gaps in old blocks. None of these problems
     /// stops the ledger.
     pub(super) fn of_disks(&self) -> Vec<Finding> {
-        let alarms = |(member, waits): (usize, &v1::Waits)| {
-            let alarms = waits.status.as_ref().map(|status| status.alarms.clone()).unwrap_or_default();
-            alarms.into_iter().map(move |alarm| (member, alarm)).collect::<Vec<_>>()
-        };
-        let of_alarm = |(member, alarm): (usize, String)| {
-            if let Some(action) = history_fix(&alarm) {
-                return finding(
-                    member,
-                    "history",
-                    format!("{}: {alarm}", self.names[member]),
-                    action.to_owned(),
-                );
+        let mut findings = Vec::new();
+        for (member, waits) in self.answered() {
+            for alarm in waits.status.iter().flat_map(|status| Condition::of(status).alarms) {
+                let (phase, action) = advice(&alarm.kind);
+                let cause = format!("{}: {}", self.names[member], alarm.text);
+                findings.push(finding(member, phase, cause, action.to_owned()));
             }
-            if alarm.starts_with(quorate_node::CLOCK_LEAP) {
-                let action = "let NTP set the clocks of both machines, and do not restart the primary before its clock is \
-                              right; if it is right, stop the standby and restart the primary";
-                return finding(
-                    member,
-                    "clock",
-                    format!("{}: {alarm}", self.names[member]),
-                    action.to_owned(),
-                );
-            }
-            if alarm.starts_with(quorate_node::PRIMARY_CLOCK) {
-                let action = "let NTP set the clocks of both machines: the ledger's time follows the primary's \
-                              clock, and never goes back";
-                return finding(
-                    member,
-                    "clock",
-                    format!("{}: {alarm}", self.names[member]),
-                    action.to_owned(),
-                );
-            }
-            let action = if alarm.starts_with(quorate_node::SLOW_DISK) {
-                "move the data directory to a faster disk, or stop other programs that write to this disk"
-            } else if alarm.starts_with(quorate_node::OLD_ENTRIES_DAMAGED) {
-                OLD_ENTRIES_FIX
-            } else {
-                "free space, or keep fewer blocks: see 'How much is kept' in docs/operate/backup.md"
-            };
-            finding(member, "disk", format!("{}: {alarm}", self.names[member]), action.to_owned())
-        };
-        self.answered().flat_map(alarms).map(of_alarm).collect()
+        }
+        findings
     }
 
     /// Reports each replica whose client API has a TLS certificate that has expired or expires
@@ -236,20 +202,41 @@ const OLD_ENTRIES_FIX: &str = "replace no other disk yet; the replica fetches th
      this stays, copy reopened.redb from another member's data directory, or from a backup: see 'Old topic \
      entries' in docs/operate/troubleshooting.md";
 
-/// The advice for an `alarm` about a replica's history.
-fn history_fix(alarm: &str) -> Option<&'static str> {
-    let alarms = [alarm.to_owned()];
-    if alarm.starts_with(quorate_node::HISTORY_GAP) {
-        Some(
+/// The phase and the action for an alarm of this `kind`.
+fn advice(kind: &str) -> (&'static str, &'static str) {
+    match kind {
+        alarm::HISTORY_GAP => (
+            "history",
             "the replica fetches these blocks by itself; if the gap stays, start or upgrade a member that \
              has them: see 'Gaps in old blocks' in docs/operate/troubleshooting.md",
-        )
-    } else if quorate_node::KeptAhead::among(&alarms).is_some() {
-        Some("wait, and keep its data directory: it executes them once its peers have brought it that far")
-    } else if quorate_node::Fork::among(&alarms).is_some() {
-        Some("keep both data directories, and check the claim: quorate verify compare A B")
-    } else {
-        alarm.starts_with(quorate_node::OLD_ENTRIES_MISSING).then_some(OLD_ENTRIES_FIX)
+        ),
+        alarm::KEPT_AHEAD => (
+            "history",
+            "wait, and keep its data directory: it executes them once its peers have brought it that far",
+        ),
+        alarm::FORK => {
+            ("history", "keep both data directories, and check the claim: quorate verify compare A B")
+        }
+        alarm::OLD_ENTRIES_MISSING => ("history", OLD_ENTRIES_FIX),
+        alarm::CLOCK_LEAP => (
+            "clock",
+            "let NTP set the clocks of both machines, and do not restart the primary before its clock is \
+             right; if it is right, stop the standby and restart the primary",
+        ),
+        alarm::PRIMARY_CLOCK => (
+            "clock",
+            "let NTP set the clocks of both machines: the ledger's time follows the primary's clock, and \
+             never goes back",
+        ),
+        alarm::SLOW_DISK => (
+            "disk",
+            "move the data directory to a faster disk, or stop other programs that write to this disk",
+        ),
+        alarm::OLD_ENTRIES_DAMAGED => ("disk", OLD_ENTRIES_FIX),
+        alarm::DISK_SPACE => {
+            ("disk", "free space, or keep fewer blocks: see 'How much is kept' in docs/operate/backup.md")
+        }
+        _ => ("alarm", "this program does not know the alarm: run quorate why with the node's version"),
     }
 }
 

@@ -2,7 +2,9 @@
 
 use super::Finding;
 use super::snapshot::{Snapshot, index};
+use crate::diagnosis::pair::REOPEN_ALL;
 use crate::escape::shell_word;
+use quorate_client::condition::{Condition, why};
 
 /// The page that explains the command.
 const PAGE: &str = "docs/operate/disaster.md";
@@ -30,7 +32,7 @@ impl Snapshot<'_> {
     /// The members that are learners because their data directories lack votes.
     pub(super) fn with_lost_votes(&self) -> Vec<usize> {
         let lost = self.statuses().filter(|status| {
-            status.state == "learner" && !status.sealed && !status.why.starts_with(quorate_node::VOTES_FROM)
+            status.state == "learner" && !status.sealed && Condition::of(status).why != why::ADMITTED
         });
         lost.map(|status| index(status.member)).collect()
     }
@@ -60,7 +62,7 @@ impl Snapshot<'_> {
         }
         let is_lossy = !self.are_blocking(&survivors) || self.two_results.is_some();
         format!(
-            "quorate reopen all {} --out new{}",
+            "{REOPEN_ALL} {} --out new{}",
             sources.join(" "),
             if is_lossy { " --accept-loss" } else { "" }
         )

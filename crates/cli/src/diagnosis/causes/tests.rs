@@ -338,10 +338,11 @@ fn only_a_testnet_gets_advice_about_testnets() {
 #[test]
 fn a_learner_gets_one_piece_of_advice() {
     let mut snapshot = healthy();
-    let why = format!("it is not admitted{}quorate node recover", quorate_node::TO_ADMIT);
+    let why = "run quorate node recover".to_owned();
     for member in [1, 2] {
         snapshot.answers[member] = Some(Ok(waits(u32::try_from(member).unwrap(), "learner")));
         snapshot.of(member).status.as_mut().unwrap().why = why.clone();
+        snapshot.of(member).status.as_mut().unwrap().why_kind = "not-admitted".to_owned();
         let all = format!("{:?}", snapshot.findings(Commits::Idle));
         // After the second loss, no quorum is left for the command.
         assert_eq!(all.matches("node recover").count(), 2 - member, "{all}");

@@ -84,7 +84,8 @@
  *   alarms: string[], rules: RulesStatus[], applicationPanic: ApplicationPanic | null, twoResults: TwoResults | null,
  *   notReady: string, certificateExpiresMs: bigint | null, registry: string, spareOperatorKeys: number | null,
  *   stableCheckpoint: bigint, localCheckpoint: bigint, poolRequests: bigint, pair: PairStatus | null, sealed: boolean,
- *   predecessor: Predecessor | null, }} Status
+ *   predecessor: Predecessor | null, alarmDetails: Alarm[], whyKind: string, }} Status
+ * @typedef {{ kind: string, text: string, height: bigint, lastHeight: bigint, peer: string, }} Alarm
  * @typedef {{ state: string, stored: bigint, unreplicatedBlocks: bigint, firstBlock: bigint, }} PairStatus
  * @typedef {{ ledgerId: Uint8Array, endHeight: bigint, openingHeight: bigint, }} Predecessor
  * @typedef {{ application: string, txid: Uint8Array, height: bigint, message: string, }} ApplicationPanic
@@ -134,7 +135,7 @@
  *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,
  *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessRole: AccessRole, Grant: Grant,
  *   ClientRights: ClientRights, AccessClient: AccessClient, AccessOperator: AccessOperator,
- *   GetStatusRequest: GetStatusRequest, Status: Status, PairStatus: PairStatus, Predecessor: Predecessor,
+ *   GetStatusRequest: GetStatusRequest, Status: Status, Alarm: Alarm, PairStatus: PairStatus, Predecessor: Predecessor,
  *   ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults, Side: Side,
  *   PeerStatus: PeerStatus, Traffic: Traffic, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
  *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,

@@ -28,11 +28,12 @@ pub(super) enum Miss {
     Denied(String),
     TooLarge(String),
     Failed(String),
+    Invalid(String),
 }
 
 impl Miss {
     pub(super) fn invalid() -> Self {
-        Self::Failed("its answer does not verify".to_owned())
+        Self::Invalid("its answer does not verify".to_owned())
     }
 }
 
@@ -55,7 +56,7 @@ where
     }
     let trust = pool.root();
     quorate_codec::decode_message(&answer.message, &Caps::new(trust.members(), &trust.genesis().parameters))
-        .map_err(|error| Miss::Failed(format!("its answer cannot be read: {error}")))
+        .map_err(|error| Miss::Invalid(format!("its answer cannot be read: {error}")))
 }
 
 /// Why no gateway has given a valid answer.
@@ -63,6 +64,8 @@ where
 pub(super) struct Misses {
     lacking: usize,
     denying: usize,
+    /// The address of a gateway whose answer was false, and what was wrong with it.
+    lie: Option<(String, String)>,
     reasons: Vec<String>,
 }
 
@@ -72,18 +75,24 @@ impl Misses {
         self.denying += usize::from(matches!(miss, Miss::Denied(_)));
         let why = match miss {
             Miss::Lacks => "it has removed the requested state, or never had it",
-            Miss::Denied(why) | Miss::TooLarge(why) | Miss::Failed(why) => why,
+            Miss::Denied(why) | Miss::TooLarge(why) | Miss::Failed(why) | Miss::Invalid(why) => why,
         };
+        if matches!(miss, Miss::Invalid(_)) {
+            self.lie = Some((gateway.url.clone(), why.to_owned()));
+        }
         self.reasons.push(format!("{}: {why}", gateway.url));
     }
 
-    /// The state counts as not found if at least `lacking` gateways say so.
+    /// The state counts as not found if at least `lacking` gateways say so. A lie does not change that,
+    /// since callers then go on with a later state, or with the blocks.
     pub(super) fn error(&self, pool: &Pool, lacking: usize) -> ClientError {
         let why = format!("no gateway sends the state: {}", self.reasons.join("; "));
         if self.denying >= pool.witnesses() {
             ClientError::MayNotRead(why)
         } else if self.lacking >= lacking {
             ClientError::NotFound(why)
+        } else if let Some((endpoint, why)) = self.lie.clone() {
+            ClientError::BadAnswer { endpoint, why }
         } else {
             ClientError::Unreachable(why)
         }

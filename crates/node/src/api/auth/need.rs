@@ -1,8 +1,8 @@
 //! The rights that a read needs on a private ledger, and whether a client's roles have them (A14).
 
-use quorate_api::v1;
 use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicList, TopicPage, TopicRead};
+use quorate_api::{Cause, Reason, v1};
 use quorate_ledger::State;
 use quorate_types::roles::{KeyRange, Rights};
 use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC, split_namespace};
@@ -96,17 +96,30 @@ impl Need {
             }
     }
 
-    /// Says that a client lacks this right. Repeats only what the client has asked for. The SDKs
-    /// recognise the words "roles lack the right to".
+    /// Says that a client lacks this right.
     pub(super) fn refusal(&self) -> String {
-        let what = match self {
-            Self::Key(key) => describe(key, false),
-            Self::Prefix(prefix) => describe(prefix, true),
-            Self::SentBy(_) => Some("all applications, and another client sent this transaction".to_owned()),
-            Self::Everything => None,
+        format!("the client's roles lack the right to {}", self.right().1)
+    }
+
+    pub(super) fn cause(&self) -> Cause {
+        let (scope, right) = self.right();
+        Cause::from(Reason::MissingRight).with("right", Some(right)).with("scope", Some(scope))
+    }
+
+    /// The scope of this right, and the right in words. Repeats only what the client has asked for.
+    fn right(&self) -> (&'static str, String) {
+        let (scope, what) = match self {
+            Self::Key(key) => ("key", describe(key, false)),
+            Self::Prefix(prefix) => ("prefix", describe(prefix, true)),
+            Self::SentBy(_) => {
+                ("all", Some("all applications, and another client sent this transaction".to_owned()))
+            }
+            Self::Everything => ("all", None),
         };
-        let what = what.as_deref().unwrap_or("all applications, which this request needs");
-        format!("the client's roles lack the right to read {what}")
+        match what {
+            Some(what) => (scope, format!("read {what}")),
+            None => ("all", "read all applications, which this request needs".to_owned()),
+        }
     }
 }
 

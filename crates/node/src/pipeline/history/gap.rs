@@ -1,13 +1,12 @@
 //! Describes what is wrong with a replica's history, for its alarms.
 
+use quorate_api::condition::alarm;
+use quorate_api::v1::Alarm;
 use quorate_types::Seq;
 use std::fmt;
 
-/// How the alarm about a gap begins. `quorate why` recognises the alarm by this text.
+/// How the alarm about a gap begins. Released commands recognise the alarm by this text.
 pub const HISTORY_GAP: &str = "its history has a gap";
-
-/// How the error for a read of a damaged block begins. The command line recognises it by this text.
-pub const BLOCK_DAMAGED: &str = "a block is damaged on this replica and is being fetched from its peers";
 
 /// The most file numbers that the alarm lists.
 const LISTED_FILES: usize = 4;
@@ -50,52 +49,39 @@ impl Gap {
 
 /// The alarm of a replica that has set blocks aside, and has yet to execute them again (D9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeptAhead {
+pub(crate) struct KeptAhead {
     /// The first of these blocks. The replica needs its peers to get there.
-    pub from: u64,
+    pub(crate) from: u64,
     /// The last one.
-    pub to: u64,
+    pub(crate) to: u64,
 }
 
 impl KeptAhead {
-    const TEXT: &str = "it has yet to execute the blocks that it has set aside: ";
-
-    /// Finds this alarm among those in a status.
-    pub fn among(alarms: &[String]) -> Option<Self> {
-        let (from, to) =
-            alarms.iter().find_map(|alarm| alarm.strip_prefix(Self::TEXT))?.split_once(" to ")?;
-        Some(Self { from: from.parse().ok()?, to: to.parse().ok()? })
-    }
-}
-
-impl fmt::Display for KeptAhead {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{} to {}", Self::TEXT, self.from, self.to)
+    pub(crate) fn alarm(self) -> Alarm {
+        let Self { from, to } = self;
+        let text = format!("it has yet to execute the blocks that it has set aside: {from} to {to}");
+        Alarm { height: from, last_height: to, ..Alarm::new(alarm::KEPT_AHEAD, text) }
     }
 }
 
 /// The alarm of a replica whose peer has another certified block (P5).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fork {
+pub(crate) struct Fork {
     /// The height of that block. The histories may have parted earlier.
-    pub height: u64,
+    pub(crate) height: u64,
     /// The peer's name.
-    pub peer: String,
+    pub(crate) peer: String,
 }
 
 impl Fork {
-    const TEXT: [&str; 2] = ["there are two histories: its certified block ", " differs from that of "];
-
-    /// Finds this alarm among those in a status.
-    pub fn among(alarms: &[String]) -> Option<Self> {
-        let rest = alarms.iter().find_map(|alarm| alarm.strip_prefix(Self::TEXT[0]))?;
-        let (height, peer) = rest.split_once(Self::TEXT[1])?;
-        Some(Self { height: height.parse().ok()?, peer: peer.to_owned() })
+    pub(crate) fn alarm(&self) -> Alarm {
+        Alarm { height: self.height, peer: self.peer.clone(), ..Alarm::new(alarm::FORK, self.to_string()) }
     }
 }
 
 impl fmt::Display for Fork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}{}{}", Self::TEXT[0], self.height, Self::TEXT[1], self.peer)
+        let Self { height, peer } = self;
+        write!(f, "there are two histories: its certified block {height} differs from that of {peer}")
     }
 }

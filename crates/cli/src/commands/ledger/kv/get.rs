@@ -87,7 +87,7 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
             match hasty.read_current(&keys).await {
                 Ok(read) if !is_overdue(&read) => read,
                 // A transaction would be refused too, and would cost the client a part of its budget.
-                Err(error) if crate::failure::denied_read(&error.to_string()).is_some() => {
+                Err(error) if error.because(quorate_client::Reason::MissingRight).is_some() => {
                     return Err(error.into());
                 }
                 _ => return get_ordered(context, &client, how, name).await,

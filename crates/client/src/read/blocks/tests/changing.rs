@@ -30,7 +30,9 @@ async fn stream(mocks: &[Mock]) -> Blocks {
                     let from = usize::try_from(v1::SubscribeRequest::decode(request).unwrap().from_height);
                     Ok(blocks[..last].iter().skip(from.unwrap() - 1).map(framed).collect())
                 }
-                (_, "Subscribe") => Err(Status::out_of_range("it has the blocks from 20 on")),
+                (_, "Subscribe") => {
+                    Err(Status::out_of_range("it has removed block 1; it has the blocks from 20 on"))
+                }
                 _ => Err(Status::unimplemented("")),
             };
             respond_with(request, answer).await

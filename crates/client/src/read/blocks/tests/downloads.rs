@@ -273,7 +273,7 @@ async fn a_download_believes_no_forged_state() {
         for most in [usize::MAX, 20] {
             let (liar, honest) = (Mock { most, ..mock(lie) }, Mock { most, ..mock(Fault::None) });
             let alone = download(&[&liar], 0).await;
-            assert!(matches!(alone, Err(ClientError::Unreachable(_))), "lie {case}: {alone:?}");
+            assert!(matches!(alone, Err(ClientError::BadAnswer { .. })), "lie {case}: {alone:?}");
             assert_eq!(download(&[&liar, &honest], 0).await.unwrap(), expected(HEIGHT), "lie {case}");
         }
     }

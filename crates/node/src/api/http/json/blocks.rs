@@ -5,6 +5,8 @@ use super::expiry_tables::{Follower, Origin};
 use super::input::NoParameters;
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::Block;
+use crate::api::blocks::lacks;
+use crate::api::errors::{Reason, refuse};
 use crate::api::expiring::expiring;
 use crate::api::service::{Service, with_blocks};
 use axum::body::Body;
@@ -43,14 +45,7 @@ pub(super) async fn block(
     _: Query<NoParameters>,
 ) -> Result<Response, Problem> {
     let read = service.slowly(move |service| {
-        let block = service.block(v1::GetBlockRequest { height, without_outputs: false });
-        let block = block.map_err(|status| match status.code() {
-            tonic::Code::NotFound if height > 0 && service.is_pruned(Seq::new(height)) => {
-                Problem::pruned(status.message())
-            }
-            tonic::Code::NotFound => Problem::not_found(status.message()),
-            _ => Problem::from(status),
-        })?;
+        let block = service.block(v1::GetBlockRequest { height, without_outputs: false })?;
         Ok(Json(Block::from(block)).into_response())
     });
     read.await
@@ -91,18 +86,19 @@ pub(super) async fn events(
     let held = service.slowly(move |service| {
         let (state, _) = service.begin_read()?;
         let first = Seq::new(first.unwrap_or(state.height.next().get()));
-        let lacks = service.is_pruned(first).then(|| service.lacks(first));
+        let lacks = service.is_pruned(first).then(|| lacks(&service.shared, tonic::Code::NotFound, first));
         Ok::<_, Status>((first.get(), lacks, origin(service, state, first)?))
     });
     let (first, lacks, origin) = held.await?;
-    if let Some(why) = lacks {
+    if let Some(status) = lacks {
+        let why = status.message();
         // Retrying cannot bring back a pruned block. The status 204 tells a browser's EventSource
         // not to connect again.
-        return if is_event_source(&headers) {
+        return if is_event_source(&headers) && status.code() == tonic::Code::NotFound {
             Ok((StatusCode::NO_CONTENT, [("quorate-error", format!("{}: {why}", ErrorCode::Pruned.code()))])
                 .into_response())
         } else {
-            Err(Problem::pruned(why))
+            Err(status.into())
         };
     }
     let place = service.subscriber_place(first)?;
@@ -139,9 +135,7 @@ fn event_encoder(first: u64, follower: Follower) -> impl FnMut(v1::Block) -> Res
             return Ok(Vec::new());
         }
         let expired = expired.ok_or_else(|| {
-            Status::resource_exhausted(
-                "this stream has fallen too far behind: connect again with Last-Event-ID",
-            )
+            refuse(Reason::Busy, "this stream has fallen too far behind: connect again with Last-Event-ID")
         })?;
         let mut event = format!("event: block\nid: {height}\ndata: ").into_bytes();
         escaped::append(&mut event, &Block::from(block).with_expired(expired, follower.is_complete(height)?));

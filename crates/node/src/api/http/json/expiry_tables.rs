@@ -5,6 +5,7 @@
 //! in bytes. Applying a block holds a table's lock, so only slow reads may call into this module.
 
 use super::changes::{Expiries, KEY_OVERHEAD_BYTES};
+use crate::api::errors::{Reason, refuse};
 use crate::pipeline::channel::lock;
 use quorate_api::v1;
 use quorate_types::LedgerTime;
@@ -153,7 +154,8 @@ impl Follower {
             (change(table), table.bytes() > before)
         });
         let (found, has_grown) = changed.ok_or_else(|| {
-            Status::resource_exhausted(
+            refuse(
+                Reason::Busy,
                 "this node has no memory for the expiring keys of another stream: ask another node, or \
                  ask again later",
             )

@@ -7,10 +7,11 @@ use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate_api::v1;
+use quorate_api::{Cause, Reason, v1};
 use quorate_proof::AccessToken;
 use quorate_types::ErrorCode;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 pub(super) const TYPE: &str = "application/problem+json";
@@ -39,6 +40,13 @@ pub(crate) struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     outcome: Option<Box<Outcome>>,
+    /// The reason that gRPC gives for the same error, such as `BLOCK_PRUNED`. Other errors lack this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    reason: Option<&'static str>,
+    /// The figures of `reason`, such as `first_kept`, as text.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    figures: BTreeMap<String, String>,
 }
 
 impl Problem {
@@ -56,6 +64,8 @@ impl Problem {
             retry_after_ms: None,
             over_budget: None,
             outcome: None,
+            reason: None,
+            figures: BTreeMap::new(),
         }
     }
 
@@ -65,11 +75,6 @@ impl Problem {
 
     pub(crate) fn forbidden(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, detail)
-    }
-
-    /// This node cannot answer at present, but another node might.
-    pub(crate) fn unavailable(detail: impl Into<String>) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, detail)
     }
 
     /// The request has no valid access token, or the token's key is not allowed to read.
@@ -85,11 +90,14 @@ impl Problem {
         Self { fix, ..Self::unauthenticated(why) }
     }
 
-    /// The error for a request that needs a block which this replica lacks. The replica has either
-    /// pruned the block or joined the ledger after it.
-    pub(super) fn pruned(detail: impl Into<String>) -> Self {
-        let problem = Self::from(ErrorCode::Pruned);
-        Self { status: StatusCode::NOT_FOUND.as_u16(), detail: detail.into(), ..problem }
+    #[must_use]
+    pub(crate) fn caused_by(self, cause: Cause) -> Self {
+        Self { reason: Some(cause.reason.name()), figures: cause.figures, ..self }
+    }
+
+    #[must_use]
+    pub(super) fn with_cause_of(self, status: &tonic::Status) -> Self {
+        Cause::of(status).into_iter().fold(self, Self::caused_by)
     }
 
     pub(super) fn not_found(detail: impl Into<String>) -> Self {
@@ -158,7 +166,7 @@ impl From<tonic::Status> for Problem {
     fn from(status: tonic::Status) -> Self {
         let code = match status.code() {
             tonic::Code::InvalidArgument => StatusCode::BAD_REQUEST,
-            tonic::Code::Unauthenticated => return Self::unauthenticated(status.message()),
+            tonic::Code::Unauthenticated => StatusCode::UNAUTHORIZED,
             tonic::Code::NotFound => StatusCode::NOT_FOUND,
             tonic::Code::Unavailable
             | tonic::Code::DataLoss
@@ -166,7 +174,18 @@ impl From<tonic::Status> for Problem {
             | tonic::Code::ResourceExhausted => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        Self::new(code, status.message())
+        let problem = match Cause::of(&status).map(|cause| cause.reason) {
+            // For the other reasons, the standard advice of their code would mislead.
+            Some(
+                reason @ (Reason::BlockPruned
+                | Reason::EntryPruned
+                | Reason::NoBlock
+                | Reason::MissingRight
+                | Reason::NotRegistered),
+            ) => Self { status: code.as_u16(), detail: status.message().to_owned(), ..reason.code().into() },
+            _ => Self::new(code, status.message()),
+        };
+        problem.with_cause_of(&status)
     }
 }
 

@@ -110,7 +110,7 @@ pub(super) async fn answer(
     let wait_ms = freshness.1.unwrap_or(DEFAULT_WAIT_MS);
     let request = v1::ProveStateRequest { keys, at_least, wait_ms, ..v1::ProveStateRequest::default() };
     let state = service.prove_state(reader, request).await.map_err(|status| match status.code() {
-        tonic::Code::FailedPrecondition => ErrorCode::TooOld.into(),
+        tonic::Code::FailedPrecondition => Problem::from(ErrorCode::TooOld).with_cause_of(&status),
         _ => Problem::from(status),
     })?;
     let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
