@@ -8,7 +8,8 @@ use crate::output::time;
 use quorate_client::{Client, ErrorCode, v1};
 use quorate_ledger::reopen::GAP;
 use quorate_types::{LedgerId, TransactionId};
-use serde_json::{Value, json};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 /// Where a node listens on a sealed data directory, unless it is told otherwise.
 pub(crate) const ARCHIVE_ADDRESS: &str = "127.0.0.1:7239";
@@ -21,6 +22,14 @@ pub(crate) struct Predecessor {
     end: u64,
     /// The present ledger's first block.
     opening: u64,
+}
+
+/// The ledger that this one continues.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PredecessorDocument {
+    ledger: String,
+    end_height: u64,
+    opening_height: u64,
 }
 
 impl Predecessor {
@@ -50,8 +59,12 @@ impl Predecessor {
         self.opening
     }
 
-    pub(crate) fn document(self) -> Value {
-        json!({ "ledger": self.ledger.to_string(), "end_height": self.end, "opening_height": self.opening })
+    pub(crate) fn document(self) -> PredecessorDocument {
+        PredecessorDocument {
+            ledger: self.ledger.to_string(),
+            end_height: self.end,
+            opening_height: self.opening,
+        }
     }
 
     pub(crate) fn text(self) -> String {

@@ -8,9 +8,11 @@
 //! - `traffic` says what the links carry, and which is full.
 //! - `causes` asks each replica twice what it waits for. It names the replica and the protocol phase
 //!   behind each problem, and suggests a fix.
+//! - `documents` has the JSON forms of all this.
 
 pub(crate) mod causes;
 pub(crate) mod clocks;
+pub(crate) mod documents;
 pub(crate) mod pair;
 pub(crate) mod quorum;
 pub(crate) mod survey;

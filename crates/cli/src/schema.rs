@@ -1,11 +1,15 @@
 //! Builds the JSON Schemas of all documents that `-o json` writes, and of the file that `tx submit`
 //! reads. Each command lists its own documents; the fields that several commands share stand here.
 //! Later versions of the program may add fields to a `v1` document, but never remove or change a
-//! field.
+//! field. A new document is a struct that implements [`Typed`]; the others have tables of [`Fields`].
+
+mod kinds;
+mod typed;
 
 use serde_json::{Map, Value, json};
+pub(crate) use typed::{ALL_UNPROVEN, Derived, Typed};
 
-/// Names and types of fields. A field whose name ends in `?` may be missing. [`fragment`] defines
+/// Names and types of fields. A field whose name ends in `?` may be missing. [`kinds`] defines
 /// the types.
 pub(crate) type Fields = &'static [(&'static str, &'static str)];
 
@@ -27,7 +31,7 @@ pub(crate) const WRITTEN: Fields = &[
     ("index", "integer"),
     ("block_time", "time"),
     ("signers", "integers"),
-    ("outputs", "objects"),
+    ("outputs", "[output]"),
     ("output?", "bytes"),
     ("reason?", "string"),
     ("operation?", "integer"),
@@ -61,50 +65,12 @@ pub(crate) const LIST: Fields = &[
     ("first_height", "integer"),
     ("last_height", "integer"),
     ("more", "boolean"),
-    ("next", "any"),
+    ("next", "bytes|integer|null"),
 ];
-
-fn fragment(kind: &str) -> Value {
-    match kind {
-        "hash" => json!({ "type": "string", "pattern": "^[0-9a-f]{64}$" }),
-        "time" => json!({ "type": "string", "format": "date-time" }),
-        "bytes" => json!({
-            "description": "text if it is UTF-8, else {\"hex\": ...}",
-            "oneOf": [{ "type": "string" }, { "type": "object", "required": ["hex"] }],
-        }),
-        "integers" => json!({ "type": "array", "items": { "type": "integer" } }),
-        "strings" => json!({ "type": "array", "items": { "type": "string" } }),
-        "objects" => json!({ "type": "array", "items": { "type": "object" } }),
-        "proof" => json!({ "type": ["object", "null"] }),
-        "any" => json!(true),
-        plain => json!({ "type": plain }),
-    }
-}
-
-fn document_schema(name: &str, fields: impl Iterator<Item = &'static (&'static str, &'static str)>) -> Value {
-    let mut properties = Map::new();
-    let mut required = vec!["schema".to_owned()];
-    properties.insert("schema".to_owned(), json!({ "const": format!("quorate.{name}.v1") }));
-    for (field, kind) in fields {
-        let optional = field.ends_with('?');
-        let field = field.trim_end_matches('?').to_owned();
-        if !optional {
-            required.push(field.clone());
-        }
-        properties.insert(field, fragment(kind));
-    }
-    json!({
-        "$schema": "https://json-schema.org/draft/2020-12/schema",
-        "title": format!("quorate.{name}.v1"),
-        "type": "object",
-        "properties": properties,
-        "required": required,
-    })
-}
 
 /// The schema of the file that `tx submit` reads.
 fn transaction_schema() -> Value {
-    let bytes = fragment("bytes");
+    let bytes = kinds::schema("bytes", &|_| None);
     let operation = |name: &str, fields: &[&str]| {
         // A number may also be text, because many JSON libraries round large numbers.
         let count = |least| json!({ "type": ["integer", "string"], "minimum": least, "pattern": "^[0-9]+$" });
@@ -147,20 +113,48 @@ fn transaction_schema() -> Value {
     })
 }
 
-/// The names of all schemas, in alphabetical order. `documents` lists what the commands write.
-pub(crate) fn names(documents: &[Document]) -> Vec<&'static str> {
-    let mut names: Vec<&str> = documents.iter().chain([&ERROR]).map(|(name, ..)| *name).collect();
-    names.push("transaction");
-    names.sort_unstable();
-    names
+/// The documents that the commands write.
+pub(crate) struct Catalogue {
+    pub(crate) tables: Vec<Document>,
+    pub(crate) derived: Vec<Derived>,
 }
 
-/// Looks up the schema called `name`. The prefix `quorate.` and the suffix `.v1` are optional.
-pub(crate) fn find(documents: &[Document], name: &str) -> Option<Value> {
-    let name = name.trim_start_matches("quorate.").trim_end_matches(".v1");
-    if name == "transaction" {
-        return Some(transaction_schema());
+impl Catalogue {
+    /// The names of all schemas, in alphabetical order.
+    pub(crate) fn names(&self) -> Vec<&'static str> {
+        let mut names = vec![ERROR.0, "transaction"];
+        names.extend(self.tables.iter().map(|(name, ..)| *name));
+        names.extend(self.derived.iter().map(|derived| derived.name));
+        names.sort_unstable();
+        names
     }
-    let (name, shared, own) = documents.iter().chain([&ERROR]).find(|(known, ..)| *known == name)?;
-    Some(document_schema(name, shared.iter().chain(own.iter())))
+
+    /// Looks up the schema called `name`. The prefix `quorate.` and the suffix `.v1` are optional.
+    pub(crate) fn find(&self, name: &str) -> Option<Value> {
+        let name = name.trim_start_matches("quorate.").trim_end_matches(".v1");
+        if name == "transaction" {
+            return Some(transaction_schema());
+        }
+        let derived = self.derived.iter().find(|derived| derived.name == name);
+        let mut schema = derived.map(|derived| (derived.schemas)().0).or_else(|| self.of_table(name))?;
+        let required = schema["required"].as_array().cloned().unwrap_or_default();
+        schema["required"] = std::iter::once(json!("schema")).chain(required).collect();
+        schema["properties"]["schema"] = json!({ "const": typed::full_name(name) });
+        schema["properties"]["unproven"] = json!({
+            "description": "the fields that are only a gateway's word; * stands for all",
+            "type": "array", "items": { "type": "string" },
+        });
+        schema["title"] = typed::full_name(name).into();
+        schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
+        Some(schema)
+    }
+
+    fn of_table(&self, name: &str) -> Option<Value> {
+        let (_, shared, own) = self.tables.iter().chain([&ERROR]).find(|(known, ..)| *known == name)?;
+        let of_struct =
+            |name: &str| self.derived.iter().find_map(|derived| (derived.schemas)().1.remove(name));
+        let lookup = |name: &str| self.of_table(name).or_else(|| of_struct(name));
+        let fields = shared.iter().chain(*own);
+        Some(kinds::object(fields.map(|(field, kind)| (*field, kinds::schema(kind, &lookup)))))
+    }
 }

@@ -1,15 +1,51 @@
 //! Runs every command, and checks its help text, JSON schema and exit codes.
 
 use crate::support::harness::Place;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
+/// Asserts that `document` fits its schema, and that the schema declares each of its fields.
 pub(crate) fn check(place: &Place, document: &Value) {
     let name = document["schema"].as_str().unwrap();
     let schema: Value = serde_json::from_str(&place.succeed(&["schema", name])).unwrap();
     let validator = jsonschema::validator_for(&schema).unwrap();
     let errors: Vec<String> = validator.iter_errors(document).map(|error| error.to_string()).collect();
     assert!(errors.is_empty(), "{name}: {errors:?}\n{document:#}");
+    let missing = undeclared(vec![&schema], document, "");
+    assert!(missing.is_empty(), "the schema {name} does not declare {missing:?}");
+}
+
+/// The paths of the fields in `value`, at any depth, that none of `schemas` declares. A validator lets
+/// them pass, because a later version may add fields.
+fn undeclared(mut schemas: Vec<&Value>, value: &Value, path: &str) -> BTreeSet<String> {
+    let mut all = Vec::new();
+    while let Some(schema) = schemas.pop() {
+        schemas.extend(
+            ["allOf", "anyOf", "oneOf"].into_iter().filter_map(|how| schema[how].as_array()).flatten(),
+        );
+        all.push(schema);
+    }
+    let mut found = BTreeSet::new();
+    for item in value.as_array().into_iter().flatten() {
+        found.extend(undeclared(all.iter().map(|schema| &schema["items"]).collect(), item, path));
+    }
+    for (name, field) in value.as_object().into_iter().flatten() {
+        let path = format!("{path}.{name}");
+        let declared = all
+            .iter()
+            .filter_map(|schema| schema["properties"].get(name).or(schema.get("additionalProperties")));
+        let declared: Vec<&Value> = declared.collect();
+        found.extend(if declared.is_empty() { [path].into() } else { undeclared(declared, field, &path) });
+    }
+    found
+}
+
+#[test]
+fn an_undeclared_field_is_found_at_any_depth() {
+    let node = json!({ "anyOf": [{ "type": "null" }, { "properties": { "pair": true } }] });
+    let schema = json!({ "properties": { "nodes": { "items": node } } });
+    let document = json!({ "a": 1, "nodes": [null, { "b": 2, "pair": { "c": 3 } }] });
+    assert_eq!(Vec::from_iter(undeclared(vec![&schema], &document, "")), [".a", ".nodes.b", ".nodes.pair.c"]);
 }
 
 /// All commands that `--help` lists, except those that only group subcommands. Each must have a
@@ -245,6 +281,11 @@ fn documents_match_their_schemas() {
         vec!["key", "show", "keys/client.pem"],
         vec!["tls", "new", "--host", "127.0.0.1"],
         vec!["tls", "add", "--host", "127.0.0.1"],
+        vec!["key", "token"],
+        vec!["key", "new", "--role", "replica", "--name", "eve", "--out", "eve"],
+        "genesis new --name solo --member eve/member.toml@127.0.0.1:1 --allow-crash-only --out solo.toml"
+            .split(' ')
+            .collect(),
         vec!["member", "list"],
         vec!["key", "new", "--out", "shop.pem"],
         vec!["client", "add", "shop", "shop.pem"],
@@ -265,6 +306,8 @@ fn documents_match_their_schemas() {
         vec!["operator", "list"],
         vec!["rules", "show"],
         vec!["rules", "approve"],
+        vec!["rules", "raise"],
+        vec!["proposal", "list"],
         vec!["testnet", "status"],
         vec!["status"],
         vec!["health"],

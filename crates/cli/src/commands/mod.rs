@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::guarded::{self, Rest};
 use crate::options::KeyUse;
-use crate::schema::Document;
+use crate::schema::{Catalogue, Document};
 use clap::Subcommand;
 
 // Neither this enum nor the enum of a group has a doc comment, because clap would show it as the
@@ -89,6 +89,18 @@ pub(crate) fn run(context: &Context, command: Command, program: fn() -> clap::Co
 }
 
 /// The documents that any command writes.
-fn documents() -> Vec<Document> {
-    GROUPS.iter().flat_map(|group| group.documents.concat()).collect()
+fn documents() -> Catalogue {
+    let tables = GROUPS.iter().flat_map(|group| group.documents.concat()).collect();
+    Catalogue { tables, derived: operate::DERIVED.to_vec() }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_document_has_a_valid_schema() {
+        let documents = super::documents();
+        for name in documents.names() {
+            assert!(jsonschema::meta::is_valid(&documents.find(name).unwrap()), "{name}");
+        }
+    }
 }

@@ -19,10 +19,11 @@ mod verify;
 mod why;
 
 use crate::context::Context;
+use crate::diagnosis::documents::Why;
 use crate::failure::Result;
 use crate::options::KeyUse;
 use crate::runtime::online;
-use crate::schema::Document;
+use crate::schema::{Derived, Document};
 use access::{Access, Operators};
 use clap::Subcommand;
 use key::Key;
@@ -121,11 +122,12 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     backup::DOCUMENTS,
     reopen::DOCUMENTS,
     verify::DOCUMENTS,
-    status::DOCUMENTS,
-    health::DOCUMENTS,
-    why::DOCUMENTS,
     debug::DOCUMENTS,
 ];
+
+/// The documents that derive their schemas.
+pub(super) const DERIVED: &[Derived] =
+    &[Derived::of::<status::Status>(), Derived::of::<health::Health>(), Derived::of::<Why>()];
 
 impl Command {
     pub(super) fn key_use(&self) -> KeyUse {

@@ -7,7 +7,7 @@ mod version;
 
 use crate::context::Context;
 use crate::failure::Result;
-use crate::schema::Document;
+use crate::schema::{Catalogue, Document};
 use clap::Subcommand;
 use std::path::PathBuf;
 
@@ -46,7 +46,7 @@ pub(super) fn run(
     context: &Context,
     command: Command,
     program: clap::Command,
-    documents: &[Document],
+    documents: &Catalogue,
 ) -> Result {
     match command {
         Command::Explain { code } => explain::run(context, &code)?,

@@ -15,15 +15,17 @@ mod waits;
 use crate::colour::{Line, Tone};
 use crate::context::Context;
 use crate::diagnosis::clocks::Clocks;
+use crate::diagnosis::documents;
 use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults, tone_of};
 use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::diagnosis::traffic::Link;
 use crate::failure::Result;
+use crate::schema::{ALL_UNPROVEN, Typed};
 pub(crate) use links::CONNECT_LIMIT;
 use quorate_client::{Cause, Reason};
 use quorate_proof::TrustRoot;
-use serde_json::{Value, json};
+use serde_json::Value;
 use snapshot::{Commits, Snapshot};
 pub(crate) use snapshot::{Round, public_waits};
 use std::time::{Duration, Instant};
@@ -110,25 +112,25 @@ pub(crate) fn compare(
     };
     findings.extend(now.of_traffic());
     let links = Vec::from_iter(now.statuses().flat_map(Link::all_of));
-    let document = json!({
-        "schema": "quorate.why.v1",
-        "ledger": trust.ledger().to_string(),
-        "commits": match commits {
+    let why = documents::Why {
+        ledger: trust.ledger().to_string(),
+        commits: match commits {
             _ if is_unknown => "unknown",
             Commits::Flow => "flow",
             Commits::Idle => "idle",
             Commits::Blocked => "blocked",
         },
-        "verdict": verdict,
-        "present": present,
-        "pair": now.pair.as_ref().map(Pair::document),
-        "two_results": now.two_results.as_ref().map(TwoResults::document),
-        "arithmetic": trust.members().quorums().explain(),
-        "findings": findings.iter().map(|finding| now.document(finding)).collect::<Vec<_>>(),
-        "links": links.iter().map(Link::document).collect::<Vec<_>>(),
-        "not_seen": now.not_seen(),
-        "last_resort": now.last_resort(&findings),
-    });
+        verdict: verdict.clone(),
+        present,
+        pair: now.pair.as_ref().map(Pair::document),
+        two_results: now.two_results.as_ref().map(TwoResults::document),
+        arithmetic: trust.members().quorums().explain(),
+        findings: findings.iter().map(|finding| now.document(finding)).collect(),
+        links: links.iter().map(Link::document).collect(),
+        not_seen: now.not_seen(),
+        last_resort: now.last_resort(&findings),
+        unproven: ALL_UNPROVEN,
+    };
     let exit = match (commits, present) {
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
         (_, present) if present < now.quorum => NO_QUORUM_EXIT,
@@ -143,7 +145,7 @@ pub(crate) fn compare(
         _ => 0,
     };
     let lines = now.lines(Line::new(tone_of(exit), verdict), &findings);
-    Diagnosis { document, lines, links, exit, is_connecting: now.is_connecting() }
+    Diagnosis { document: why.document(), lines, links, exit, is_connecting: now.is_connecting() }
 }
 
 fn verdict(commits: Commits, present: usize, quorum: usize) -> String {
@@ -190,13 +192,10 @@ impl Snapshot<'_> {
         findings
     }
 
-    fn document(&self, finding: &Finding) -> Value {
-        json!({
-            "replica": finding.replica.and_then(|member| self.names.get(member)),
-            "phase": finding.phase,
-            "cause": finding.cause,
-            "action": finding.action,
-        })
+    fn document(&self, finding: &Finding) -> documents::Finding {
+        let Finding { replica, phase, cause, action } = finding.clone();
+        let replica = replica.and_then(|member| self.names.get(member).copied()).map(str::to_owned);
+        documents::Finding { replica, phase, cause, action }
     }
 
     fn lines(&self, verdict: Line, findings: &[Finding]) -> Vec<Line> {

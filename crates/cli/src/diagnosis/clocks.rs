@@ -3,8 +3,9 @@
 use crate::clock::millis;
 use quorate_client::v1;
 use quorate_types::Parameters;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::time::Duration;
+use utoipa::ToSchema;
 
 /// How far the ledger's time may run ahead of correct clocks, as a multiple of `max-clock-skew`.
 const LEDGER_SKEWS: u64 = 4;
@@ -20,9 +21,10 @@ pub(crate) struct Clocks {
 }
 
 /// A replica whose clock disagrees with the majority.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub(crate) struct WrongClock {
     pub(crate) node: String,
+    #[serde(skip)]
     pub(crate) member: u32,
     /// How far the clock is ahead, in milliseconds. Negative if the clock is behind.
     pub(crate) ahead_ms: i64,
@@ -32,10 +34,6 @@ impl WrongClock {
     pub(crate) fn text(&self) -> String {
         let side = if self.ahead_ms > 0 { "ahead of" } else { "behind" };
         format!("the clock of {} is {} {side} the others", self.node, span(self.ahead_ms.unsigned_abs()))
-    }
-
-    pub(crate) fn document(&self) -> Value {
-        json!({ "node": self.node, "ahead_ms": self.ahead_ms })
     }
 }
 

@@ -1,13 +1,13 @@
 //! Judges a pair by what its two members report. Counting voters would mislead here: one member is a
 //! quorum, but only if it is the primary (P2).
 
+use crate::diagnosis::documents;
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT};
 use crate::escape::shell_word;
 use crate::names::word;
 use quorate_client::condition::{Condition, alarm};
 use quorate_client::v1;
 use quorate_types::Members;
-use serde_json::{Value, json};
 
 /// The command in every advice to reopen a ledger.
 pub(crate) const REOPEN_ALL: &str = "quorate reopen all";
@@ -208,8 +208,9 @@ impl Pair {
         ))
     }
 
-    pub(crate) fn document(&self) -> Value {
-        json!({ "state": self.name(), "primary": self.primary, "standby": self.standby, "stored": self.stored })
+    pub(crate) fn document(&self) -> documents::Pair {
+        let (primary, standby) = (self.primary.clone(), self.standby.clone());
+        documents::Pair { state: self.name(), primary, standby, stored: self.stored }
     }
 }
 

@@ -2,11 +2,11 @@
 //! they agree on the results of blocks.
 
 use crate::colour::Tone;
+use crate::diagnosis::documents;
 use quorate_client::condition::{Condition, why};
 use quorate_client::v1;
 use quorate_node::results_text;
 use quorate_types::{Members, Quorums, ReplicaId};
-use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,8 +154,9 @@ impl<'n> TwoResults<'n> {
         results_text(self.height, &self.sides)
     }
 
-    pub(crate) fn document(&self) -> Value {
-        json!({ "height": self.height, "sides": self.sides })
+    pub(crate) fn document(&self) -> documents::TwoResults {
+        let sides = self.sides.iter().map(|side| side.iter().copied().map(str::to_owned).collect());
+        documents::TwoResults { height: self.height, sides: sides.collect() }
     }
 }
 

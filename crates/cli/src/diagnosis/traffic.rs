@@ -1,7 +1,7 @@
 //! What the links between members carry, and which of them sets the ledger's pace.
 
+use crate::diagnosis::documents;
 use quorate_client::v1;
-use serde_json::{Value, json};
 
 /// A link is full if data waits for it more than this share of the time, in millionths.
 const FULL_PPM: u32 = 600_000;
@@ -23,16 +23,16 @@ impl Link {
         self.peer.traffic.filter(|_| self.peer.connected)
     }
 
-    pub(crate) fn document(&self) -> Value {
+    pub(crate) fn document(&self) -> documents::Link {
         let traffic = self.traffic();
-        json!({
-            "from": self.from,
-            "to": self.peer.name,
-            "rtt_us": self.peer.connected.then_some(self.peer.rtt_us),
-            "loss": traffic.map(|traffic| f64::from(traffic.loss_ppm) / 1e6),
-            "bytes_per_second": traffic.map(|traffic| traffic.bytes_per_second),
-            "full": traffic.map(|traffic| f64::from(traffic.full_ppm) / 1e6),
-        })
+        documents::Link {
+            from: self.from.clone(),
+            to: self.peer.name.clone(),
+            rtt_us: self.peer.connected.then_some(self.peer.rtt_us),
+            loss: traffic.map(|traffic| f64::from(traffic.loss_ppm) / 1e6),
+            bytes_per_second: traffic.map(|traffic| traffic.bytes_per_second),
+            full: traffic.map(|traffic| f64::from(traffic.full_ppm) / 1e6),
+        }
     }
 
     pub(crate) fn cells(&self) -> [String; 6] {

@@ -153,5 +153,5 @@ pub(super) const DOCUMENTS: &[Document] = &[
         &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
         &[("block_time", "time"), ("signers", "integer")],
     ),
-    ("app.list", &[("height", "integer"), ("applications", "objects")], &[]),
+    ("app.list", &[("height", "integer"), ("applications", "[{name: string, origin: any}]")], &[]),
 ];

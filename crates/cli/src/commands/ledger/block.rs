@@ -219,11 +219,11 @@ const BLOCK: Fields = &[
     ("epoch", "integer"),
     ("signers", "strings"),
     ("certified", "boolean"),
-    ("transactions", "objects"),
+    ("transactions", "[{txid: hash, result: string, sender: string, sender_name: any}]"),
 ];
 
 pub(super) const DOCUMENTS: &[Document] = &[
-    ("block.list", &[("blocks", "objects")], &[("more", "boolean"), ("next", "any")]),
+    ("block.list", &[("blocks", "[block.show]")], &[("more", "boolean"), ("next", "any")]),
     ("block.show", BLOCK, &[]),
     ("block.watch", BLOCK, &[]),
 ];

@@ -119,7 +119,7 @@ const MODULE: Fields = &[("hash", "hash"), ("bytes", "integer")];
 pub(super) const DOCUMENTS: &[Document] = &[
     ("contract.new", &[("name", "string"), ("files", "strings")], &[]),
     ("contract.build", MODULE, &[("file", "string"), ("compiler", "string")]),
-    ("contract.test", &[("calls", "objects")], &[]),
+    ("contract.test", &[("calls", "[{test: string, payload: bytes, outcome: string, fuel: integer}]")], &[]),
     ("contract.call", WRITTEN, &[]),
     (
         "contract.query",
@@ -138,6 +138,6 @@ pub(super) const DOCUMENTS: &[Document] = &[
         ],
         SENDER,
     ),
-    ("contract.list", &[("contracts", "objects")], &[]),
+    ("contract.list", &[("contracts", "[contract.show]")], &[]),
     ("contract.show", MODULE, &[("name", "string"), ("deployed", "integer"), ("paused", "boolean")]),
 ];

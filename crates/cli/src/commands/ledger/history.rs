@@ -305,7 +305,16 @@ fn stopped(error: ClientError, last: Option<&PastWrite>, subject: &[u8]) -> Fail
 
 pub(super) const DOCUMENTS: &[Document] = &[(
     "history",
-    &[("writes", "objects"), ("complete_from", "integer"), ("next", "any"), ("current", "boolean")],
+    &[
+        (
+            "writes",
+            "[{how: string, value: bytes|null, height: integer, index: any, time: time,
+              txid: hash, entry?: integer, receipt?: any, sender?: string, sender_name?: any}]",
+        ),
+        ("complete_from", "integer"),
+        ("next", "any"),
+        ("current", "boolean"),
+    ],
     &[("key?", "bytes"), ("topic?", "bytes")],
 )];
 

@@ -94,4 +94,12 @@ pub(super) async fn revoke(context: &Context, name: String) -> Result {
     })
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[("lease.list", LIST, &[("leases", "objects")])];
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "lease.list",
+    LIST,
+    &[(
+        "leases",
+        "[{name: bytes, fence: string, about: bytes, expires: time, sender?: string,
+              sender_name?: any}]",
+    )],
+)];

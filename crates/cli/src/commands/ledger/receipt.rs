@@ -459,9 +459,9 @@ const EXPIRY: Fields = &[
 /// `name` and `lease`.
 const STATE: Fields = &[
     ("key?", "bytes"),
-    ("value?", "any"),
+    ("value?", "bytes|null"),
     ("name?", "bytes"),
-    ("lease?", "proof"),
+    ("lease?", "lease|null"),
     ("height", "integer"),
     ("block_time", "time"),
     ("signers", "integers"),
@@ -481,7 +481,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("ledger", "hash"),
             ("links", "integer"),
             ("certificate_height", "integer"),
-            ("operations", "any"),
+            ("operations", "[operation]|null"),
             ("sender", "string"),
             ("sender_name", "any"),
         ],

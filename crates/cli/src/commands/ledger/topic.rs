@@ -232,7 +232,7 @@ async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit:
 
 pub(super) const DOCUMENTS: &[Document] = &[
     ("topic.append", WRITTEN, &[]),
-    ("topic.list", LIST, &[("topics", "objects")]),
+    ("topic.list", LIST, &[("topics", "[{topic: bytes, length: integer, running_hash: string}]")]),
     (
         "topic.watch",
         &[
@@ -244,5 +244,16 @@ pub(super) const DOCUMENTS: &[Document] = &[
         ],
         SENDER,
     ),
-    ("topic.read", LIST, &[("topic", "bytes"), ("entries", "objects")]),
+    (
+        "topic.read",
+        LIST,
+        &[
+            ("topic", "bytes"),
+            (
+                "entries",
+                "[{index: integer, entry: bytes, txid: string, height: integer, sender?: string,
+              sender_name?: any, unproven?: strings}]",
+            ),
+        ],
+    ),
 ];

@@ -448,7 +448,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("number", "integer"),
             ("valid_until", "time"),
             ("app", "string"),
-            ("operations", "any"),
+            ("operations", "[operation]|null"),
             ("sender_name", "any"),
         ],
     ),

@@ -123,5 +123,17 @@ pub(super) const DOCUMENTS: &[Document] = &[
         ],
         &[],
     ),
-    ("debug.show", &[("member", "integer"), ("started_ms", "integer"), ("inputs", "objects")], &[]),
+    (
+        "debug.show",
+        &[
+            ("member", "integer"),
+            ("started_ms", "integer"),
+            (
+                "inputs",
+                "[{at_ms: integer, what: string, from: any, signed: any, statement: {kind: string,
+              signer: integer, view: any, slot: any}|null}]",
+            ),
+        ],
+        &[],
+    ),
 ];

@@ -7,20 +7,50 @@ use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters};
 use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Failure, Result};
 use crate::outcome::committed;
-use crate::schema::Document;
+use crate::schema::{ALL_UNPROVEN, Typed};
 use futures_util::future::join_all;
 use quorate_client::{Client, ErrorCode, Operations, Outcome, v1};
-use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use serde::Serialize;
+use std::time::Instant;
+use utoipa::ToSchema;
+
+/// Whether the replicas accept transactions.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Health {
+    healthy: bool,
+    nodes: Vec<Readiness>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commit: Option<Commit>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    agreement: Option<Agreement>,
+    #[schema(value_type = Vec<String>, required = false)]
+    unproven: &'static [&'static str],
+}
+
+impl Typed for Health {
+    const NAME: &'static str = "health";
+}
+
+#[derive(Serialize, ToSchema)]
+struct Readiness {
+    api: String,
+    node: Option<String>,
+    ready: bool,
+    state: String,
+    why: String,
+}
 
 /// The empty transaction that `--deep` committed.
+#[derive(Serialize, ToSchema)]
 struct Commit {
     height: u64,
     signatures: usize,
-    latency: Duration,
+    members: u16,
+    latency_us: u64,
 }
 
 /// How many replicas have the same block at one height.
+#[derive(Serialize, ToSchema)]
 struct Agreement {
     height: u64,
     /// How many replicas have the block that a quorum signed.
@@ -65,20 +95,6 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
         };
     }
     let healthy = ready || deep;
-    let members = client.trust().members().count();
-    let mut document = json!({
-        "schema": "quorate.health.v1", "healthy": healthy,
-        "nodes": answers.iter().map(node).collect::<Vec<_>>(),
-    });
-    if let Some(commit) = &commit {
-        document["commit"] = json!({
-            "height": commit.height, "signatures": commit.signatures, "members": members,
-            "latency_us": u64::try_from(commit.latency.as_micros()).unwrap_or(u64::MAX),
-        });
-    }
-    if let Some(found) = &agreement {
-        document["agreement"] = json!({ "height": found.height, "replicas": found.replicas, "of": found.of });
-    }
     let lines = match &commit {
         None => lines(answers, no_quorum.as_deref()),
         Some(commit) => {
@@ -89,16 +105,19 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
                 )
             });
             let text = format!(
-                " an empty transaction committed in block {} with {} of {members} signatures in \
+                " an empty transaction committed in block {} with {} of {} signatures in \
                  {:.1} ms{agree}",
                 commit.height,
                 commit.signatures,
-                commit.latency.as_secs_f64() * 1_000.0
+                commit.members,
+                commit.latency_us as f64 / 1_000.0
             );
             vec![Line::new(Tone::Good, "healthy:").and(Tone::Plain, text)]
         }
     };
-    context.output.lines(&document, &lines);
+    let unproven = if deep { &["nodes", "agreement"] } else { ALL_UNPROVEN };
+    let health = Health { healthy, nodes: answers.iter().map(node).collect(), commit, agreement, unproven };
+    context.output.lines(&health.document(), &lines);
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 
@@ -116,11 +135,15 @@ fn why_not(status: &v1::Status) -> &str {
     if status.not_ready.is_empty() { &status.why } else { &status.not_ready }
 }
 
-fn node(report: &Report) -> Value {
+fn node(report: &Report) -> Readiness {
     let why = report.answer.as_ref().map_or_else(String::as_str, why_not);
-    json!({
-        "api": report.endpoint, "node": report.name, "ready": is_ready(report), "state": report.state(), "why": why,
-    })
+    Readiness {
+        api: report.endpoint.clone(),
+        node: report.name.clone(),
+        ready: is_ready(report),
+        state: report.state().to_owned(),
+        why: why.to_owned(),
+    }
 }
 
 fn lines(reports: &[Report], no_quorum: Option<&str>) -> Vec<Line> {
@@ -150,11 +173,12 @@ fn lines(reports: &[Report], no_quorum: Option<&str>) -> Vec<Line> {
 async fn commit_empty(client: &Client, no_quorum: Option<&str>) -> Result<Commit> {
     let begin = Instant::now();
     let outcome = client.execute(&Operations::default()).await?;
-    let latency = begin.elapsed();
+    let latency_us = u64::try_from(begin.elapsed().as_micros()).unwrap_or(u64::MAX);
     match outcome.done() {
         Some(done) => {
             let signatures = done.verified.signers.len();
-            Ok(Commit { height: done.verified.height.get(), signatures, latency })
+            let members = client.trust().members().count();
+            Ok(Commit { height: done.verified.height.get(), signatures, members, latency_us })
         }
         None => Err(not_committed(outcome, no_quorum)),
     }
@@ -215,12 +239,6 @@ async fn compare_blocks(survey: &Survey) -> Result<Option<Agreement>> {
     }
     Ok(Some(found))
 }
-
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "health",
-    &[("healthy", "boolean"), ("nodes", "objects")],
-    &[("commit?", "object"), ("agreement?", "object")],
-)];
 
 #[cfg(test)]
 mod tests;

@@ -179,5 +179,6 @@ fn new_replica(context: &Context, dir: &Path, name: Option<&str>) -> Result {
 
 pub(super) const DOCUMENTS: &[Document] = &[
     ("key.new", &[("role", "string"), ("public", "string"), ("files", "strings")], &[]),
+    ("key.token", &[("header", "string"), ("until", "time")], &[]),
     ("key.show", &[("public", "string"), ("hex", "hash")], &[]),
 ];

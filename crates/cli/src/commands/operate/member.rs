@@ -405,14 +405,14 @@ const CHANGE: Fields = &[
     ("height", "integer"),
     ("change", "string"),
     ("arithmetic", "string"),
-    ("joiner?", "any"),
+    ("joiner?", "seat|null"),
     ("approvals", "any"),
     ("approvals_needed", "integer"),
     ("effective_from", "any"),
 ];
 
 pub(super) const DOCUMENTS: &[Document] = &[
-    ("member.approve", CHANGE, &[("kind?", "string"), ("changes?", "objects")]),
+    ("member.approve", CHANGE, &[("kind?", "string"), ("changes?", "[change]")]),
     (
         "member.list",
         &[
@@ -421,10 +421,10 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("faults", "integer"),
             ("arithmetic", "string"),
             ("approvals_needed", "integer"),
-            ("members", "objects"),
+            ("members", "[seat]"),
             ("epoch_ends_after", "any"),
             ("evidence?", "string"),
-            ("proposals", "objects"),
+            ("proposals", "[proposal]"),
             ("other_proposals?", "strings"),
         ],
         &[],

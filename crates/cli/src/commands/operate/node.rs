@@ -279,7 +279,12 @@ pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[
-    ("node.check", &[("valid", "boolean"), ("checks", "objects")], &[]),
+    (
+        "node.check",
+        &[("valid", "boolean"), ("checks", "[{check: string, result: string, text: string}]")],
+        &[],
+    ),
+    ("node.downgrade", &[("dir", "string"), ("format", "integer")], &[]),
     ("node.init", &[("dir", "string"), ("store", "string")], &[]),
     (
         "node.recover",

@@ -219,10 +219,14 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[
-    ("role.list", &[("height", "integer"), ("registry", "string"), ("roles", "objects")], &[]),
+    ("role.list", &[("height", "integer"), ("registry", "string"), ("roles", "[role]")], &[]),
     (
         "role.show",
-        &[("name", "string"), ("budget", "any"), ("grants", "objects")],
-        &[("height", "integer"), ("registry", "string"), ("holders", "any")],
+        &[("name", "string"), ("budget", "any"), ("grants", "[grant]")],
+        &[
+            ("height", "integer"),
+            ("registry", "string"),
+            ("holders", "[{key: any, name: any, first: string}]|null"),
+        ],
     ),
 ];

@@ -9,7 +9,7 @@ use crate::governance::raising::reports::{RulesReport, known_by_all, option_for,
 use crate::governance::raising::standing::summary;
 use crate::governance::wait::Wait;
 use crate::names::words;
-use crate::schema::Document;
+use crate::schema::{Document, Fields};
 use clap::Subcommand;
 use files::Raising;
 use quorate_client::raises::MAX_STEPS;
@@ -138,18 +138,42 @@ fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     lines.join("\n")
 }
 
+const APPROVAL: Fields = &[
+    ("ledger", "hash"),
+    ("application", "string"),
+    ("version", "integer"),
+    ("until_ms", "integer"),
+    ("steps", "[{version: integer, summary: any, approvers: strings}]"),
+    ("approvals", "any"),
+    ("approvals_needed", "integer"),
+];
+const STEPS: (&str, &str) = ("steps?", "[{version: integer, height: integer}]");
+
 pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "rules.approval",
-        &[("application", "string"), ("version", "integer"), ("until_ms", "integer"), ("steps", "objects")],
-        &[],
-    ),
-    ("rules.approve", &[("approval", "string"), ("version", "integer"), ("until_ms", "integer")], &[]),
+    ("rules.approval", APPROVAL, &[]),
+    ("rules.approve", APPROVAL, &[("approval", "string")]),
     (
         "rules.propose",
         &[("application", "string"), ("version", "integer"), ("approvals_needed", "integer")],
-        &[("proposal?", "any"), ("approvals?", "any"), ("until_ms?", "any"), ("effective_from?", "any")],
+        &[
+            ("proposal?", "any"),
+            ("approvals?", "any"),
+            ("until_ms?", "any"),
+            ("effective_from?", "any"),
+            ("height?", "integer"),
+            STEPS,
+        ],
     ),
-    ("rules.raise", &[("application", "string"), ("version", "integer"), ("height", "integer")], &[]),
-    ("rules.show", &[("ledger", "hash"), ("rules", "objects")], &[]),
+    ("rules.raise", &[("application", "string"), ("version", "integer"), ("height", "integer")], &[STEPS]),
+    (
+        "rules.show",
+        &[
+            ("ledger", "hash"),
+            (
+                "rules",
+                "[{application: string, active: integer, known: any, can_be_raised: boolean, next: any}]",
+            ),
+        ],
+        &[],
+    ),
 ];

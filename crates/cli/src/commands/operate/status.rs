@@ -1,5 +1,7 @@
 //! `quorate status`: shows every replica's state, and whether the ledger can commit.
 
+mod document;
+
 use crate::archive::Predecessor;
 use crate::colour::{Line, Tone};
 use crate::context::Context;
@@ -14,12 +16,14 @@ use crate::governance::raising::reports::not_raised;
 use crate::names::words;
 use crate::options::KeyUse;
 use crate::output::Output;
-use crate::schema::Document;
+use crate::schema::{ALL_UNPROVEN, Typed};
+pub(super) use document::Status;
+use document::{ComingChange, Node};
 use quorate_client::v1;
 use quorate_node::certificate_warning;
 use quorate_types::roles::Budget;
 use quorate_types::{RegistryMode, raise};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -108,32 +112,35 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     let newest = statuses().max_by_key(|status| status.executed);
     let spare = newest.and_then(|status| status.spare_operator_keys);
     let clocks = Clocks::compare(statuses(), &trust.genesis().parameters, survey.took);
-    let documents: Vec<Value> = survey.reports.iter().map(|report| document(report, &down)).collect();
-    let change = survey.roster.change.as_ref();
+    let node = |report| Node::of(report, |peer| is_connected(peer, &down));
     let predecessor = Predecessor::agreed(statuses(), quorums.weak());
-    let document = json!({
-        "schema": "quorate.status.v1",
-        "ledger": trust.ledger().to_string(),
-        "name": trust.genesis().name,
-        "predecessor": predecessor.map(Predecessor::document),
-        "arithmetic": quorums.explain(),
-        "crash_only": quorums.is_crash_only(),
-        "present": pair.as_ref().map_or(voters.present(), Pair::present),
-        "pair": pair.as_ref().map(Pair::document),
-        "verdict": verdict,
-        "two_results": two_results.as_ref().map(TwoResults::document),
-        "ledger_ahead_ms": clocks.ledger_ahead_ms,
-        "registry": newest.map(|status| &status.registry).filter(|registry| !registry.is_empty()),
-        "spare_operator_keys": spare,
-        "wrong_clocks": clocks.wrong.iter().map(WrongClock::document).collect::<Vec<_>>(),
-        "nodes": documents,
-        "links": statuses().flat_map(Link::all_of).map(|link| link.document()).collect::<Vec<_>>(),
-        "not_asked": survey.not_asked(),
-        "change": change.map(|(what, from)| json!({ "what": what, "effective_from": from })),
-    });
+    let status = Status {
+        ledger: trust.ledger().to_string(),
+        name: trust.genesis().name.clone(),
+        predecessor: predecessor.map(Predecessor::document),
+        arithmetic: quorums.explain(),
+        crash_only: quorums.is_crash_only(),
+        present: pair.as_ref().map_or(voters.present(), Pair::present),
+        pair: pair.as_ref().map(Pair::document),
+        verdict: verdict.clone(),
+        two_results: two_results.as_ref().map(TwoResults::document),
+        ledger_ahead_ms: clocks.ledger_ahead_ms,
+        registry: newest.map(|status| status.registry.clone()).filter(|registry| !registry.is_empty()),
+        spare_operator_keys: spare,
+        wrong_clocks: clocks.wrong.clone(),
+        nodes: survey.reports.iter().map(node).collect(),
+        links: statuses().flat_map(Link::all_of).map(|link| link.document()).collect(),
+        not_asked: survey.not_asked().into_iter().map(str::to_owned).collect(),
+        change: survey
+            .roster
+            .change
+            .clone()
+            .map(|(what, effective_from)| ComingChange { what, effective_from }),
+        unproven: ALL_UNPROVEN,
+    };
     let rows: Vec<_> = survey.reports.iter().map(|report| row(report, voters.view, &down)).collect();
     let columns = ["NODE", "ROLE", "STATE", "VIEW", "EXECUTED", "STABLE", "PEERS", "API", "RULES"];
-    context.output.toned_table(&document, &columns, &rows);
+    context.output.toned_table(&status.document(), &columns, &rows);
     context.output.note(quorums.explain());
     context.output.note_line(&Line::new(tone_of(exit), verdict));
     for text in
@@ -229,54 +236,6 @@ fn is_connected(peer: &v1::PeerStatus, down: &BTreeSet<String>) -> bool {
     peer.connected && !down.contains(&peer.name)
 }
 
-#[expect(deprecated, reason = "older nodes send only the old fields")]
-fn document(report: &Report, down: &BTreeSet<String>) -> Value {
-    let endpoint = &report.endpoint;
-    match &report.answer {
-        Err(why) => json!({ "api": endpoint, "node": report.name, "state": report.state(), "why": why }),
-        Ok(status) => json!({
-            "api": endpoint,
-            "node": status.node,
-            "member": status.member,
-            "state": status.state,
-            "sealed": status.sealed,
-            "why": status.why,
-            "not_ready": status.not_ready,
-            "version": status.version,
-            "epoch": status.epoch,
-            "view": status.view,
-            "active": status.active,
-            "primary": status.primary,
-            "stable_checkpoint": status.base,
-            "local_checkpoint": status.stable,
-            "pool_requests": status.custody,
-            // Repeat the three fields above under their old names, for existing scripts.
-            "base": status.base,
-            "stable": status.stable,
-            "custody": status.custody,
-            "proposed": status.proposed,
-            "committed": status.committed,
-            "executed": status.executed,
-            "certified": status.certified,
-            "pid": status.pid,
-            "uptime_ms": status.uptime_ms,
-            "alarms": status.alarms,
-            "pair": status.pair.as_ref().map(|pair| json!({
-                "state": pair.state, "stored": pair.stored, "unreplicated_blocks": pair.unreplicated_blocks,
-                "first_block": pair.first_block,
-            })),
-            "certificate_expires": status.certificate_expires_ms.map(crate::output::time),
-            "rules": status.rules.iter().map(|rules| json!({
-                "application": rules.application, "active": rules.active, "known": rules.known,
-            })).collect::<Vec<_>>(),
-            "peers": status.peers.iter().map(|peer| json!({
-                "name": peer.name, "connected": is_connected(peer, down), "rtt_us": peer.rtt_us,
-                "unreachable": peer.unreachable, "rivals": peer.rivals,
-            })).collect::<Vec<_>>(),
-        }),
-    }
-}
-
 /// Formats the active version of the ledger's rules. If the node supports a newer version, the text
 /// names both versions, such as `1 of 2`. If the application has its own versioned rules, their
 /// version follows after a comma.
@@ -324,25 +283,3 @@ fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Ve
     row[8] = plain(&rules(status));
     row
 }
-
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "status",
-    &[
-        ("ledger", "hash"),
-        ("name", "string"),
-        ("arithmetic", "string"),
-        ("crash_only", "boolean"),
-        ("present", "integer"),
-        ("verdict", "string"),
-        ("nodes", "objects"),
-        ("predecessor?", "any"),
-    ],
-    &[
-        ("registry?", "any"),
-        ("spare_operator_keys?", "any"),
-        ("not_asked?", "strings"),
-        ("change?", "any"),
-        ("pair?", "any"),
-        ("links?", "objects"),
-    ],
-)];

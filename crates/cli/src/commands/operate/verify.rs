@@ -518,7 +518,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("fewest_signatures", "integer"),
             ("signers", "strings"),
             ("state", "string"),
-            ("removed_clients", "any"),
+            ("removed_clients", "[{name: any, key: string, block: any}]|null"),
             ("replayed", "boolean"),
             ("warnings", "strings"),
             ("torn_bytes", "integer"),

@@ -4,7 +4,6 @@ use crate::context::Context;
 use crate::diagnosis::causes::diagnose;
 use crate::diagnosis::pair::REOPEN_ALL;
 use crate::failure::Result;
-use crate::schema::Document;
 use quorate_types::ErrorCode;
 
 pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
@@ -28,16 +27,3 @@ pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
     }
     Ok(diagnosis.exit)
 }
-
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "why",
-    &[
-        ("ledger", "hash"),
-        ("commits", "string"),
-        ("verdict", "string"),
-        ("present", "integer"),
-        ("arithmetic", "string"),
-        ("findings", "objects"),
-    ],
-    &[("not_seen?", "strings"), ("pair?", "any"), ("last_resort?", "any"), ("links?", "objects")],
-)];

@@ -377,12 +377,18 @@ fn wait_until_free(dir: &Path) {
     }
 }
 
+const EVENTS: &str = "[{at_ms: integer, node: any, what: string, effect: any, had_effect: boolean,
+    acknowledged: integer, recovered_ms: integer}]";
+const LINKS: &str = "[{from: any, to: any, delay_ms: number, jitter_ms: number, loss_percent: number,
+    duplicate_percent: number, rate: any, uplink: any, cut: boolean, passed: integer, lost: integer,
+    held: integer, doubled: integer}]";
+
 pub(super) const DOCUMENTS: &[Document] = &[
     (
         "testnet.chaos",
         &[
             ("seed", "integer"),
-            ("events", "objects"),
+            ("events", EVENTS),
             ("acknowledged", "integer"),
             ("unknown", "integer"),
             ("longest_wait_ms", "integer"),
@@ -406,5 +412,13 @@ pub(super) const DOCUMENTS: &[Document] = &[
         crate::commands::operate::reopen::REOPENED,
         &[("dir", "string"), ("archive", "string")],
     ),
-    ("testnet.status", &[("dir", "string"), ("nodes", "objects"), ("links", "objects")], &[]),
+    (
+        "testnet.status",
+        &[
+            ("dir", "string"),
+            ("nodes", "[{name: string, state: string, pid: any, since_ms: integer, ended: any}]"),
+            ("links", LINKS),
+        ],
+        &[],
+    ),
 ];

@@ -49,5 +49,5 @@ pub(super) const DOCUMENTS: &[Document] = &[
         &[("code", "string"), ("what", "string"), ("why", "string"), ("fix", "string"), ("exit", "integer")],
         &[],
     ),
-    ("explain.list", &[("codes", "objects")], &[]),
+    ("explain.list", &[("codes", "[explain]")], &[]),
 ];

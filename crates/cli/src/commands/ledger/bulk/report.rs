@@ -397,7 +397,7 @@ const BULK: Fields = &[
     ("count", "integer"),
     ("unit", "string"),
     ("resume_from", "any"),
-    ("in_doubt", "objects"),
+    ("in_doubt", "[{first: integer, last: integer, txid: hash|null}]"),
     ("first_height", "any"),
     ("last_height", "any"),
     ("last_txid", "any"),
