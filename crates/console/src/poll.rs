@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, Gateway};
 use crate::demand::POLL_INTERVAL;
 use crate::events::Events;
 use prost::Message;
-use quorate_client::{ClientError, v1};
+use quorate_client::{ClientError, NO_ANSWER, v1};
 use quorate_types::LedgerId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ async fn follow_reports(cluster: Arc<Cluster>, gateway: Gateway) {
         cluster.demand.wait().await;
         let asked = Instant::now();
         let mut poll = std::pin::pin!(poll(&cluster, &gateway));
-        let overdue = || format!("no answer within {SILENT_AFTER:?}");
+        let overdue = || format!("{NO_ANSWER} within {SILENT_AFTER:?}");
         let report = match timeout(patience, &mut poll).await {
             Ok(report) => report,
             Err(_) => {
@@ -93,7 +93,7 @@ fn record_report(cluster: &Cluster, gateway: &Gateway, report: Report) {
 async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, String> {
     if cluster.is_abandoned(gateway.route.url()) {
         // Whoever has the address now must get no access token. Silence also ends the page's calls.
-        return Err("no answer is expected, since no member has this address any more".to_owned());
+        return Err(format!("{NO_ANSWER} is expected, since no member has this address any more"));
     }
     let position = cluster.lock().heard[gateway.index].events.position();
     let (waits, activity) = tokio::join!(waits(cluster, gateway), activity(gateway, position));
@@ -106,7 +106,7 @@ async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, String> {
 
 /// Falls back on the public status, and then also says why.
 async fn waits(cluster: &Cluster, gateway: &Gateway) -> Result<(v1::Waits, Option<String>), String> {
-    let text = |status: tonic::Status| status.message().to_owned();
+    let text = |status: tonic::Status| gateway.route.describe(&status);
     let once = || ask(gateway, "GetWaits", v1::GetWaitsRequest {}, MAX_REPORT_BYTES);
     let answer = match once().await {
         // A node closes all connections at the end of an epoch.
@@ -159,6 +159,7 @@ fn checked(mut waits: v1::Waits, ledger: LedgerId) -> Result<v1::Waits, String> 
     shorten(&mut status.peers, MAX_PEERS);
     status.peers.iter_mut().for_each(|peer| shorten(&mut peer.rivals, MAX_ENTRIES));
     shorten(&mut status.alarms, MAX_ENTRIES);
+    shorten(&mut status.alarm_details, MAX_ENTRIES);
     shorten(&mut status.rules, MAX_ENTRIES);
     if let Some(results) = &mut status.two_results {
         shorten(&mut results.sides, MAX_PEERS);

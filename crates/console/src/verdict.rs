@@ -4,7 +4,7 @@
 use crate::advisor::{Observation, Polled};
 use crate::cluster::{Cluster, Heard};
 use crate::poll;
-use quorate_client::v1;
+use quorate_client::{NO_ANSWER, v1};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -54,7 +54,7 @@ fn observe(cluster: &Cluster) -> Observation {
 /// The latest answer of `one` of the gateways, unless it is from before `since`.
 fn answer(one: &Heard, heard: &[Heard], since: Instant) -> Result<v1::Waits, String> {
     if one.polled < Some(since) {
-        return Err("no answer yet".to_owned());
+        return Err(format!("{NO_ANSWER} yet"));
     }
     let (Some(status), Some((_, waits))) = (one.status(), &one.waits) else {
         return Err(one.error.clone().unwrap_or_default());

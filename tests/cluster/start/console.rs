@@ -11,7 +11,7 @@ use crate::support::timing::within;
 use crate::tools::commands::check;
 use page::{Page, column, decoded};
 use quorate_api::v1;
-use quorate_client::{TrustRoot, genesis_file};
+use quorate_client::{Cause, Reason, TrustRoot, genesis_file};
 use serde_json::{Value, json};
 use std::io::Read;
 use std::time::{Duration, Instant};
@@ -234,6 +234,9 @@ fn the_relay_reads_a_private_ledger_behind_tls() {
     let cluster = page.sees("the public status shows that all vote", |cluster| is_healthy(cluster, 4));
     assert!(cluster["why"]["not_seen"][0].as_str().unwrap().contains("--key FILE"), "{cluster}");
     until("a stranger is refused", || read(&page).unwrap_err().code() == Code::Unauthenticated);
+    // No sentence gives this cause away, so the relay must have passed the details on.
+    let malformed = || page.call::<v1::Mark>(0, "GetMark", &()).unwrap_err();
+    until("the cause arrives", || Cause::of(&malformed()) == Some(Reason::BadRequest.into()));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Asks a console as its page does, without a browser.
 
 use crate::support::harness::{Place, TIME_LIMIT, signal, until};
-use base64::prelude::{BASE64_STANDARD, Engine};
+use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, Engine};
 use prost::Message;
 use quorate_api::v1;
 use serde_json::{Value, json};
@@ -165,7 +165,12 @@ impl Page {
         }
         match Code::from_bytes(field(&fields, "grpc-status").unwrap().as_bytes()) {
             Code::Ok => Ok(message.unwrap()),
-            code => Err(Status::new(code, field(&fields, "grpc-message").unwrap().replace("%20", " "))),
+            code => {
+                let message = field(&fields, "grpc-message").unwrap().replace("%20", " ");
+                let details = BASE64_STANDARD_NO_PAD
+                    .decode(field(&fields, "grpc-status-details-bin").unwrap_or_default());
+                Err(Status::with_details(code, message, details.unwrap().into()))
+            }
         }
     }
 }

@@ -75,6 +75,3 @@ fn the_first_entry_that_a_replica_has_is_found() {
 fn entries_that_are_not_indexed_yet_do_not_hide_the_others() {
     assert_eq!(search(0, 1_000, 400..990).0, Some(400));
 }
-
-#[test]
-fn the_message_names_the_entries_that_the_replica_has() {}
