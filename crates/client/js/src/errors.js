@@ -137,6 +137,9 @@ const CODES = new Map(
   }),
 );
 
+/** @param {string} text */
+export const isCode = (text) => /^Q\d{4}$/.test(text);
+
 /**
  * The explanation of an error code, followed by the code in parentheses.
  * @param {string} code

@@ -22,6 +22,7 @@ test("JSON keeps large integers exact, in both directions", () => {
   const json = String.raw`{"7":[18446744073709551615,-9007199254740992,9007199254740991,-0.5,1e-7],"a\"1\\":"12345678901234567","b":null}`;
   assert.equal(text(encodeRequest(value)), json);
   assert.deepEqual(decodeJson(utf8(json)), value);
+  assert.equal(text(encodeRequest(decodeJson(utf8(json)))), json);
   for (const output of ["", "no", "012345678901234567"]) assert.equal(decodeJson(utf8(output)), undefined);
 });
 

@@ -1,4 +1,5 @@
 // Each kind of lie is named and survived. If all gateways tell it, the call returns nothing false.
+// Lies about single fields are in tests/behaviour.
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
@@ -64,25 +65,15 @@ const keys = async (ledger, options) => (await ledger.keys("key", options).toArr
 const supersede = (answer) => Object.assign(answer, { receipt: null, superseded: old.outcome.receipt });
 
 const LIES = {
-  "a false value": [value, "ProveState", (answer) => flip(answer.leaves[0].value)],
-  "a false absence": [value, "ProveState", (answer) => (answer.leaves[0].value = null)],
-  "a false state root": [value, "ProveState", (answer) => flip(answer.header.stateRoot)],
-  "no header": [value, "ProveState", (answer) => (answer.header = null)],
   "forged votes": [value, "ProveState", forgeVotes],
   "one vote, repeated": [value, "ProveState", ({ certificate: { votes } }) => votes.fill(votes[0])],
   "a replayed state": [value, "ProveState", (answer, { askedMs }) => Object.assign(answer, old.state, { askedMs })],
-  "a lowered mark": [value, "GetMark", (answer) => (answer.executed = 0n)],
   "a replayed mark": [value, "GetMark", (answer) => Object.assign(answer, old.mark)],
-  "a false result": [fails, "SubmitAndWait", ({ receipt }) => receipt && flip(receipt.result)],
   "a receipt with forged votes": [fails, "SubmitAndWait", ({ receipt }) => receipt && forgeVotes(receipt)],
   "another receipt": [fails, "SubmitAndWait", (answer) => Object.assign(answer, old.outcome)],
   "a false claim of a used number": [fails, "SubmitAndWait", supersede],
   "another outcome": [outcome, "GetOutcome", (answer) => Object.assign(answer, old.outcome)],
   "another block": [block, "GetBlock", (answer) => Object.assign(answer, old.block)],
-  "a block without its transaction": [block, "GetBlock", (answer) => answer.txs.pop()],
-  "a block with a false result": [block, "GetBlock", (answer) => flip(answer.txs[0].result)],
-  "a block with a false payload": [block, "GetBlock", (answer) => flip(answer.txs[0].tx.payload)],
-  "a false header": [headers, "GetHeaders", (answer) => answer.headers.at(-1).header.timeMs++],
   "headers with a gap": [headers, "GetHeaders", (answer) => answer.headers.shift()],
   "headers with forged votes": [headers, "GetHeaders", (answer) => answer.headers.forEach(forgeVotes)],
   "a false entry": [entries, "ReadLocal", (answer) => flip(answer.topicEntries[0].entry)],

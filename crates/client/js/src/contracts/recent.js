@@ -35,8 +35,9 @@ async function reportOf(core, gateway, name, limit, signal) {
   const [listed, calls] = [recent.slice(0, limit), /** @type {RecentCalls["calls"]} */ ([])];
   for (const [at, { txid, fuel }] of listed.entries()) {
     const request = { txid, waitMs: at === 0 ? RECEIPT_WAIT_MS : 0 };
-    await core.ask(gateway, "GetOutcome", request, signal, async ({ receipt }) => {
-      if (!receipt) return;
+    await core.ask(gateway, "GetOutcome", request, signal, async ({ receipt, refused, unknown }) => {
+      if (refused || unknown) return;
+      if (!receipt) throw new ProofError("it sends no outcome for a call that it lists");
       calls.push({ outcome: await provenOutcome(core, gateway, receipt, signal, txid), fuel, unproven: ["fuel"] });
     });
     progress(signal);

@@ -1,7 +1,7 @@
 // Sends one signed transaction to more and more gateways, until one of them proves its outcome (C3).
-import { ProofError } from "../errors.js";
+import { ProofError, isCode } from "../errors.js";
 import { BUDGET_EXHAUSTED } from "../format/results.js";
-import { NoAnswerError, printable } from "../wire/grpc.js";
+import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
 import { summary } from "./failures.js";
 import { overBudget, refused, rejected, unknown } from "./outcome.js";
@@ -116,6 +116,7 @@ export class Submission {
    * @param {AbortSignal} signal
    */
   async #onRefused(gateway, { code, retryAfterMs, overBudget: isOverBudget }, signal) {
+    if (!isCode(code)) throw new ProofError("its refusal has no error code");
     if (code === BUSY && isOverBudget) {
       // That can last for hours, so it counts like a refusal, and is not waited out (A16).
       this.#refusals.set(gateway, BUDGET_EXHAUSTED);
@@ -127,7 +128,7 @@ export class Submission {
       if (code === BUSY) this.#busy.add(gateway);
       await sleep(Math.min(retryAfterMs, MAX_PAUSE_MS), signal);
     } else {
-      this.#refusals.set(gateway, printable(code));
+      this.#refusals.set(gateway, code);
     }
     throw gateway.error("ABORTED", `it refuses the transaction: ${code}`);
   }

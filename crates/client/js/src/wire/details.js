@@ -1,4 +1,5 @@
 // Why a gateway has refused a call, from the `google.rpc.ErrorInfo` in the details of its status.
+import { isCode } from "../errors.js";
 import { decodeMessage } from "./protobuf.js";
 
 /**
@@ -52,7 +53,7 @@ function errorInfo(base64) {
       const { reason, domain, metadata } = decode("google.rpc.ErrorInfo", value);
       if (domain !== "quorate" || !/^[A-Z\d_]{1,63}$/.test(reason)) continue;
       const { code, first_kept, right } = Object.fromEntries(metadata.map(Object.values));
-      return { reason, code: /^Q\d{4}$/.test(code) ? code : undefined, firstKept: figure(first_kept), right };
+      return { reason, code: isCode(code) ? code : undefined, firstKept: figure(first_kept), right };
     }
     return null;
   } catch {

@@ -51,7 +51,8 @@ export class NoAnswerError extends ClientError {
   /** @param {StatusName} status @param {string} why @param {string | null} [details] `grpc-status-details-bin`. */
   constructor(status, why, details) {
     const { code, reason = null, firstKept = null, right } = readRefusal(status, why, details);
-    super(printable(why), { code });
+    const text = right && !why.includes(right) ? `the key lacks the right to ${right}: ${why}` : why;
+    super(printable(text), { code });
     /** The gateway's reason for programs, such as `BLOCK_PRUNED`. */
     this.reason = reason;
     /** The oldest block that the gateway says it has, if it lacks one. */

@@ -50,7 +50,10 @@ const calls = {
   members: async (ledger) => both(await ledger.members()),
   contracts: async (ledger) => both(await ledger.contracts()),
   query: async (ledger, name) => both(await ledger.contract(name).query("x")),
-  recent_calls: async (ledger, name) => both(await ledger.contract(name).recentCalls()),
+  async recent_calls(ledger, name) {
+    const { unprovenFields, ...found } = await ledger.contract(name).recentCalls();
+    return both({ ...found, unproven: unprovenFields });
+  },
 
   async count(ledger, topic) {
     let gist = 0;
