@@ -153,7 +153,10 @@ pub(crate) fn source(context: &Context, schema: &str, endpoint: &str, pager: &Pa
     let worth =
         if pager.is_current() { "current, but not proven" } else { "not proven, and perhaps not current" };
     context.output.note(format!("local: state of {endpoint} at block {height}; {worth}"));
-    json!({ "schema": schema, "height": height, "consistency": "local", "current": pager.is_current() })
+    json!({
+        "schema": schema, "height": height, "consistency": "local", "current": pager.is_current(),
+        "unproven": ["*"],
+    })
 }
 
 /// Adds to `document` from which blocks its list comes, and warns if they are several.

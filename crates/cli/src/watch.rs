@@ -31,8 +31,7 @@ pub(crate) async fn first_height(client: &Client, watch: Watch) -> Result<u64> {
     if let Some(from) = watch.from {
         return Ok(from);
     }
-    // A single gateway may be far behind. It could also invent a block, to make the watch skip those
-    // before it. So its word is the last resort.
+    // A single gateway may be far behind, so its newest block is the last resort.
     let (hasty, keys) = (client.with_timeout(QUORUM_WAIT), [StateKey::Registry]);
     let proven = match hasty.read_current(&keys).await {
         Err(_) => client.read_proven(&keys, Freshness::default()).await,

@@ -266,7 +266,8 @@ async fn a_liar_neither_alters_a_proven_topic_nor_cuts_its_history_short() {
         assert_eq!(Vec::from_iter(page.into_iter().map(|found| found.entry)), [b"b"]);
         if number == 0 {
             alone.read_proven(&KEY, Freshness { height: pages.height(), max_age: None }).await.unwrap();
-            let refused = alone.topic("log").proven_pages(1, Guarantee::Proven).await.unwrap_err();
+            let refused =
+                alone.topic("log").without_authors().proven_pages(1, Guarantee::Proven).await.unwrap_err();
             assert!(refused.to_string().contains("do not match the certified state"), "{refused}");
         }
     }

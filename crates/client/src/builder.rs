@@ -79,9 +79,12 @@ impl Client {
 impl Builder {
     /// Adds gateways: `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`. If none is added, the
     /// client uses the addresses in the genesis. See [`Builder::follow_members`] for those that it learns.
+    /// A string may have several addresses between commas, as `QUORATE_ENDPOINTS` does.
     #[must_use]
     pub fn endpoints<I: IntoIterator<Item = S>, S: Into<String>>(mut self, endpoints: I) -> Self {
-        self.endpoints.extend(endpoints.into_iter().map(Into::into));
+        for list in endpoints {
+            self.endpoints.extend(list.into().split(',').map(|address| address.trim().to_owned()));
+        }
         self
     }
 

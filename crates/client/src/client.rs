@@ -21,8 +21,9 @@ pub use download::{Leaves, StateDownload};
 use crate::checks::{check_application, check_operations};
 use crate::error::{ClientError, TRANSACTION};
 use crate::gateways::Pool;
+use crate::lease::Lines;
 use crate::link::NO_ANSWER;
-use crate::read::ReadBatcher;
+use crate::read::{Followers, ReadBatcher};
 use crate::session::Session;
 use crate::submit::Submitter;
 use quorate_crypto::{Ed25519Signer, Signer, transaction_id};
@@ -56,6 +57,8 @@ pub struct Client {
     /// Caches which transaction numbers the ledger accepts in this session.
     window_answer: Arc<tokio::sync::Mutex<Option<blocked::Answer>>>,
     current_reads: Arc<ReadBatcher>,
+    followers: Arc<Followers>,
+    pub(crate) lock_lines: Arc<Lines>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
     /// The overall time limit for a read that needs no quorum. Only [`Client::with_timeout`] sets
@@ -81,6 +84,8 @@ impl Client {
             submitter: Arc::new(Submitter::start(&pool)),
             window_answer: Arc::default(),
             current_reads: Arc::new(ReadBatcher::new(pool.clone())),
+            followers: Followers::new(pool.clone()),
+            lock_lines: Arc::default(),
             pool,
             timeout,
             read_timeout: None,
@@ -120,7 +125,13 @@ impl Client {
     /// transaction numbers from `session`.
     #[must_use]
     pub fn signing_as(&self, key: Ed25519Signer, session: Session) -> Self {
-        Self { key: Some(key), session: Arc::new(session), window_answer: Arc::default(), ..self.clone() }
+        Self {
+            key: Some(key),
+            session: Arc::new(session),
+            window_answer: Arc::default(),
+            lock_lines: Arc::default(),
+            ..self.clone()
+        }
     }
 
     /// Returns the trust root against which the client checks answers. The trust root holds the

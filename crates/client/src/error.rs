@@ -213,8 +213,13 @@ pub(crate) fn first_kept(refusal: &str) -> Option<u64> {
 impl ClientError {
     /// The error for the `status` with which a call to the gateway at `url` has failed.
     pub(crate) fn of_status(url: &str, status: &tonic::Status) -> Self {
-        let why = format!("{url}: {}", reason(url, status));
-        match status.code() {
+        Self::of_refusal(url, status.code(), &reason(url, status))
+    }
+
+    /// Like [`ClientError::of_status`], for a status that [`reason`] has described already.
+    pub(crate) fn of_refusal(url: &str, code: tonic::Code, why: &str) -> Self {
+        let why = format!("{url}: {why}");
+        match code {
             tonic::Code::FailedPrecondition => Self::TooOld(why),
             tonic::Code::NotFound => Self::lacking(why),
             tonic::Code::OutOfRange if says_pruned(&why) => Self::pruned(&why),
@@ -226,9 +231,11 @@ impl ClientError {
     /// Why gateways have refused the call, as they claim. Empty if none has answered.
     pub fn causes(&self) -> Vec<Cause> {
         match self {
-            Self::Unreachable(why) | Self::MayNotRead(why) | Self::TooOld(why) | Self::NotFound(why) => {
-                Cause::all_in(why).collect()
-            }
+            Self::Unreachable(why)
+            | Self::MayNotRead(why)
+            | Self::TooOld(why)
+            | Self::NotFound(why)
+            | Self::BadAnswer { why, .. } => Cause::all_in(why).collect(),
             _ => Vec::new(),
         }
     }

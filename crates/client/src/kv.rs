@@ -4,7 +4,7 @@
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::history::{KeyHistory, TopicHistory};
-use crate::read::{Changes, Guarantee, KeyValue, Listing, ProvenEntries, TopicEntry};
+use crate::read::{Changes, Guarantee, KeyValue, Listing, ProvenEntries, TopicEntry, Wanted};
 use crate::submit::Outcome;
 use quorate_types::{Operation, Operations, StateKey};
 use std::time::Duration;
@@ -17,7 +17,7 @@ impl Client {
 
     /// Returns a handle to the topic called `name`. The first append creates the topic.
     pub fn topic(&self, name: impl Into<Vec<u8>>) -> Topic<'_> {
-        Topic { client: self, name: name.into() }
+        Topic { client: self, name: name.into(), authors: true }
     }
 }
 
@@ -194,9 +194,22 @@ pub(crate) fn put_for(key: Vec<u8>, value: Vec<u8>, lasts: Duration) -> Operatio
 pub struct Topic<'c> {
     client: &'c Client,
     name: Vec<u8>,
+    authors: bool,
 }
 
 impl Topic<'_> {
+    /// Makes reads leave `id`, `height` and `sender` [unproven](TopicEntry::unproven). They then need
+    /// no receipts, which is much quicker if each entry has a transaction of its own. The topic's hash
+    /// proves the entries instead, for which the client first downloads all of them.
+    #[must_use]
+    pub fn without_authors(self) -> Self {
+        Self { authors: false, ..self }
+    }
+
+    fn wanted(&self, from: u64, hashes: bool) -> Wanted {
+        Wanted { topic: self.name.clone(), from, authors: self.authors, hashes }
+    }
+
     /// Appends an entry.
     ///
     /// # Errors
@@ -208,7 +221,7 @@ impl Topic<'_> {
 
     /// Reads all entries of the topic, in order. Returns an empty list if the topic has no entries.
     /// The list includes every entry that was acknowledged before this call, and is proven to be
-    /// complete.
+    /// complete. Receipts prove the authors, except as [`TopicEntry::unproven`] says.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -233,22 +246,22 @@ impl Topic<'_> {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }
 
-    /// Reads the entries starting at `index`. Unless `index` is 0, the entries come from a single
-    /// gateway and are not proven.
+    /// Reads the entries starting at `index`. Unless `index` is 0, an entry without a proven author
+    /// is wholly a gateway's word: see [`TopicEntry::unproven`].
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`].
     pub async fn read_from(&self, index: u64) -> Result<Vec<TopicEntry>, ClientError> {
-        self.client.topic_entries(&self.name, index).await
+        self.client.topic_entries(self.wanted(index, index == 0)).await
     }
 
-    /// Reads the entries starting at `index`, proves them, and needs memory for only one page. The
-    /// proof covers the topic as a whole, so this call downloads all entries once, and the pages
-    /// are a second download. `guarantee` says how new the topic must be.
+    /// Reads the entries starting at `index`, proves them, and needs memory for only one page. If an
+    /// author [cannot be proven](TopicEntry::unproven), the client downloads the whole topic once, to prove
+    /// the entry by its hash. `guarantee` says how new the topic must be.
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`]. [`Guarantee::Proven`] needs no quorum.
     pub async fn proven_pages(&self, index: u64, guarantee: Guarantee) -> Result<ProvenEntries, ClientError> {
-        self.client.proven_entries((self.name.clone(), index), guarantee).await
+        self.client.proven_entries(self.wanted(index, true), guarantee).await
     }
 }

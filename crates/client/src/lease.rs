@@ -15,6 +15,9 @@
 //! check the token.
 
 mod clock;
+mod waiting;
+
+pub(crate) use waiting::Lines;
 
 use crate::checks::check_lease_name;
 use crate::client::Client;
@@ -23,20 +26,18 @@ use crate::submit::{Denial, Outcome};
 use clock::{Moment, suspension};
 use quorate_types::lease::{Holder, holds_for, margin};
 use quorate_types::{
-    ErrorCode, FailReason, Lease, LedgerTime, Operation, OperationOutput, Operations, StateKey, limits,
+    ErrorCode, FailReason, Lease, LedgerTime, Operation, OperationOutput, Operations, limits,
 };
 use std::fmt;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
+use waiting::{MIN_POLL_INTERVAL, POLL_INTERVAL, until_free};
 
-/// How often a waiting candidate checks whether the lease was released.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest pause between two attempts to acquire a lease.
-const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A [`LeaseGuard`] renews its lease this many times within one lease duration.
 pub const RENEWALS: u32 = 6;
+const UNANSWERED: &str = "no renewal got an outcome in time";
 
 /// The old name of [`HeldLease`].
 #[deprecated(note = "renamed to `HeldLease`")]
@@ -199,6 +200,8 @@ pub struct LeaseGuard {
     lease: Lease,
     /// The lease after the last renewal; `None` if it is lost.
     held: watch::Receiver<Option<HeldLease>>,
+    /// Why the latest renewal has failed, if it has.
+    failure: watch::Receiver<Option<String>>,
     renewals: JoinHandle<()>,
     /// A suspension of the machine moves the lease's deadline earlier. After each suspension, this
     /// task wakes everyone who waits on `held`, so that they read the deadline again.
@@ -246,6 +249,12 @@ impl LeaseGuard {
         }
     }
 
+    /// Says why the renewals have failed. Call it once the lease is [lost](LeaseGuard::lost).
+    pub fn why_lost(&self) -> String {
+        let gateways = self.candidate.client.gateways().join(", ");
+        self.failure.borrow().clone().unwrap_or_else(|| format!("{UNANSWERED} from {gateways}"))
+    }
+
     /// Stops the renewals. The lease lasts until it expires.
     pub fn stop(&self) {
         self.renewals.abort();
@@ -269,7 +278,12 @@ impl Drop for LeaseGuard {
 }
 
 /// Renews a lease until it is lost, and sends each renewed lease to `latest`.
-async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<Option<HeldLease>>) {
+async fn renew(
+    candidate: Candidate,
+    mut held: HeldLease,
+    latest: watch::Sender<Option<HeldLease>>,
+    failure: watch::Sender<Option<String>>,
+) {
     // The interval until the next renewal starts when the client sent its request, not when the
     // answer arrived. Otherwise a slow answer would delay the next renewal.
     let every = candidate.lasts / RENEWALS;
@@ -279,7 +293,22 @@ async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<
     due.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         due.tick().await;
-        match candidate.renew(&held).await {
+        let renewed = tokio::select! {
+            renewed = candidate.renew(&held) => renewed,
+            // The lease may be lost before this renewal times out.
+            never = async {
+                tokio::time::sleep(every / 2).await;
+                failure.send_replace(Some(why_unanswered(&candidate.client).await));
+                std::future::pending().await
+            } => never,
+        };
+        failure.send_replace(match &renewed {
+            Ok(Renewed::Held(_)) => None,
+            Ok(Renewed::Lost(Some(_))) => Some("another process has the lease".to_owned()),
+            Ok(Renewed::Lost(None)) => Some("the lease had expired or been ended".to_owned()),
+            Err(error) => Some(error.to_string()),
+        });
+        match renewed {
             Ok(Renewed::Held(renewed)) => {
                 held = renewed;
                 latest.send_replace(Some(held.clone()));
@@ -297,6 +326,13 @@ async fn renew(candidate: Candidate, mut held: HeldLease, latest: watch::Sender<
             // remains valid until its previous deadline, so keep trying.
             Err(_) => {}
         }
+    }
+}
+
+async fn why_unanswered(client: &Client) -> String {
+    match client.status().await.into_iter().find_map(|(url, status)| Some((url, status.err()?))) {
+        Some((url, why)) => format!("{UNANSWERED}; {url}: {why}"),
+        None => format!("{UNANSWERED}, although the gateways answer"),
     }
 }
 
@@ -373,7 +409,15 @@ impl Client {
         about: &str,
     ) -> Result<LeaseGuard, LeaseError> {
         let candidate = self.candidate(name, lasts, about)?;
-        let mut is_waiting = false;
+        let line = self.lock_lines.of(candidate.name());
+        let (_first, mut is_waiting) = match line.try_lock() {
+            Ok(first) => (first, false),
+            Err(_) => {
+                let first = line.lock().await;
+                // The waiter before this one has probably just got the lease.
+                (first, until_free(self, candidate.name(), None).await)
+            }
+        };
         loop {
             let taken = match candidate.take().await {
                 // The client may not read the lease, so each look costs a transaction.
@@ -471,26 +515,11 @@ impl Candidate {
     }
 
     /// Waits until `lease` is released or is due to expire. A new attempt to acquire the lease is
-    /// then likely to succeed. The parameter `left` is the time until `lease` expires. While the
-    /// candidate waits, it reads the lease every second. Each read needs answers from a quorum of
-    /// members, but does not add a transaction to the ledger.
-    pub async fn wait(&self, mut lease: Lease, left: Duration) {
-        let (start, mut lasts) = (Moment::now(), left);
-        loop {
-            let left = start.after(lasts).saturating_duration_since(Instant::now());
-            tokio::time::sleep(left.clamp(MIN_POLL_INTERVAL, POLL_INTERVAL)).await;
-            if left <= POLL_INTERVAL {
-                return;
-            }
-            let read = self.client.read_current(&[StateKey::Lease(&self.name)]).await;
-            match read.ok().and_then(|read| read.lease(0)) {
-                Some(renewed) => {
-                    lasts += Duration::from_millis(renewed.expires.0.saturating_sub(lease.expires.0));
-                    lease = renewed;
-                }
-                None => return,
-            }
-        }
+    /// then likely to succeed. The parameter `left` is the time until `lease` expires. The candidate
+    /// signs nothing. It follows the blocks, or reads the lease every second if it gets none.
+    pub async fn wait(&self, lease: Lease, left: Duration) {
+        let seen = lease.expires.0.saturating_sub(u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+        until_free(&self.client, &self.name, Some((LedgerTime(seen), lease.expires))).await;
     }
 
     /// Renews `held` for the full lease duration, starting now. A lease that has already ended is
@@ -519,8 +548,9 @@ impl Candidate {
                 announce.send_modify(|_| {});
             }
         });
-        let renewals = tokio::spawn(renew(self.clone(), held, sender));
-        LeaseGuard { candidate: self.clone(), lease, held: latest, renewals, suspensions }
+        let (failed, failure) = watch::channel(None);
+        let renewals = tokio::spawn(renew(self.clone(), held, sender, failed));
+        LeaseGuard { candidate: self.clone(), lease, held: latest, failure, renewals, suspensions }
     }
 
     /// Releases the lease, so that the next candidate can take it at once.

@@ -82,6 +82,7 @@ mod read;
 pub mod relay;
 mod session;
 mod submit;
+mod unproven;
 mod writer;
 
 pub use builder::Builder;
@@ -100,6 +101,7 @@ pub use read::{
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};
+pub use unproven::Unproven;
 pub use writer::{PendingWrite, WriteError, Writer, Written};
 
 pub use futures_util::stream::{BoxStream, Stream};

@@ -1,33 +1,45 @@
 //! The ways to read the ledger: local reads, proven reads, linearizable reads and block streams.
 
+mod authors;
 mod block;
 mod blocks;
+mod certified;
 mod changes;
 mod expiries;
 mod expiring;
 mod expiry;
 mod feed;
+mod following;
 mod linearizable;
 mod lists;
+mod outline;
 mod pager;
 mod proven;
 mod proven_entries;
 mod resume;
 mod scan;
+mod sources;
+mod topic;
 
+pub(crate) use authors::{Authored, Authors};
 pub use block::{Appended, Change, VerifiedBlock};
-pub(crate) use block::{read_block, read_block_with};
-pub use blocks::Blocks;
+pub(crate) use blocks::BlockReader;
+pub(crate) use certified::read_block;
 pub use changes::Changes;
 pub(crate) use expiry::read_expiry;
+pub use following::Blocks;
+pub(crate) use following::Followers;
 pub(crate) use linearizable::{ReadBatcher, read_index};
-pub use lists::{KeyValue, Listing, TopicEntry};
-pub(crate) use lists::{read_all_keys, read_topic};
+pub(crate) use lists::read_all_keys;
+pub use lists::{KeyValue, Listing};
 pub use pager::{ListHeights, Pager};
 pub use proven::{Freshness, Guarantee, LocalRead, ProvenRead};
-pub(crate) use proven::{OTHER_REQUEST, read_keys, read_local};
+pub(crate) use proven::{read_keys, read_local};
 pub use proven_entries::ProvenEntries;
+pub(crate) use proven_entries::Wanted;
 pub use resume::ExpiryGap;
+pub(crate) use sources::Lack;
+pub use topic::TopicEntry;
 
 #[cfg(test)]
 pub(crate) use blocks::tests::{pair_root, trust_root};

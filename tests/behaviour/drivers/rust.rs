@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
     Client, Error, ErrorCode, Freshness, Guarantee, LedgerId, Outcome, PastWrite, Signature,
-    SignedTransaction, StateKey, Transaction, TransactionId, public_key_from_text,
+    SignedTransaction, StateKey, Transaction, TransactionId, Unproven, public_key_from_text,
 };
 use serde_json::{Value, json};
 use std::fmt::Debug;
@@ -55,7 +55,37 @@ fn id(digits: &str) -> Option<[u8; 32]> {
 
 /// `Debug` shows every field, also those that are added later.
 fn marked(gist: impl serde::Serialize, whole: impl Debug, unproven: &[&str]) -> Value {
-    json!({ "gist": gist, "whole": { "debug": format!("{whole:?}"), "unproven": unproven } })
+    let fields = parsed(&mut format!("{whole:#?}").lines())[0].take();
+    let mut whole = if fields.is_object() { fields } else { json!({ "items": fields }) };
+    whole["unproven"] = json!(unproven);
+    json!({ "gist": gist, "whole": whole })
+}
+
+/// Turns the lines of `{:#?}` up to the next closing bracket into JSON.
+fn parsed(lines: &mut std::str::Lines<'_>) -> Value {
+    let (mut fields, mut items) = (serde_json::Map::new(), Vec::new());
+    while let Some(line) = lines.next().map(str::trim).filter(|line| !line.starts_with([')', ']', '}'])) {
+        let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+        let (name, text) = line.split_once(": ").filter(|(name, _)| is_name(name)).unwrap_or(("", line));
+        let value = match text.ends_with(['(', '[', '{']).then(|| parsed(lines)) {
+            Some(Value::Array(mut inner)) if text.ends_with('(') && inner.len() == 1 => inner.remove(0),
+            Some(inner) => inner,
+            None if text.starts_with("[]") => json!([]),
+            None => json!(text.trim_end_matches(',').trim_matches('"')),
+        };
+        if name.is_empty() { items.push(value) } else { drop(fields.insert(name.to_owned(), value)) }
+    }
+    if !fields.is_empty() && !items.is_empty() {
+        fields.insert("items".to_owned(), json!(items));
+    }
+    if fields.is_empty() { items.into() } else { fields.into() }
+}
+
+fn listed<T: Debug>(list: &[T]) -> Value
+where
+    [T]: Unproven,
+{
+    marked((), list, list.unproven())
 }
 
 fn proven(gist: impl serde::Serialize, whole: impl Debug) -> Value {
@@ -197,12 +227,12 @@ async fn call(request: Request) -> Result<Value, Error> {
             json!({ "gist": fence.to_string() })
         }
         "rights" => proven((), access.client_rights(public_key_from_text(word(0)).expect("a key")).await?),
-        "roles" => proven((), access.roles().await?),
-        "clients" => proven((), access.clients().await?),
-        "operators" => proven((), access.operators().await?),
-        "proposals" => proven((), access.change_proposals().await?),
+        "roles" => listed(&access.roles().await?),
+        "clients" => listed(&access.clients().await?),
+        "operators" => listed(&access.operators().await?),
+        "proposals" => listed(&access.change_proposals().await?),
         "members" => proven((), access.membership().await?),
-        "contracts" => proven((), access.contracts().await?),
+        "contracts" => listed(&access.contracts().await?),
         "query" => {
             let answer = client.contract(word(0)).query("x").await?;
             marked((), &answer, answer.unproven())

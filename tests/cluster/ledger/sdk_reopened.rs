@@ -32,7 +32,10 @@ fn histories_end_at_the_opening_and_name_the_predecessor() {
             assert_eq!(log.next().await.unwrap().and_then(|write| write.entry), index);
         }
         assert_eq!((log.complete_from(), &log.predecessor().unwrap().ledger_id[..]), (2, &old[..]));
-        assert_eq!(client.topic("log").read().await.unwrap().len(), 5);
+        for (from, unproven) in [(0, &[3, 3, 0, 0, 0][..]), (1, &[4, 0, 0, 0])] {
+            let entries = client.topic("log").read_from(from).await.unwrap();
+            assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.unproven().len())), unproven);
+        }
         for (key, values) in [("doc", &["new"][..]), ("old", &[])] {
             let mut history = client.kv().history(key);
             for value in values {

@@ -56,6 +56,13 @@ pub struct QueryAnswer {
     pub fuel: u64,
 }
 
+impl QueryAnswer {
+    /// The fields that are only a gateway's word: `*`, which stands for all.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        &["*"]
+    }
+}
+
 impl Contract<'_> {
     /// Sends `payload` in a transaction. While a receipt proves that the call was
     /// [busy](crate::ProvenOutcome::is_busy), signs it again after a pause, until the client's timeout.

@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The number of state leaves that the client reads to find the name of one key's owner.
 /// [`leaves_of`] lists them.
 const LEAVES: usize = 4;
+/// How many names the client asks for at once.
+const KEYS_AT_ONCE: usize = 128;
 
 impl Client {
     /// The public key that signs this client's transactions; `None` if the client can only read.
@@ -24,7 +26,7 @@ impl Client {
     ///
     /// This method first looks for each key in the genesis, which needs no network request. For the
     /// keys that it does not find there, it reads the names from a certified state, 16 keys per
-    /// request.
+    /// request. A timeout applies to each 128 keys.
     ///
     /// # Errors
     /// If no gateway returns a valid state proof.
@@ -39,11 +41,14 @@ impl Client {
                 None => others.push(key),
             }
         }
-        let reads = others.chunks(MAX_KEYS / LEAVES).map(|some| {
+        let read = |some: &[PublicKey]| {
             let leaves = some.iter().flat_map(|key| leaves_of(*key)).map(|leaf| leaf.to_bytes()).collect();
             read_keys(&self.pool, leaves, Freshness::default())
-        });
-        let answers = self.in_time(try_join_all(reads)).await?;
+        };
+        let mut answers = Vec::new();
+        for round in others.chunks(KEYS_AT_ONCE) {
+            answers.extend(self.in_time(try_join_all(round.chunks(MAX_KEYS / LEAVES).map(read))).await?);
+        }
         let leaves: Vec<_> =
             answers.into_iter().flat_map(|read| read.state.leaves).map(|leaf| leaf.value).collect();
         let found = others.into_iter().zip(leaves.chunks(LEAVES));

@@ -5,7 +5,7 @@ use crate::checks::check_keys;
 use crate::error::ClientError;
 use crate::read::{
     Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry,
-    VerifiedBlock, read_all_keys, read_block, read_block_with, read_index, read_keys, read_local, read_topic,
+    VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys, read_local,
 };
 use quorate_api::v1;
 use quorate_types::StateKey;
@@ -86,39 +86,34 @@ impl Client {
         self.with_quorum(self.current_reads.read(keys)).await
     }
 
-    /// Records that the gateway at `endpoint` sent a wrong answer. From then on, the client asks
-    /// that gateway last.
-    pub(crate) fn distrust(&self, endpoint: &str) {
-        if let Some(gateway) = self.pool.gateways().iter().find(|gateway| gateway.url == endpoint) {
-            gateway.record_invalid_answer();
-        }
-    }
-
     /// Returns all keys that start with `prefix`. See [`crate::Kv::list`] for details.
     pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Listing, ClientError> {
         let height = self.read_index().await?;
         self.in_time(read_all_keys(&self.pool, prefix, height)).await
     }
 
-    /// Returns the entries of `topic`, starting at index `from`. See [`crate::Topic::read_from`]
-    /// for details.
-    pub(crate) async fn topic_entries(
-        &self,
-        topic: &[u8],
-        from: u64,
-    ) -> Result<Vec<TopicEntry>, ClientError> {
+    /// See [`crate::Topic::read_from`].
+    pub(crate) async fn topic_entries(&self, wanted: Wanted) -> Result<Vec<TopicEntry>, ClientError> {
         let height = self.read_index().await?;
-        self.in_time(read_topic(&self.pool, (topic, from), height)).await
+        let read = async {
+            let (mut pages, mut entries) =
+                (ProvenEntries::new(self.pool.clone(), wanted, height).await?, Vec::new());
+            while let Some(page) = pages.next().await? {
+                entries.extend(page);
+            }
+            Ok(entries)
+        };
+        self.in_time(read).await
     }
 
     /// See [`crate::Topic::proven_pages`].
     pub(crate) async fn proven_entries(
         &self,
-        asked: (Vec<u8>, u64),
+        wanted: Wanted,
         guarantee: Guarantee,
     ) -> Result<ProvenEntries, ClientError> {
         let height = if guarantee == Guarantee::Current { self.read_index().await? } else { 0 };
-        self.in_time(ProvenEntries::new(self.pool.clone(), asked, height)).await
+        self.in_time(ProvenEntries::new(self.pool.clone(), wanted, height)).await
     }
 
     /// Returns the read index (X1): a height whose state includes every write that was acknowledged
@@ -144,19 +139,18 @@ impl Client {
         read.await.map_err(|_| ClientError::NotCurrent(self.pool.quorum()))?
     }
 
-    /// Reads one block, and checks its transactions and results against its header. If `height` is
+    /// Reads one block, which its own certificate or that of a later block proves. If `height` is
     /// 0, reads the newest block, which includes every write that was acknowledged before this
-    /// call. If no quorum answers, that is the block that one gateway calls the newest. The header is
-    /// proven only if the result has a [`certificate`](VerifiedBlock::certificate).
+    /// call. If no quorum answers, that is the newest certified block of one gateway.
     ///
     /// # Errors
-    /// If no gateway has the block, or no answer verifies.
+    /// If no gateway has the block and a certificate for it, or no answer verifies.
     pub async fn block(&self, height: u64) -> Result<VerifiedBlock, ClientError> {
         let read = async {
             if height == 0 {
                 let hasty = self.with_timeout(QUORUM_WAIT.min(self.timeout / 2));
                 if let Ok(current) = hasty.read_current(&[StateKey::Registry]).await {
-                    return read_block_with(&self.pool, &current.state.header).await;
+                    return read_block(&self.pool, current.state.header.height.get()).await;
                 }
             }
             read_block(&self.pool, height).await
@@ -177,11 +171,11 @@ impl Client {
     /// # }
     /// ```
     pub fn blocks(&self, from: u64) -> Blocks {
-        Blocks::new(self.pool.clone(), from)
+        Blocks::new(self.followers.clone(), from)
     }
 
     /// Streams changes to the keys that start with `prefix`. See [`crate::Kv::watch`] for details.
     pub(crate) fn changes(&self, prefix: Vec<u8>, from: u64) -> Changes {
-        Changes::new(self.pool.clone(), prefix, from)
+        Changes::new(self.followers.clone(), prefix, from)
     }
 }

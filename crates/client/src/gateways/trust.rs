@@ -35,14 +35,21 @@ impl Trust {
     /// Fetches the membership of `epoch` from a gateway. The client needs the membership to verify
     /// any answer from that epoch (G4). If the gateway cannot prove the membership, the trust root
     /// stays unchanged. Answers from `epoch` then fail verification.
-    pub(crate) async fn learn(&self, api: &mut Api, epoch: u64) {
-        let known = self.root().members().epoch();
-        if epoch <= known.get() {
-            return;
+    /// Returns `false` if the gateway has not answered, so that such a failure would show no lie.
+    pub(crate) async fn learn(&self, api: &mut Api, epoch: u64) -> bool {
+        let mut asked = None;
+        loop {
+            let from_epoch = self.root().members().epoch().get();
+            if epoch <= from_epoch || asked.replace(from_epoch) == Some(from_epoch) {
+                return true;
+            }
+            let answer = api.get_handovers(v1::GetHandoversRequest { from_epoch });
+            let Ok(Ok(answer)) = tokio::time::timeout(HANDOVERS_TIMEOUT, answer).await else { return false };
+            self.follow(&answer.into_inner().handovers);
         }
-        let asked = api.get_handovers(v1::GetHandoversRequest { from_epoch: known.get() });
-        let Ok(Ok(answer)) = tokio::time::timeout(HANDOVERS_TIMEOUT, asked).await else { return };
-        let handovers = answer.into_inner().handovers;
+    }
+
+    fn follow(&self, handovers: &[v1::Handover]) {
         let mut root = (*self.root()).clone();
         for handover in handovers.iter().map_while(|handover| handover_from(handover).ok()) {
             if root.follow(&handover).is_err() {
@@ -68,9 +75,20 @@ impl Trust {
     ) -> Result<VerifiedReceipt, ReceiptError> {
         let root = self.root();
         let contents = receipt.verify_without_certificate(&root, sent)?;
-        let signers = self.signers(&receipt.certificate).map_err(ReceiptError::Certificate)?;
+        let signers = self.confirm(&mut receipt.certificate).map_err(ReceiptError::Certificate)?;
         receipt.handovers = root.handovers_to(receipt.certificate.epoch);
         Ok(VerifiedReceipt { signers, ..contents })
+    }
+
+    /// Like [`Trust::signers`], and removes the signatures that do not count, which anyone can add.
+    pub(crate) fn confirm(
+        &self,
+        certificate: &mut BlockCertificate,
+    ) -> Result<Vec<ReplicaId>, CertificateError> {
+        let signers = self.signers(certificate)?;
+        let mut valid = signers.iter().peekable();
+        certificate.signatures.retain(|(signer, _)| valid.next_if_eq(&signer).is_some());
+        Ok(signers)
     }
 
     /// Checks a certificate, and returns the members that signed it.

@@ -7,7 +7,7 @@
 use super::{PastWrite, WriteKind, predecessor};
 use crate::client::Client;
 use crate::error::{ClientError, first_kept};
-use crate::read::{Guarantee, VerifiedBlock};
+use crate::read::{BlockReader, Guarantee, VerifiedBlock};
 use futures_util::future::try_join_all;
 use quorate_api::v1;
 use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
@@ -207,7 +207,7 @@ struct Steps {
 
 /// Reads the blocks `begin..=end`, and returns their effects on `key`, newest block first.
 async fn steps_of(client: &Client, key: &[u8], begin: u64, end: u64) -> Result<Vec<Steps>, ClientError> {
-    let mut blocks = client.blocks(begin);
+    let mut blocks = BlockReader::new(client.pool.clone(), begin);
     let mut found = Vec::new();
     for _ in begin..=end {
         found.push(Steps::of(&blocks.next().await?, key));

@@ -1,40 +1,22 @@
-//! The entries of one topic.
-//!
-//! Nodes know which transaction appended each entry. To read an entry, the client asks a gateway
-//! for the id of that transaction, and then fetches the transaction's receipt. The receipt proves
-//! the entry and its index. Indexes are consecutive, so the client notices if a gateway leaves out
-//! an entry.
+//! Reads the entries of one topic backwards, as far as their authors can be proven.
 
 use super::{PastWrite, WriteKind, predecessor};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::read::Guarantee;
-use crate::submit::Outcome;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use crate::read::{Authored, Authors, Guarantee, Lack};
 use quorate_api::v1;
-use quorate_api::v1::read_local_request::TopicRead;
-use quorate_proof::VerifiedReceipt;
-use quorate_types::{
-    Operation, OperationOutput, StateKey, TopicLeaf, Transaction, TransactionId, TransactionResult,
-};
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use quorate_types::{StateKey, TopicLeaf};
+use std::collections::VecDeque;
 
 /// How many entries the client asks for at once.
 const PAGE: u64 = 64;
-/// How many receipts the client downloads at once. Receipts can be large, and on a slow link each
-/// must still get enough of the bandwidth.
-const RECEIPTS_AT_ONCE: usize = 8;
-/// How long a gateway may take to find the certificate of an old block.
-const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 
 /// The entries of one topic, newest first. [`crate::Topic::history`] creates this value.
 #[derive(Debug)]
 pub struct TopicHistory {
     client: Client,
     topic: Vec<u8>,
+    authors: Authors,
     /// The next page holds the entries just below this index; `None` until the first call of
     /// [`TopicHistory::next`].
     end: Option<u64>,
@@ -50,6 +32,7 @@ impl TopicHistory {
     pub(crate) fn new(client: Client, topic: Vec<u8>) -> Self {
         let found = VecDeque::new();
         Self {
+            authors: Authors::new(client.pool.clone(), topic.clone()),
             client,
             topic,
             end: None,
@@ -87,22 +70,25 @@ impl TopicHistory {
                 return Ok(None);
             }
             let begin = end.saturating_sub(self.page);
-            let is_inherited = AtomicBool::new(false);
-            match self.entries(begin, end, &is_inherited).await {
+            let (is_inherited, error) = match self.entries(begin, end).await {
                 Ok(found) => {
-                    self.found.extend(found);
+                    self.found.extend(found.into_iter().rev().map(past_write));
                     self.end = Some(begin);
+                    continue;
                 }
+                Err(lack) => (matches!(lack, Lack::NoProof { .. }), lack.into_error()),
+            };
+            match error {
                 // No reachable gateway has the blocks of the page's oldest entries, but they may have
                 // the rest. Retry with the newer half of the page.
-                Err(ClientError::NotFound(_)) if self.page > 1 => self.page = self.page.min(end) / 2,
-                Err(ClientError::NotFound(_)) => {
-                    if is_inherited.into_inner() {
+                ClientError::NotFound(_) if self.page > 1 => self.page = self.page.min(end) / 2,
+                ClientError::NotFound(_) => {
+                    if is_inherited {
                         self.predecessor = predecessor::agreed(&self.client.pool).await;
                     }
                     self.is_over = true;
                 }
-                Err(error) => return Err(error),
+                error => return Err(error),
             }
             self.page = self.page.max(1);
         }
@@ -139,113 +125,26 @@ impl TopicHistory {
         Ok(end)
     }
 
-    /// The entries with the indexes `begin..end`, newest first.
-    async fn entries(
-        &self,
-        begin: u64,
-        end: u64,
-        is_inherited: &AtomicBool,
-    ) -> Result<Vec<PastWrite>, ClientError> {
-        for _ in 0..self.client.pool.gateways().len() {
-            let (endpoint, places) = self.places(begin, end, is_inherited).await?;
-            let outcomes = stream::iter(ids(&places)).map(|id| self.outcome(id));
-            let outcomes = outcomes.buffer_unordered(RECEIPTS_AT_ONCE).try_collect().await?;
-            if let Some(found) = in_order(begin..end, outcomes, &self.topic) {
-                return Ok(found);
-            }
-            // The receipts show that this gateway listed the wrong transactions. From now on, ask
-            // this gateway last.
-            self.client.distrust(&endpoint);
+    /// The entries with the indexes `begin..end`.
+    async fn entries(&mut self, begin: u64, end: u64) -> Result<Vec<Authored>, Lack> {
+        let mut found = Vec::new();
+        while begin + (found.len() as u64) < end {
+            let step = self.authors.step(begin + found.len() as u64..end);
+            found.extend(self.client.in_time(async { Ok(step.await) }).await??);
         }
-        let why = format!("no gateway sent proof of entries {begin} to {} of the topic", end - 1);
-        Err(ClientError::Unreachable(why))
-    }
-
-    /// Fetches a receipt. All gateways send each receipt, so on a slow link the unwanted copies of
-    /// earlier ones can block every connection until it times out. A second attempt gets new ones.
-    async fn outcome(&self, id: TransactionId) -> Result<Outcome, ClientError> {
-        match self.client.outcome(id, RECEIPT_WAIT).await {
-            Err(ClientError::Unreachable(_)) => self.client.outcome(id, RECEIPT_WAIT).await,
-            outcome => outcome,
-        }
-    }
-
-    /// Asks a gateway which transactions appended the entries `begin..end`. Returns the address of
-    /// the gateway, and its answer.
-    async fn places(
-        &self,
-        begin: u64,
-        end: u64,
-        is_inherited: &AtomicBool,
-    ) -> Result<(String, Vec<v1::TopicEntry>), ClientError> {
-        let (mut places, mut others) = (Vec::<v1::TopicEntry>::new(), self.client.pool.gateways().len() - 1);
-        loop {
-            let from = begin + places.len() as u64;
-            let limit = u32::try_from(end - from).unwrap_or(u32::MAX);
-            let query = TopicRead { topic: self.topic.clone(), from, limit };
-            let read = predecessor::own_entries(&self.client.pool, query, is_inherited);
-            let read = self.client.in_time(read).await?;
-            if read.answer.topic_entries.is_empty() {
-                // The entry exists, so this gateway is behind, has left the ledger, or lies.
-                if others > 0 {
-                    self.client.distrust(&read.endpoint);
-                    others -= 1;
-                    continue;
-                }
-                let why = format!("{}: it lacks entry {from}", read.endpoint);
-                return Err(ClientError::Unreachable(why));
-            }
-            places.extend(read.answer.topic_entries);
-            if places.len() as u64 >= end - begin {
-                return Ok((read.endpoint, places));
-            }
-        }
+        Ok(found)
     }
 }
 
-/// The transactions that appended the entries in `places`. A transaction that appended several
-/// entries in a row is listed once.
-fn ids(places: &[v1::TopicEntry]) -> Vec<TransactionId> {
-    let id = |place: &v1::TopicEntry| TransactionId(place.txid[..].try_into().unwrap_or_default());
-    let mut ids: Vec<TransactionId> = places.iter().map(id).collect();
-    ids.dedup();
-    ids
-}
-
-/// The entries at `indexes`, newest first; `None` if `outcomes` do not prove all of them.
-fn in_order(indexes: Range<u64>, outcomes: Vec<Outcome>, topic: &[u8]) -> Option<Vec<PastWrite>> {
-    let mut entries = BTreeMap::new();
-    for outcome in outcomes {
-        if let Outcome::Committed(done) = outcome {
-            entries.extend(appended(&done.receipt.transaction.transaction, &done.verified, topic));
-        }
+fn past_write(Authored { entry, sender, position, time }: Authored) -> PastWrite {
+    PastWrite {
+        kind: WriteKind::Append,
+        value: Some(entry.entry),
+        height: entry.height,
+        index: Some(position),
+        time,
+        sender,
+        id: entry.id,
+        entry: Some(entry.index),
     }
-    indexes.rev().map(|index| entries.remove(&index)).collect()
 }
-
-/// Returns the entries that `transaction` appended to `topic`, each with its index.
-fn appended(transaction: &Transaction, verified: &VerifiedReceipt, topic: &[u8]) -> Vec<(u64, PastWrite)> {
-    let TransactionResult::Committed { output } = &verified.result else { return Vec::new() };
-    let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();
-    let operations = transaction.operations().unwrap_or_default().0.into_iter().zip(outputs);
-    let appended = operations.filter_map(|applied| match applied {
-        (Operation::Append { topic: of, entry }, OperationOutput::Appended { index }) if of == topic => {
-            let write = PastWrite {
-                kind: WriteKind::Append,
-                value: Some(entry),
-                height: verified.height.get(),
-                index: Some(verified.index),
-                time: verified.time,
-                sender: transaction.sender,
-                id: verified.id,
-                entry: Some(index),
-            };
-            Some((index, write))
-        }
-        _ => None,
-    });
-    appended.collect()
-}
-
-#[cfg(test)]
-mod tests;

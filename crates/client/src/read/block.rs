@@ -1,9 +1,7 @@
-//! Reads one block, checks it against its header and certificate, and lists the changes that its
+//! Checks one block against its header and certificate, and lists the changes that its
 //! transactions made.
 
-use crate::error::ClientError;
-use crate::gateways::{Api, Pool};
-use futures_util::future::BoxFuture;
+use crate::gateways::Pool;
 use quorate_api::{certificate_from, header_from, transaction_from, v1};
 use quorate_crypto::{MerkleTree, header_hash, transaction_id};
 use quorate_types::{
@@ -12,7 +10,8 @@ use quorate_types::{
 };
 use std::collections::HashSet;
 
-/// A block whose transactions and results match its header.
+/// A block whose transactions and results match its header. A quorum has signed this header, or a later
+/// one that links to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedBlock {
     /// The block's header.
@@ -21,9 +20,8 @@ pub struct VerifiedBlock {
     pub hash: Digest,
     /// The transactions in their order, with their results.
     pub transactions: Vec<(TransactionId, SignedTransaction, TransactionResult)>,
-    /// This block's certificate, and the members that signed it. `None` if the certificate does not
-    /// exist yet. Also `None` if the block came from a [`crate::Blocks`] stream that verified it
-    /// through the certificate of a later block.
+    /// This block's certificate, and the members that signed it. `None` if the certificate of a later
+    /// block has proven it.
     pub certificate: Option<(BlockCertificate, Vec<ReplicaId>)>,
 }
 
@@ -59,7 +57,8 @@ pub struct Appended {
 
 impl VerifiedBlock {
     /// Decodes and checks a block that a gateway sent. `height` is the height that the client asked
-    /// for. A `height` of 0 asks for the newest block, so any height is then accepted.
+    /// for. A `height` of 0 asks for the newest block, so any height is then accepted. If the block has
+    /// no certificate, the caller must still prove its header.
     pub(super) fn from_wire(pool: &Pool, wire: v1::Block, height: u64) -> Result<Self, String> {
         let header = header_from(&wire.header.ok_or("no header")?).map_err(|error| error.to_string())?;
         if header.ledger != pool.root().ledger() || (height != 0 && header.height.get() != height) {
@@ -69,9 +68,12 @@ impl VerifiedBlock {
         for included in wire.txs {
             let signed =
                 transaction_from(included.tx.ok_or("no transaction")?).map_err(|error| error.to_string())?;
-            let (_, result) =
+            let (id, result) =
                 TransactionResult::from_leaf_bytes(&included.result).map_err(|error| error.to_string())?;
-            transactions.push((transaction_id(&signed.transaction), signed, result));
+            if id != transaction_id(&signed.transaction) {
+                return Err("its results do not match its transactions".to_owned());
+            }
+            transactions.push((id, signed, result));
         }
         let ids = transactions.iter().map(|(id, signed, _)| [&id.0[..], &signed.signature.0[..]].concat());
         let results = transactions.iter().map(|(id, _, result)| result.leaf_bytes(id));
@@ -80,17 +82,7 @@ impl VerifiedBlock {
             return Err("its transactions do not match its header".to_owned());
         }
         let hash = header_hash(&header);
-        let certificate = match &wire.certificate {
-            None => None,
-            Some(certificate) => {
-                let certificate = certificate_from(certificate).map_err(|error| error.to_string())?;
-                if certificate.header != hash || certificate.height != header.height {
-                    return Err("its certificate is for another header".to_owned());
-                }
-                let signers = pool.trust.signers(&certificate).map_err(|error| error.to_string())?;
-                Some((certificate, signers))
-            }
-        };
+        let certificate = wire.certificate.map(|wire| certificate_of(pool, &header, &wire)).transpose()?;
         Ok(Self { header, hash, transactions, certificate })
     }
 
@@ -153,33 +145,18 @@ impl VerifiedBlock {
     }
 }
 
-/// Reads the block at `height` from the first gateway that sends a valid answer. If `height` is 0,
-/// reads the newest block.
-pub(crate) fn read_block(pool: &Pool, height: u64) -> BoxFuture<'_, Result<VerifiedBlock, ClientError>> {
-    Box::pin(read_fitting(pool, height, |_| true))
-}
-
-/// Reads the block whose `header` is proven already.
-pub(crate) fn read_block_with<'a>(
-    pool: &'a Pool,
-    header: &'a Header,
-) -> BoxFuture<'a, Result<VerifiedBlock, ClientError>> {
-    Box::pin(read_fitting(pool, header.height.get(), move |found| found == header))
-}
-
-async fn read_fitting(
+/// Checks that `wire` certifies `header`. Returns the certificate, and the members that signed it.
+pub(super) fn certificate_of(
     pool: &Pool,
-    height: u64,
-    fits: impl Fn(&Header) -> bool,
-) -> Result<VerifiedBlock, ClientError> {
-    let ask = |mut api: Api| async move {
-        api.get_block(v1::GetBlockRequest { height, ..Default::default() }).await
-    };
-    let check = |wire| {
-        let block = VerifiedBlock::from_wire(pool, wire, height)?;
-        if fits(&block.header) { Ok(block) } else { Err("it is not the certified block".to_owned()) }
-    };
-    let (_, block) =
-        pool.first_valid(&pool.proven_delay, ask, |wire: &v1::Block| wire.header.as_ref(), check).await?;
-    Ok(block)
+    header: &Header,
+    wire: &v1::Certificate,
+) -> Result<(BlockCertificate, Vec<ReplicaId>), String> {
+    let mut certificate = certificate_from(wire).map_err(|error| error.to_string())?;
+    if (certificate.epoch, certificate.height, certificate.header)
+        != (header.epoch, header.height, header_hash(header))
+    {
+        return Err("its certificate is for another header".to_owned());
+    }
+    let signers = pool.trust.confirm(&mut certificate).map_err(|error| error.to_string())?;
+    Ok((certificate, signers))
 }

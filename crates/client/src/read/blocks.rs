@@ -6,12 +6,12 @@
 //! keeps the one that delivers sooner.
 
 use super::block::VerifiedBlock;
-use super::feed::{Feed, Position, Received};
+use super::feed::{Feed, Position, Received, forgery, is_forgery};
+use super::sources::forged;
 use crate::error::{ClientError, first_kept};
 use crate::gateways::{Api, Gateway, Pool};
-use futures_util::StreamExt;
+use crate::link::reason;
 use futures_util::future::join_all;
-use futures_util::stream::{BoxStream, unfold};
 use quorate_api::v1;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -27,15 +27,10 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// doubles, up to this limit.
 const MAX_RACE_INTERVAL: u32 = 4;
 
-/// A stream of blocks without gaps or repetitions, whatever the gateways do.
-///
-/// The client checks that each block links to the previous one. The client also checks that a
-/// quorum signed the block or a later one. [`crate::Client::blocks`] opens a stream.
-///
-/// A block may take as long as the link needs. If a gateway falls behind the others, the client
-/// moves to a faster one within seconds.
+/// The download behind [`crate::Blocks`]. A scan of old blocks, which no other stream needs, uses it
+/// directly.
 #[derive(Debug)]
-pub struct Blocks {
+pub(crate) struct BlockReader {
     pool: Arc<Pool>,
     /// The list to which the indexes of gateways refer.
     gateways: Arc<[Gateway]>,
@@ -59,6 +54,8 @@ pub struct Blocks {
     /// The gateways that have failed to send the next block, by index. They outlast a cancelled call
     /// of `next`, or a caller that often cancels would never get an error.
     failures: BTreeMap<usize, (Code, String)>,
+    /// The error for a gateway in `failures` that has sent a false block.
+    lie: Option<ClientError>,
     /// Whether `failures` has a gateway that the caller chose to leave.
     has_left: bool,
     /// Why the latest stream has failed.
@@ -74,7 +71,7 @@ impl Drop for Stopwatch<'_> {
     }
 }
 
-impl Blocks {
+impl BlockReader {
     pub(crate) fn new(pool: Arc<Pool>, from: u64) -> Self {
         Self {
             turn: pool.preferred(),
@@ -89,19 +86,14 @@ impl Blocks {
             race_interval: 1,
             next_race: 0,
             failures: BTreeMap::new(),
+            lie: None,
             has_left: false,
             last_failure: String::new(),
         }
     }
 
-    /// Waits for the next block. This method is cancel safe, so dropping the future loses no block.
-    /// It is also safe to retry after an error.
-    ///
-    /// # Errors
-    /// If no gateway can be reached, or the client may not read the ledger any more
-    /// ([`ClientError::MayNotRead`]). Also if no gateway sends the block, and f + 1 of them say that
-    /// they have pruned it ([`ClientError::is_pruned`]).
-    pub async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
+    /// See [`crate::Blocks::next`].
+    pub(crate) async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
         loop {
             if let Some(block) = self.proven.pop_front() {
                 return Ok(block);
@@ -146,13 +138,8 @@ impl Blocks {
         }
     }
 
-    /// Leaves the current gateway, so that [`Blocks::next`] continues at another one. No block is lost
-    /// or repeated. Does nothing if the client has only one gateway.
-    ///
-    /// The stream leaves a slow gateway by itself, but only after seconds. Call this method if you
-    /// know that a later block exists, and cannot wait that long. A block that has arrived only in
-    /// part is fetched again, so allow more time if no gateway is fast enough.
-    pub fn change_gateway(&mut self) {
+    /// See [`crate::Blocks::change_gateway`].
+    pub(super) fn change_gateway(&mut self) {
         let count = self.gateways.len();
         let Some(gateway) = self.feeds.first().map(|feed| feed.gateway).filter(|_| count > 1) else { return };
         let why = format!("{}: it is too slow", self.gateways[gateway].url);
@@ -161,22 +148,10 @@ impl Blocks {
         (self.turn, self.has_left) = ((gateway + 1) % count, true);
     }
 
-    /// Converts `self` into a [`crate::Stream`], for programs that combine streams. The stream
-    /// never ends: after an error, it tries again to read the same block. To give up after an
-    /// error, the caller must stop reading the stream.
-    ///
-    /// ```no_run
-    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
-    /// use futures_util::StreamExt;
-    /// let mut blocks = client.blocks(1).into_stream().take(10);
-    /// while let Some(block) = blocks.next().await {
-    ///     println!("{}", block?.header.height);
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn into_stream(self) -> BoxStream<'static, Result<VerifiedBlock, ClientError>> {
-        unfold(self, |mut blocks| async move { Some((blocks.next().await, blocks)) }).boxed()
+    /// Gives all gateways a new chance.
+    fn forgive(&mut self) {
+        self.failures.clear();
+        self.lie = None;
     }
 
     /// Takes over the client's present gateways. The streams of those that stay remain open.
@@ -188,7 +163,7 @@ impl Blocks {
         let old = std::mem::replace(&mut self.gateways, new.clone());
         let moved = |at: usize| new.iter().position(|gateway| gateway.url == old[at].url);
         self.feeds.retain_mut(|feed| moved(feed.gateway).inspect(|at| feed.gateway = *at).is_some());
-        self.failures.clear();
+        self.forgive();
         (self.heights, self.waited) = (None, Duration::ZERO);
     }
 
@@ -210,11 +185,11 @@ impl Blocks {
     fn accept(&mut self, at: usize, mut blocks: Vec<VerifiedBlock>) -> Result<(), Status> {
         blocks.retain(|block| block.header.height.get() >= self.next.height);
         let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else { return Ok(()) };
-        self.next.links(first).map_err(Status::data_loss)?;
+        self.next.links(first).map_err(forgery)?;
         (self.next, self.has_advanced) = (Position::after(last), true);
         self.proven.extend(blocks);
         self.feeds.swap(0, at);
-        self.failures.clear();
+        self.forgive();
         self.has_left = false;
         Ok(())
     }
@@ -228,11 +203,11 @@ impl Blocks {
             return Ok(());
         }
         self.feeds.remove(at);
-        let why = format!(
-            "{}: {}",
-            self.gateways[gateway].url,
-            crate::link::reason(&self.gateways[gateway].url, status)
-        );
+        let source = &self.gateways[gateway];
+        if is_forgery(status) {
+            self.lie = Some(forged(source, reason(&source.url, status)));
+        }
+        let why = format!("{}: {}", source.url, reason(&source.url, status));
         self.failures.insert(gateway, (status.code(), why.clone()));
         // If the gateway was racing, it has shown nothing about the others.
         self.next_race = 0;
@@ -240,7 +215,7 @@ impl Blocks {
         // Among f + 1 gateways, at least one is correct. So if that many gateways deny access, this
         // client really has no right to read blocks.
         if denials >= self.pool.witnesses() {
-            self.failures.clear();
+            self.forgive();
             self.has_left = false;
             return Err(ClientError::MayNotRead(why));
         }
@@ -255,9 +230,16 @@ impl Blocks {
         if self.failures.len() < self.gateways.len() || !Arc::ptr_eq(&self.gateways, &self.pool.gateways()) {
             return Ok(());
         }
-        let error = self.reason();
-        self.failures.clear();
-        if std::mem::take(&mut self.has_left) && !error.is_pruned() { Ok(()) } else { Err(error) }
+        let others = self.reason();
+        let is_pruned = others.is_pruned();
+        let error = match self.lie.take() {
+            Some(ClientError::BadAnswer { endpoint, why }) if is_pruned => {
+                ClientError::BadAnswer { endpoint, why: format!("{why}; the others say that {others}") }
+            }
+            lie => lie.unwrap_or(others),
+        };
+        self.forgive();
+        if std::mem::take(&mut self.has_left) && !is_pruned { Ok(()) } else { Err(error) }
     }
 
     /// Why no gateway sends the next block.

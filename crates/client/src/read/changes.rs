@@ -1,9 +1,9 @@
 //! Lets a client watch keys and receive their changes as a stream.
 
 use super::block::Change;
+use super::following::Followers;
 use super::resume::{ExpiryGap, Resumed, resume};
 use crate::error::ClientError;
-use crate::gateways::Pool;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, unfold};
 use quorate_types::PublicKey;
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 /// write and deletion, and every expiry outside of [`Changes::expiry_gap`].
 #[derive(Debug)]
 pub struct Changes {
-    pool: Arc<Pool>,
+    followers: Arc<Followers>,
     /// The height of the first block whose changes the caller wants.
     from: u64,
     prefix: Vec<u8>,
@@ -29,9 +29,9 @@ pub struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn new(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> Self {
+    pub(crate) fn new(followers: Arc<Followers>, prefix: Vec<u8>, from: u64) -> Self {
         let (from, found) = (from.max(1), VecDeque::new());
-        Self { pool, from, prefix, following: None, beginning: None, found, sender: None }
+        Self { followers, from, prefix, following: None, beginning: None, found, sender: None }
     }
 
     /// Waits for the next change, and returns it with the height of its block. To continue after a
@@ -46,7 +46,7 @@ impl Changes {
                 return Ok((height, change));
             }
             let Resumed { blocks, expiries, .. } = self.following().await?;
-            let block = blocks.next().await?;
+            let block = blocks.next_shared().await?;
             let (height, changes) = (block.header.height.get(), expiries.changes(&block));
             self.found.extend(changes.into_iter().map(|change| {
                 let made_by = block.transactions.get(change.index as usize);
@@ -74,8 +74,8 @@ impl Changes {
             none => {
                 // A separate task does not lose its work if the caller cancels this call. The next
                 // call picks up the task's result.
-                let (pool, prefix, from) = (&self.pool, &self.prefix, self.from);
-                let start = || tokio::spawn(resume(pool.clone(), prefix.clone(), from));
+                let (followers, prefix, from) = (&self.followers, &self.prefix, self.from);
+                let start = || tokio::spawn(resume(followers.clone(), prefix.clone(), from));
                 let begun = self.beginning.get_or_insert_with(start).await;
                 self.beginning = None;
                 let begun = begun.map_err(|_| ClientError::Closed)??;

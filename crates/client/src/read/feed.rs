@@ -75,6 +75,22 @@ impl Chain {
     }
 }
 
+/// Marks the client's own verdict on a block. A node reports a damaged block with the same code.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Forgery(String);
+
+/// The end of a stream whose block does not verify.
+pub(super) fn forgery(why: String) -> Status {
+    let mut status = Status::data_loss(&why);
+    status.set_source(Arc::new(Forgery(why)));
+    status
+}
+
+pub(super) fn is_forgery(status: &Status) -> bool {
+    std::error::Error::source(status).is_some_and(|source| source.is::<Forgery>())
+}
+
 /// Proven blocks in order, or the reason why no more will come.
 pub(super) type Received = Result<Vec<VerifiedBlock>, Status>;
 
@@ -156,8 +172,11 @@ async fn read(
     let mut stream = opened.map_err(|_| Status::unavailable("no answer"))??.into_inner();
     let mut chain = Chain::new(from);
     while let Some(wire) = stream.message().await? {
-        pool.trust.learn(&mut gateway.api(), wire.header.as_ref().map_or(0, |header| header.epoch)).await;
-        let proven = chain.take(pool, wire).map_err(Status::data_loss)?;
+        if !pool.trust.learn(&mut gateway.api(), wire.header.as_ref().map_or(0, |header| header.epoch)).await
+        {
+            return Err(Status::unavailable("it does not send the new members"));
+        }
+        let proven = chain.take(pool, wire).map_err(forgery)?;
         if !proven.is_empty() && to.send(Ok(proven)).await.is_err() {
             return Ok(());
         }

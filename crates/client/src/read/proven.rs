@@ -16,7 +16,7 @@ use std::time::Duration;
 const BLOCK_WAIT_MS: u32 = 500;
 /// A gateway must echo the request's timestamp, `asked_ms`, in its answer (X4). This is the error
 /// message if the gateway does not.
-pub(crate) const OTHER_REQUEST: &str = "it answers another request";
+pub(super) const OTHER_REQUEST: &str = "it answers another request";
 
 /// How up to date the answer to a read is guaranteed to be (X4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +37,13 @@ pub struct LocalRead {
     pub endpoint: String,
     /// The answer.
     pub answer: v1::ReadLocalResponse,
+}
+
+impl LocalRead {
+    /// The fields that are only a gateway's word: `*`, which stands for all.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        &["*"]
+    }
 }
 
 /// How new a proven read must be (X2). The default accepts any certified block.
@@ -64,6 +71,11 @@ pub struct ProvenRead {
 }
 
 impl ProvenRead {
+    /// The fields that are only a gateway's word.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        &["silent"]
+    }
+
     /// Returns the value of a requested key, or `None` if the key was absent. `at` is the key's
     /// zero-based index in the request.
     pub fn kv(&self, at: usize) -> Option<StoredValue> {
@@ -146,9 +158,9 @@ fn check_state(
     wire: v1::ProvenState,
     request: &v1::ProveStateRequest,
 ) -> Result<ProvenState, String> {
-    let state = proven_state_from(wire).map_err(|error| error.to_string())?;
+    let mut state = proven_state_from(wire).map_err(|error| error.to_string())?;
     state.verify_without_certificate(&pool.root(), &request.keys).map_err(|error| error.to_string())?;
-    pool.trust.signers(&state.certificate).map_err(|error| error.to_string())?;
+    pool.trust.confirm(&mut state.certificate).map_err(|error| error.to_string())?;
     let header = &state.header;
     if header.height.get() < request.at_least || header.time.0 < request.not_before_ms {
         return Err(format!("block {} is older than requested", header.height));

@@ -1,64 +1,78 @@
-//! Reads a topic of any size, and proves each entry before the caller gets it.
-//!
-//! The certified state has one hash over all entries, so no entry is proven until the last one has
-//! been read. The client therefore reads the topic twice. The first time, it keeps only the hash
-//! after each page. The second time, these hashes prove the pages one by one.
+//! Reads a topic of any size, and proves as much of each entry as can be proven.
 
-use super::lists::{LIMIT, Lack, TopicEntry, from_any, lacks_topic, leaf_after, read_leaf};
-use super::scan::ask_local;
+use super::authors::Authors;
+use super::outline::Outline;
+use super::proven::{Freshness, read_keys};
+use super::sources::{Lack, Progress, from_any};
+use super::topic::{TopicEntry, listed};
 use crate::error::ClientError;
-use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT, wall_ms};
-use quorate_api::v1;
-use quorate_api::v1::read_local_request::{Query, TopicRead};
-use quorate_types::TopicLeaf;
-use std::collections::VecDeque;
+use crate::gateways::Pool;
+use futures_util::future::BoxFuture;
+use quorate_types::{StateKey, TopicLeaf};
 use std::sync::Arc;
 
+/// Which entries a caller wants, and what must be proven of them.
+#[derive(Debug)]
+pub(crate) struct Wanted {
+    pub(crate) topic: Vec<u8>,
+    /// The index of the next entry.
+    pub(crate) from: u64,
+    /// Whether to prove authors, where that is possible.
+    pub(crate) authors: bool,
+    /// Whether to prove the other entries by the running hash, which needs the whole topic.
+    pub(crate) hashes: bool,
+}
+
 /// The proven entries of a topic as of one block, page by page. [`crate::Topic::proven_pages`]
-/// returns them. The `id`, `height` and `sender` of an entry have no proof.
+/// returns them. See [`TopicEntry::unproven`] for authors that cannot be proven.
 #[derive(Debug)]
 pub struct ProvenEntries {
     pool: Arc<Pool>,
-    topic: Vec<u8>,
-    from: u64,
+    wanted: Wanted,
     height: u64,
-    length: u64,
-    pages: VecDeque<Page>,
-}
-
-/// The topic's leaf before and after a run of entries, and the size of these entries.
-#[derive(Clone, Copy, Debug)]
-struct Page {
-    before: TopicLeaf,
-    after: TopicLeaf,
-    bytes: usize,
+    leaf: TopicLeaf,
+    authors: Authors,
+    /// The entries below this index get no proof of their authors.
+    authors_from: u64,
+    outline: Option<Outline>,
+    /// The first page, until the caller takes it.
+    first: Option<Vec<TopicEntry>>,
 }
 
 impl ProvenEntries {
-    /// Reads the topic for the first time, in a state at `height` or later.
-    pub(crate) async fn new(
-        pool: Arc<Pool>,
-        (topic, from): (Vec<u8>, u64),
-        height: u64,
-    ) -> Result<Self, ClientError> {
-        let (leaf, height) = read_leaf(&pool, &topic, height).await?;
-        let mut proven = Self { pool, topic, from, height, length: leaf.length, pages: VecDeque::new() };
-        if from < leaf.length {
-            let gateways = proven.pool.gateways();
-            let outline = |gateway| proven.outline(gateway, leaf);
-            proven.pages = from_any(&proven.pool, &gateways, height, lacks_topic, outline).await?;
-        }
-        Ok(proven)
+    /// Reads the topic's length in a state at `height` or later, and the first page.
+    pub(crate) async fn new(pool: Arc<Pool>, wanted: Wanted, height: u64) -> Result<Self, ClientError> {
+        let key = StateKey::Topic(&wanted.topic).to_bytes();
+        let read = read_keys(&pool, vec![key], Freshness { height, max_age: None }).await?;
+        let mut entries = Self {
+            height: read.state.header.height.get(),
+            leaf: read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).unwrap_or(TopicLeaf::EMPTY),
+            authors: Authors::new(pool.clone(), wanted.topic.clone()),
+            authors_from: if wanted.authors { 0 } else { u64::MAX },
+            outline: None,
+            first: None,
+            pool,
+            wanted,
+        };
+        entries.first = match entries.next().await {
+            // The running hash needs the pruned entries too, but receipts do not.
+            Err(error) if error.is_pruned() && !entries.wanted.authors && entries.wanted.from > 0 => {
+                entries.authors_from = 0;
+                entries.next().await?
+            }
+            first => first?,
+        };
+        Ok(entries)
     }
 
-    /// The block whose state proves the entries.
+    /// The block whose state proves the topic's length.
     pub fn height(&self) -> u64 {
         self.height
     }
 
     /// How many entries the topic has after that block.
     pub fn topic_length(&self) -> u64 {
-        self.length
+        self.leaf.length
     }
 
     /// Reads the next entries; `None` after the last. It is safe to retry after an error.
@@ -66,61 +80,39 @@ impl ProvenEntries {
     /// # Errors
     /// If no gateway sends the right entries.
     pub async fn next(&mut self) -> Result<Option<Vec<TopicEntry>>, ClientError> {
-        let Some(&page) = self.pages.front() else { return Ok(None) };
-        let gateways = self.pool.gateways();
-        let entries =
-            from_any(&self.pool, &gateways, self.height, lacks_topic, |gateway| self.page(gateway, page))
-                .await?;
-        self.pages.pop_front();
-        let wanted = entries.into_iter().filter(|entry| entry.index >= self.from);
-        Ok(Some(wanted.map(TopicEntry::from_wire).collect()))
+        if self.first.is_some() || self.wanted.from >= self.leaf.length {
+            return Ok(self.first.take());
+        }
+        let page = self.page().await?;
+        self.wanted.from += page.len() as u64;
+        Ok(Some(page))
     }
 
-    /// Reads all entries up to `leaf`, and returns the pages that the caller wants.
-    async fn outline(&self, gateway: &Gateway, leaf: TopicLeaf) -> Result<VecDeque<Page>, Lack> {
-        let (mut pages, mut before) = (VecDeque::new(), TopicLeaf::EMPTY);
-        while before.length < leaf.length {
-            let entries = self.entries(gateway, before.length, leaf.length).await?;
-            let after = entries.iter().fold(before, leaf_after);
-            if after.length > self.from {
-                pages.push_back(Page { before, after, bytes: size(&entries) });
+    fn page(&mut self) -> BoxFuture<'_, Result<Vec<TopicEntry>, ClientError>> {
+        Box::pin(async move {
+            let (pool, topic, from) = (&*self.pool, &self.wanted.topic[..], self.wanted.from);
+            if from >= self.authors_from {
+                match self.authors.step(from..self.leaf.length).await {
+                    Ok(found) => return Ok(found.into_iter().map(|one| one.entry).collect()),
+                    Err(Lack::NoProof { until, .. }) => self.authors_from = until,
+                    Err(Lack::Failed(error)) => return Err(error),
+                }
             }
-            before = after;
-        }
-        if before == leaf { Ok(pages) } else { Err(forged(gateway)) }
+            let end = self.authors_from.min(self.leaf.length);
+            if !self.wanted.hashes {
+                let (gateways, progress) = (pool.gateways(), Progress::default());
+                let read = |gateway| async move { Ok(listed(gateway, topic, from..end).await?) };
+                return from_any(pool, pool.in_order(&gateways), &progress, read)
+                    .await
+                    .map_err(Lack::into_error);
+            }
+            let outline = match &mut self.outline {
+                Some(outline) => outline,
+                none => none.insert(Outline::read(pool, topic, self.leaf).await?),
+            };
+            let mut entries = outline.page(pool, topic, from).await?;
+            entries.retain(|entry| (from..end).contains(&entry.index));
+            Ok(entries)
+        })
     }
-
-    async fn page(&self, gateway: &Gateway, page: Page) -> Result<Vec<v1::TopicEntry>, Lack> {
-        let (mut entries, mut leaf) = (Vec::new(), page.before);
-        while leaf.length < page.after.length && size(&entries) <= page.bytes {
-            let more = self.entries(gateway, leaf.length, page.after.length).await?;
-            leaf = more.iter().fold(leaf, leaf_after);
-            entries.extend(more);
-        }
-        if leaf == page.after { Ok(entries) } else { Err(forged(gateway)) }
-    }
-
-    /// Asks for the entries `from..end`, and returns the first of them: at least one.
-    async fn entries(&self, gateway: &Gateway, from: u64, end: u64) -> Result<Vec<v1::TopicEntry>, Lack> {
-        let limit = u32::try_from(end - from).unwrap_or(LIMIT).min(LIMIT);
-        let query = Query::TopicRead(TopicRead { topic: self.topic.clone(), from, limit });
-        let ask = |api: Api| ask_local(api, query.clone(), wall_ms());
-        let answer = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await.map_err(Lack::Other)?;
-        let entries = answer.topic_entries;
-        if entries.is_empty() {
-            return Err(Lack::Behind);
-        }
-        let is_asked = entries.len() <= limit as usize
-            && (from..).zip(&entries).all(|(index, entry)| entry.index == index);
-        if is_asked { Ok(entries) } else { Err(forged(gateway)) }
-    }
-}
-
-fn size(entries: &[v1::TopicEntry]) -> usize {
-    entries.iter().map(|entry| entry.entry.len()).sum()
-}
-
-fn forged(gateway: &Gateway) -> Lack {
-    gateway.record_invalid_answer();
-    Lack::Other("its entries do not match the certified state".to_owned())
 }

@@ -4,9 +4,10 @@
 //! keys that still exist. For a key that has expired and left the state, only the block that set
 //! the time has it, and that block can be years old.
 
-use super::blocks::Blocks;
+use super::blocks::BlockReader;
 use super::expiries::Expiries;
 use super::expiring::read_expiring;
+use super::following::{Blocks, Followers};
 use crate::error::{ClientError, first_kept, says_pruned};
 use crate::gateways::Pool;
 use quorate_types::LedgerTime;
@@ -52,27 +53,31 @@ pub(super) struct Resumed {
 }
 
 /// Prepares a watch whose first block is `from`. Waits until the block before it exists.
-pub(super) async fn resume(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> Result<Resumed, ClientError> {
-    let mut blocks = Blocks::new(pool.clone(), from - 1);
+pub(super) async fn resume(
+    followers: Arc<Followers>,
+    prefix: Vec<u8>,
+    from: u64,
+) -> Result<Resumed, ClientError> {
+    let mut blocks = Blocks::new(followers.clone(), from - 1);
     if from == 1 {
         return Ok(Resumed { blocks, expiries: Expiries::new(prefix), gap: None });
     }
     // The time of the block before `from` lies between `earliest` and `latest`.
-    let (earliest, latest) = match blocks.next().await {
+    let (earliest, latest) = match blocks.next_shared().await {
         Ok(before) => (before.header.time, before.header.time),
-        Err(error) if says_pruned(&error.to_string()) || error.is_pruned() => {
-            blocks = Blocks::new(pool.clone(), from);
-            (LedgerTime(0), Blocks::new(pool.clone(), from).next().await?.header.time)
+        Err(error) if is_missing(&error) => {
+            blocks = Blocks::new(followers.clone(), from);
+            (LedgerTime(0), Blocks::new(followers.clone(), from).next().await?.header.time)
         }
         Err(error) => return Err(error),
     };
-    let mut found = read_expiring(&pool, &prefix, (from - 1, earliest)).await;
+    let mut found = read_expiring(&followers.pool, &prefix, (from - 1, earliest)).await;
     if found.keys.iter().any(|(expires, _)| earliest < *expires && *expires <= latest) {
         found.lacks_through = found.lacks_through.max(Some(from));
     }
     let (mut expiries, mut gap) = (Expiries::new(prefix.clone()), None);
     if found.lacks_through.is_some() || found.failure.is_some() {
-        let (set_before, why) = read_earlier(&pool, &prefix, from, &mut expiries).await?;
+        let (set_before, why) = read_earlier(&followers.pool, &prefix, from, &mut expiries).await?;
         let (complete_from, why) = match found.failure {
             Some(failure) => (None, format!("too few gateways have listed the keys that expire ({failure})")),
             None => (found.lacks_through.map(|height| height.saturating_add(1)), why.to_owned()),
@@ -83,6 +88,12 @@ pub(super) async fn resume(pool: Arc<Pool>, prefix: Vec<u8>, from: u64) -> Resul
         expiries.set(key, Some(expires));
     }
     Ok(Resumed { blocks, expiries, gap })
+}
+
+/// Whether `error` concerns only an old block, without which the watch can begin. A gateway that
+/// forges a block which all others have pruned must not stop the watch.
+fn is_missing(error: &ClientError) -> bool {
+    error.is_pruned() || says_pruned(&error.to_string())
 }
 
 /// Learns `expiries` from the blocks before `from`. Returns the first block that it has read, and why
@@ -107,7 +118,7 @@ async fn read_earlier(
                 depth = (MAX_EARLIER_BYTES / 2 * (from - first) / bytes.max(1)).min(MAX_EARLIER_BLOCKS);
             }
             Ok(None) => break,
-            Err(error) if says_pruned(&error.to_string()) || error.is_pruned() => {
+            Err(error) if is_missing(&error) => {
                 let claimed = first_kept(&error.to_string()).filter(|kept| *kept > first);
                 kept_from = claimed.unwrap_or(first.midpoint(known_from) + 1);
             }
@@ -129,7 +140,7 @@ async fn replay(
     heights: std::ops::Range<u64>,
     most_bytes: u64,
 ) -> Result<Option<(Expiries, u64)>, ClientError> {
-    let mut blocks = Blocks::new(pool.clone(), heights.start);
+    let mut blocks = BlockReader::new(pool.clone(), heights.start);
     let (mut expiries, mut bytes) = (Expiries::new(prefix.to_vec()), 0);
     for _ in heights {
         let block = blocks.next().await?;

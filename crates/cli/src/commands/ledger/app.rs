@@ -81,8 +81,10 @@ async fn list(context: &Context) -> Result {
     let trust = client.trust();
     let origin = |name: &String| if *name == trust.genesis().app { "genesis" } else { "added" };
     let entries: Vec<_> = names.iter().map(|name| json!({ "name": name, "origin": origin(name) })).collect();
-    let document =
-        json!({ "schema": "quorate.app.list.v1", "height": settings.height, "applications": entries });
+    let document = json!({
+        "schema": "quorate.app.list.v1", "height": settings.height, "applications": entries,
+        "unproven": ["completeness"],
+    });
     let rows: Vec<_> = names.iter().map(|name| vec![word(name), origin(name).to_owned()]).collect();
     context.output.table(&document, &["NAME", "ORIGIN"], &rows);
     Ok(())

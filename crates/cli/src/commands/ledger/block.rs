@@ -180,7 +180,7 @@ fn document(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> Value {
         "batch_digest": header.batch_digest.to_string(),
         "epoch": header.epoch.get(),
         "signers": signers(client, block),
-        "certified": block.certificate.is_some(),
+        "certified": true,
         "transactions": transactions,
     })
 }
@@ -189,7 +189,7 @@ fn text(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> String {
     let header = &block.header;
     let signed = match &block.certificate {
         Some(_) => format!("{} (verified)", signers(client, block).join(", ")),
-        None => "no certificate yet: no quorum has signed it".to_owned(),
+        None => "a quorum, through a later block (verified)".to_owned(),
     };
     let mut lines = vec![
         format!("block        {}  {}", header.height, time(header.time.0)),

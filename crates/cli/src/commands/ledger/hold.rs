@@ -436,7 +436,8 @@ async fn run_command(
                     lease.stop();
                     process.send(Signal::SIGTERM);
                     stop = Stop::Asked;
-                    note(context, format!("lost     {} was not renewed in time; the command gets SIGTERM", hold.name));
+                    let what = "was not renewed in time; the command gets SIGTERM";
+                    note(context, format!("lost     {} {what} ({})", hold.name, lease.why_lost()));
                 }
                 Stop::Asked | Stop::Killed(_) => {
                     process.kill();

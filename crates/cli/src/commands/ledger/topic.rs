@@ -58,13 +58,17 @@ pub(crate) enum Topic {
         ///
         /// `local`: the entries come from a single replica and have no proof.
         ///
-        /// `proven`: a block that a quorum signed proves the entries, and that none is missing. There
-        /// may be newer blocks. The proof needs all entries from the first on.
+        /// `proven`: blocks that a quorum signed prove the entries, their authors, and that none is
+        /// missing. There may be newer blocks. If an author cannot be proven, the entry says so.
         ///
         /// `current`: like `proven`, and includes everything that was committed before the read
         /// began. A quorum of replicas must answer.
         #[arg(long, value_parser = ["local", "proven", "current"], default_value = "local")]
         consistency: String,
+        /// Do not prove the entries' authors, blocks and transactions. This is much quicker if each
+        /// entry has a transaction of its own
+        #[arg(long)]
+        no_authors: bool,
         /// List at most this many entries; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
@@ -131,10 +135,18 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             });
             Ok(())
         }
-        Topic::Read { topic, from, consistency, limit, raw } => {
+        Topic::Read { topic, from, consistency, no_authors, limit, raw } => {
             let client = context.client(None).await?;
             has_keys(&client).await?;
-            let read = Read { context, client, topic: topic.into_vec(), from, limit, raw };
+            let read = Read {
+                context,
+                client,
+                topic: topic.into_vec(),
+                from,
+                limit,
+                raw,
+                authors: !(raw || no_authors),
+            };
             let done = match consistency.as_str() {
                 "proven" => read.proven(Guarantee::Proven).await,
                 "current" => read.proven(Guarantee::Current).await,

@@ -223,7 +223,7 @@ async fn compare_blocks(survey: &Survey) -> Result<Option<Agreement>> {
         found.of += 1;
         if hash == block.hash {
             found.replicas += 1;
-        } else if block.certificate.is_some() {
+        } else {
             return Err(Failure::new(ErrorCode::AnswerInvalid)
                 .what(format!("block {height} at {url} differs from the block that a quorum signed"))
                 .why(format!(

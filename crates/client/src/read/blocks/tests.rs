@@ -5,11 +5,14 @@ mod downloads;
 mod gaps;
 mod links;
 mod pair;
+mod proofs;
 
 use super::*;
 use crate::gateways::{Clock, Credentials, Gateway, Trust};
 use crate::read::expiries::Expiries;
 use crate::read::feed::Chain;
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
 use quorate_api::{certificate_to, header_to, transaction_to};
 use quorate_crypto::{Ed25519Signer, MerkleTree, Signer, header_hash, members_hash, transaction_id};
 use quorate_proof::TrustRoot;

@@ -115,7 +115,11 @@ pub(super) async fn query(context: &Context, request: Request) -> Result {
             &format!("according to {endpoint}"),
         ));
     }
-    let document = json!({ "schema": "quorate.contract.query.v1", "output": bytes(&output), "fuel": fuel, "height": height, "endpoint": endpoint });
+    let document = json!({
+        "schema": "quorate.contract.query.v1", "output": bytes(&output), "fuel": fuel, "height": height,
+        "endpoint": endpoint, "unproven": ["*"],
+    });
+    context.output.note("one gateway's answer, without a proof");
     request.print(context, &document, &output);
     Ok(())
 }

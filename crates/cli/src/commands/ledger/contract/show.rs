@@ -31,7 +31,8 @@ pub(super) async fn list(context: &Context) -> Result {
         ]
     };
     let entries = Vec::from_iter(contracts.iter().map(|(name, record)| document(name, record)));
-    let document = json!({ "schema": "quorate.contract.list.v1", "contracts": entries });
+    let document =
+        json!({ "schema": "quorate.contract.list.v1", "contracts": entries, "unproven": ["completeness"] });
     context.output.table(
         &document,
         &["NAME", "STATE", "BLOCK", "BYTES", "SHA-256"],

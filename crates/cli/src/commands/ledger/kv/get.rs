@@ -218,6 +218,7 @@ fn print_value(
         "height": height,
         "block_time": time(block_time),
         "consistency": consistency,
+        "unproven": Vec::from_iter(proof.is_null().then_some("*")),
         "proof": proof,
     });
     context.output.value(&document, &found.value);

@@ -11,6 +11,8 @@ use quorate_client::{Client, ClientError, ErrorCode, Guarantee, ListHeights, Pag
 use serde_json::{Value, json};
 
 const SCHEMA: &str = "quorate.topic.read.v1";
+/// The fields of an entry that only its receipt or block can prove.
+const AUTHOR_FIELDS: [&str; 4] = ["txid", "height", "sender", "sender_name"];
 
 /// What the user has asked for.
 pub(super) struct Read<'c> {
@@ -20,6 +22,8 @@ pub(super) struct Read<'c> {
     pub(super) from: u64,
     pub(super) limit: Option<u32>,
     pub(super) raw: bool,
+    /// Whether a proven read must prove the authors too.
+    pub(super) authors: bool,
 }
 
 /// What the command has printed so far.
@@ -38,38 +42,39 @@ impl Read<'_> {
             Query::TopicRead(TopicRead { topic: self.topic.clone(), from, limit })
         };
         // If a gateway has pruned the blocks that hold the entries, the pager tries another gateway.
-        let advice = "begin at a later entry: --from-index INDEX; or ask a replica that keeps all blocks";
-        let ask = async |pager: &mut Pager, query| {
-            pager.page(query).await.map_err(|error| self.incomplete(error, advice))
-        };
+        let ask =
+            async |pager: &mut Pager, query| pager.page(query).await.map_err(|error| self.incomplete(error));
         let pager = self.client.pager().await;
         let mut pages =
             Pages::begin(pager, self.limit, page, ask, |answer| &mut answer.topic_entries).await?;
         let mut printed = self.begin(source(self.context, SCHEMA, &pages.endpoint, &pages.pager));
         while let Some(entries) = pages.next().await? {
-            self.print(&mut printed, &entries).await;
+            self.print(&mut printed, &entries, false).await;
         }
         self.end(printed, pages.pager.heights(), pages.more);
         Ok(())
     }
 
     pub(super) async fn proven(&self, guarantee: Guarantee) -> Result {
-        let advice = "ask a replica that keeps all blocks; or prove the later entries one by one: quorate \
-                      topic history TOPIC";
-        let pages = self.client.topic(&self.topic[..]).proven_pages(self.from, guarantee).await;
-        let mut pages = pages.map_err(|error| self.incomplete(error, advice))?;
+        let topic = self.client.topic(&self.topic[..]);
+        let topic = if self.authors { topic } else { topic.without_authors() };
+        let pages = topic.proven_pages(self.from, guarantee).await;
+        let mut pages = pages.map_err(|error| self.incomplete(error))?;
         let (height, is_current) = (pages.height(), guarantee == Guarantee::Current);
-        self.context.output.note(format!(
-            "the state at block {height} proves the entries and their order, but not their blocks and authors"
-        ));
+        self.context.output.note(format!("proven: the topic as of block {height}"));
+        let mut must_warn = !self.raw;
         let consistency = if is_current { "current" } else { "proven" };
         let mut printed = self.begin(
             json!({ "schema": SCHEMA, "height": height, "consistency": consistency, "current": is_current }),
         );
         let end = self.limit.map_or(u64::MAX, |limit| self.from.saturating_add(limit.into()));
         while printed.next < end
-            && let Some(entries) = pages.next().await.map_err(|error| self.incomplete(error, advice))?
+            && let Some(entries) = pages.next().await.map_err(|error| self.incomplete(error))?
         {
+            let lacks_authors = entries.iter().any(|entry| !entry.unproven().is_empty());
+            if lacks_authors && std::mem::take(&mut must_warn) {
+                self.warn_of_authors(printed.next);
+            }
             let entries = entries.into_iter().filter(|entry| entry.index < end).map(|entry| v1::TopicEntry {
                 index: entry.index,
                 entry: entry.entry,
@@ -77,22 +82,33 @@ impl Read<'_> {
                 height: entry.height,
                 sender: entry.sender.map(|sender| sender.0.to_vec()).unwrap_or_default(),
             });
-            self.print(&mut printed, &entries.collect::<Vec<_>>()).await;
+            self.print(&mut printed, &entries.collect::<Vec<_>>(), lacks_authors).await;
         }
         // An empty table still has its headings.
-        self.print(&mut printed, &[]).await;
+        self.print(&mut printed, &[], false).await;
         let more = printed.next < pages.topic_length();
         self.end(printed, ListHeights::at(height), more);
         Ok(())
     }
 
-    fn incomplete(&self, error: ClientError, advice: &str) -> Failure {
+    fn warn_of_authors(&self, from: u64) {
+        let output = self.context.output;
+        if !self.authors {
+            return output.note("the entries are proven, but their blocks and authors are a gateway's word");
+        }
+        output.loud().note(format!(
+            "warning: from entry {from} on, blocks and authors may be only a gateway's word: this key may not \
+             read the receipts, or the entries are older than a reopening. The entries themselves are proven"
+        ));
+    }
+
+    fn incomplete(&self, error: ClientError) -> Failure {
         match error {
             ClientError::NotFound(why) if error.is_pruned() => Failure::new(ErrorCode::Pruned)
                 .what(format!("no replica that was asked has all entries of {}", shown(&self.topic)))
                 .why(why)
-                .fix(advice),
-            // The state has the topic, so the gateways have failed or lied.
+                .fix("begin at a later entry: --from-index INDEX; or ask a replica that keeps all blocks"),
+            // The state has the topic, so the gateways have failed.
             ClientError::NotFound(why) => ClientError::Unreachable(why).into(),
             other => other.into(),
         }
@@ -107,7 +123,7 @@ impl Read<'_> {
         Printed { list, names, next: self.from }
     }
 
-    async fn print(&self, printed: &mut Printed, entries: &[v1::TopicEntry]) {
+    async fn print(&self, printed: &mut Printed, entries: &[v1::TopicEntry], lacks_authors: bool) {
         printed.next = entries.last().map_or(printed.next, |last| last.index + 1);
         let Some(list) = &mut printed.list else {
             entries.iter().for_each(|entry| self.context.output.bytes_of(&Value::Null, &entry.entry));
@@ -117,7 +133,11 @@ impl Read<'_> {
             names.add(&self.client, entries.iter().filter_map(sender)).await;
         }
         let names = printed.names.as_ref();
-        list.page(entries, |entry| entry_document(entry, names), |entry| entry_row(entry, names));
+        list.page(
+            entries,
+            |entry| entry_document(entry, names, lacks_authors),
+            |entry| entry_row(entry, names, lacks_authors),
+        );
     }
 
     fn end(&self, Printed { list, next, .. }: Printed, heights: ListHeights, more: bool) {
@@ -135,7 +155,7 @@ fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
     entry.sender[..].try_into().ok().map(PublicKey)
 }
 
-fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Value {
+fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>, lacks_author: bool) -> Value {
     let mut document = json!({
         "index": entry.index, "entry": bytes(&entry.entry), "txid": hex::encode(&entry.txid),
         "height": entry.height,
@@ -143,11 +163,15 @@ fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Value {
     if let Some((names, sender)) = names.zip(sender(entry)) {
         names.add_sender(&mut document, &sender);
     }
+    if lacks_author {
+        document["unproven"] = json!(AUTHOR_FIELDS);
+    }
     document
 }
 
-fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>) -> Vec<String> {
+fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>, lacks_author: bool) -> Vec<String> {
     let mut row = vec![entry.index.to_string(), entry.height.to_string(), shown(&entry.entry)];
-    row.extend(names.zip(sender(entry)).map(|(names, sender)| names.author(&sender)));
+    let mark = if lacks_author { " (unproven)" } else { "" };
+    row.extend(names.zip(sender(entry)).map(|(names, sender)| names.author(&sender) + mark));
     row
 }

@@ -15,7 +15,7 @@ enum Mock {
 }
 
 /// Opens a stream that begins at the first gateway.
-async fn stream(mocks: &[Mock]) -> Blocks {
+async fn stream(mocks: &[Mock]) -> BlockReader {
     let (blocks, mut addresses) = (ledger(&trust_root(), vec![vec![put("a", "1")]; 9]), Vec::new());
     for &mock in mocks {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -39,10 +39,10 @@ async fn stream(mocks: &[Mock]) -> Blocks {
         });
         tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
     }
-    Blocks::new(Arc::new(pool(trust_root(), &addresses)), 1)
+    BlockReader::new(Arc::new(pool(trust_root(), &addresses)), 1)
 }
 
-fn gateways_of(blocks: &Blocks) -> Vec<usize> {
+fn gateways_of(blocks: &BlockReader) -> Vec<usize> {
     blocks.feeds.iter().map(|feed| feed.gateway).collect()
 }
 

@@ -3,7 +3,7 @@
 
 use super::links::framed;
 use super::*;
-use crate::read::{Changes, ExpiryGap, Pager, read_all_keys, read_block};
+use crate::read::{Changes, ExpiryGap, Followers, Pager, read_all_keys, read_block};
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -114,7 +114,7 @@ async fn a_block_counts_as_pruned_if_none_sends_it_and_two_of_four_say_so() {
     let whole =
         Mock { blocks: Arc::new(ledger(&trust_root(), vec![vec![put("a", "1")]; 3])), ..Mock::default() };
     let (pruned, down) = (&Mock { pruned: 2, ..whole.clone() }, &Mock { is_down: true, ..Mock::default() });
-    let first = async |mocks: &[&Mock]| Blocks::new(serve(mocks).await, 1).next().await;
+    let first = async |mocks: &[&Mock]| BlockReader::new(serve(mocks).await, 1).next().await;
     let error = first(&[down, pruned, down, pruned, down]).await.unwrap_err();
     assert!(error.is_pruned() && error.to_string().contains("no answer from"), "{error}");
     assert_eq!((error.code(), first_kept(&error.to_string())), (ErrorCode::Pruned, Some(3)));
@@ -129,7 +129,7 @@ async fn a_block_counts_as_pruned_if_none_sends_it_and_two_of_four_say_so() {
 
 /// Resumes a watch at block 298. Returns its gap, and whether it begins with an expiry.
 async fn resumed(mocks: &[&Mock]) -> (Option<ExpiryGap>, bool) {
-    let mut changes = Changes::new(serve(mocks).await, b"w/".to_vec(), 298);
+    let mut changes = Changes::new(Followers::new(serve(mocks).await), b"w/".to_vec(), 298);
     (changes.expiry_gap().await.unwrap(), changes.next().await.unwrap().1.is_expiry())
 }
 

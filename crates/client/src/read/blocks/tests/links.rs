@@ -114,7 +114,7 @@ pub(super) async fn ends<T>(work: impl Future<Output = T>) -> T {
 async fn large_answers_arrive_through_slow_links() {
     let blocks = ledger(&trust_root(), vec![vec![put("a", &"x".repeat(LARGE_BYTES))]]);
     let (pool, mocks) = gateways(&[Pace::SlowLink; 4], &blocks).await;
-    let mut stream = Blocks::new(pool.clone(), 1);
+    let mut stream = BlockReader::new(pool.clone(), 1);
     let reads = async { tokio::join!(stream.next(), read_block(&pool, 1), read_all_keys(&pool, b"", 0)) };
     let (streamed, read, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
@@ -127,7 +127,7 @@ async fn large_answers_arrive_through_slow_links() {
 async fn a_stream_leaves_a_gateway_that_drips_blocks() {
     let paces = [Pace::DripsMessages, Pace::Fast, Pace::Fast, Pace::Fast];
     let (pool, _) = gateways(&paces, &small_blocks(150)).await;
-    let (mut stream, mut heights) = (Blocks::new(pool, 1), Vec::new());
+    let (mut stream, mut heights) = (BlockReader::new(pool, 1), Vec::new());
     ends(async {
         while heights.len() < 150 {
             if let Ok(block) = tokio::time::timeout(PAUSE, stream.next()).await {
@@ -143,7 +143,7 @@ async fn a_stream_leaves_a_gateway_that_drips_blocks() {
 async fn a_gateway_that_drips_bytes_holds_no_read() {
     let paces = [Pace::DripsBytes(PIECE_BYTES), Pace::Fast, Pace::Fast, Pace::Fast];
     let (pool, _) = gateways(&paces, &small_blocks(1)).await;
-    let mut stream = Blocks::new(pool.clone(), 1);
+    let mut stream = BlockReader::new(pool.clone(), 1);
     let reads = async {
         tokio::join!(stream.next(), read_block(&pool, 1), read_block(&pool, 2), read_all_keys(&pool, b"", 0))
     };
@@ -156,7 +156,7 @@ async fn a_gateway_that_drips_bytes_holds_no_read() {
 #[tokio::test]
 async fn reads_fail_if_every_gateway_stalls() {
     let (pool, _) = gateways(&[Pace::DripsBytes(1); 2], &small_blocks(1)).await;
-    let mut stream = Blocks::new(pool.clone(), 1);
+    let mut stream = BlockReader::new(pool.clone(), 1);
     let failed = ends(async { tokio::join!(stream.next(), read_block(&pool, 1)) }).await;
     assert!(matches!(failed, (Err(ClientError::Unreachable(_)), Err(ClientError::Unreachable(_)))));
 }
@@ -169,6 +169,6 @@ async fn unproven_blocks_are_dropped_with_the_gateway_that_sent_them() {
     let mut invented = ledger(&trust_root(), vec![vec![put("a", "2")]]);
     invented[0].certificate = None;
     let (pool, _) = serve(vec![(Pace::Fast, invented), (Pace::Fast, small_blocks(1))]).await;
-    let block = ends(Blocks::new(pool, 1).next()).await.unwrap();
+    let block = ends(BlockReader::new(pool, 1).next()).await.unwrap();
     assert_eq!(block.changes()[0].value.as_deref(), Some(&b"1"[..]));
 }

@@ -1,0 +1,123 @@
+//! Reads one block together with its proof: its own certificate, or the headers that lead to the
+//! certificate of a later block (M8).
+
+use super::block::{VerifiedBlock, certificate_of};
+use crate::error::ClientError;
+use crate::gateways::{Api, Pool};
+use futures_util::future::BoxFuture;
+use quorate_api::{header_from, v1};
+use quorate_crypto::last_linked;
+use quorate_types::Header;
+use std::time::{Duration, Instant};
+use tonic::{Code, Response, Status};
+
+/// How long a new block may take to get a certificate, and the pause between two looks.
+const CERTIFICATE_WAIT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How many headers the client asks for at once.
+const HEADERS: u32 = 64;
+
+/// What one gateway has sent to prove a block.
+pub(super) struct Offer {
+    block: v1::Block,
+    /// The headers from the block's own to the first certified one. Empty if the block came with its
+    /// certificate.
+    chain: Vec<v1::CertifiedHeader>,
+}
+
+impl Offer {
+    /// Asks for the block at `height`, or for the newest certified one if that is 0.
+    pub(super) async fn ask(pool: &Pool, mut api: Api, mut height: u64) -> Result<Response<Self>, Status> {
+        let most_links = pool.root().genesis().parameters.most_links();
+        loop {
+            let block =
+                api.get_block(v1::GetBlockRequest { height, without_outputs: false }).await?.into_inner();
+            let (Some(header), None) = (&block.header, &block.certificate) else {
+                return Ok(Response::new(Self { block, chain: Vec::new() }));
+            };
+            let (found, start) = (if height == 0 { header.height } else { height }, Instant::now());
+            while start.elapsed() < CERTIFICATE_WAIT {
+                if let Some(chain) = chain_from(&mut api, found, most_links).await? {
+                    return Ok(Response::new(Self { block, chain }));
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            if height == 0 {
+                height = api.get_status(v1::GetStatusRequest {}).await?.into_inner().certified;
+            }
+            if height == 0 || height >= found {
+                return Err(Status::failed_precondition(format!("it has no certificate for block {found}")));
+            }
+        }
+    }
+
+    /// The header that the certificate is for.
+    pub(super) fn certified(&self) -> Option<&v1::Header> {
+        self.chain.last().map_or(&self.block.header, |last| &last.header).as_ref()
+    }
+
+    /// Checks the proof. `height` is the one that was asked for.
+    pub(super) fn check(self, pool: &Pool, height: u64) -> Result<VerifiedBlock, String> {
+        let mut block = VerifiedBlock::from_wire(pool, self.block, height)?;
+        if block.certificate.is_some() {
+            return Ok(block);
+        }
+        let certificate = self.chain.last().and_then(|last| last.certificate.as_ref());
+        let certificate = certificate.ok_or("it sends headers without certificates")?;
+        let decoded = |link: &v1::CertifiedHeader| header_from(link.header.as_ref()?).ok();
+        let links: Option<Vec<Header>> = self.chain.iter().skip(1).map(decoded).collect();
+        let links = links.filter(|links| last_linked(&block.header, links).is_some());
+        let links = links.ok_or("its headers do not lead from the block to a certificate")?;
+        let certificate = certificate_of(pool, links.last().unwrap_or(&block.header), certificate)?;
+        block.certificate = links.is_empty().then_some(certificate);
+        Ok(block)
+    }
+}
+
+/// The headers from `height` to the first certified one, or more than `most_links` without one.
+/// `None` if the gateway has no such certificate yet.
+async fn chain_from(
+    api: &mut Api,
+    height: u64,
+    most_links: u64,
+) -> Result<Option<Vec<v1::CertifiedHeader>>, Status> {
+    let mut chain = Vec::new();
+    loop {
+        let headers = headers_from(api, height.saturating_add(chain.len() as u64)).await?;
+        if headers.is_empty() {
+            return Ok(None);
+        }
+        for link in headers {
+            // A malformed header fails the check, so there is no need to collect more.
+            let is_sound = link.header.as_ref().is_some_and(|header| header_from(header).is_ok());
+            let is_last = !is_sound || link.certificate.is_some() || chain.len() as u64 >= most_links;
+            chain.push(link);
+            if is_last {
+                return Ok(Some(chain));
+            }
+        }
+    }
+}
+
+async fn headers_from(api: &mut Api, height: u64) -> Result<Vec<v1::CertifiedHeader>, Status> {
+    match api.get_headers(v1::GetHeadersRequest { from_height: height, limit: HEADERS }).await {
+        Err(status) if status.code() == Code::Unimplemented => {}
+        answer => return Ok(answer?.into_inner().headers),
+    }
+    match api.get_block(v1::GetBlockRequest { height, without_outputs: true }).await {
+        Err(status) if status.code() == Code::NotFound => Ok(Vec::new()),
+        answer => {
+            let v1::Block { header, certificate, .. } = answer?.into_inner();
+            Ok(vec![v1::CertifiedHeader { header, certificate, block_bytes: 0 }])
+        }
+    }
+}
+
+/// Reads the block at `height` from the first gateway that proves it. If `height` is 0, reads that
+/// gateway's newest certified block.
+pub(crate) fn read_block(pool: &Pool, height: u64) -> BoxFuture<'_, Result<VerifiedBlock, ClientError>> {
+    Box::pin(async move {
+        let (ask, check) = (|api| Offer::ask(pool, api, height), |offer: Offer| offer.check(pool, height));
+        Ok(pool.first_valid(&pool.proven_delay, ask, Offer::certified, check).await?.1)
+    })
+}

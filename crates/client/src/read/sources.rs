@@ -1,0 +1,154 @@
+//! Chooses the gateway for a read of many requests, and says why if none can serve it.
+
+use crate::error::{ClientError, first_kept};
+use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tonic::{Response, Status};
+
+/// The pause before the client asks a gateway again that was behind.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// Why a gateway, or all of them, did not serve a read.
+#[derive(Debug)]
+pub(crate) enum Lack {
+    /// The entries of a topic are there, but those below the index `until` have no proof that this
+    /// client can get.
+    NoProof { until: u64, why: ClientError },
+    /// Anything else. [`ClientError::TooOld`] means that the gateway may catch up.
+    Failed(ClientError),
+}
+
+impl From<ClientError> for Lack {
+    fn from(error: ClientError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl Lack {
+    pub(crate) fn into_error(self) -> ClientError {
+        let (Self::NoProof { why, .. } | Self::Failed(why)) = self;
+        why
+    }
+}
+
+/// Sends one request, whose answer may take as long as it keeps arriving.
+pub(super) async fn ask<T, F>(gateway: &Gateway, request: impl Fn(Api) -> F) -> Result<T, ClientError>
+where
+    F: Future<Output = Result<Response<T>, Status>>,
+{
+    let answer = gateway.ask_with_code(Limit::Stall(READ_TIMEOUT), request).await;
+    answer.map_err(|(code, why)| ClientError::of_refusal(&gateway.url, code, &why))
+}
+
+/// Records that `gateway` has lied, and returns the error for that.
+pub(super) fn forged(gateway: &Gateway, why: impl Into<String>) -> ClientError {
+    gateway.record_invalid_answer();
+    ClientError::BadAnswer { endpoint: gateway.url.clone(), why: why.into() }
+}
+
+/// Lets a read tell [`from_any`] that its gateway delivers.
+#[derive(Debug, Default)]
+pub(super) struct Progress(AtomicBool);
+
+impl Progress {
+    pub(super) fn note(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Runs `read` on the first of `gateways` that can serve it.
+///
+/// The client interrupts no gateway. It asks another one too after a wait without `progress`, and
+/// these waits double.
+pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
+    pool: &Pool,
+    gateways: impl IntoIterator<Item = &'p Gateway>,
+    progress: &Progress,
+    read: impl Fn(&'p Gateway) -> F,
+) -> Result<T, Lack> {
+    let mut waiting: VecDeque<_> = gateways.into_iter().map(|gateway| (gateway, Duration::ZERO)).collect();
+    let (mut asked, mut patience) = (FuturesUnordered::new(), READ_TIMEOUT);
+    let (mut behind_since, mut lacks, mut refusals) = (None, Vec::new(), [0; 2]);
+    while !refusals.contains(&pool.witnesses()) {
+        if let Some((gateway, pause)) = waiting.pop_front() {
+            let answer = read(gateway);
+            asked.push(async move {
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
+                }
+                (gateway, answer.await)
+            });
+        }
+        let answer = loop {
+            let answer = tokio::time::timeout(patience, asked.next()).await;
+            if answer.is_ok() || !progress.0.swap(false, Ordering::Relaxed) {
+                break answer;
+            }
+        };
+        match answer {
+            Ok(Some((_, Ok(answer)))) => return Ok(answer),
+            Ok(Some((gateway, Err(Lack::Failed(ClientError::TooOld(_))))))
+                if behind_since.get_or_insert_with(Instant::now).elapsed() < READ_TIMEOUT =>
+            {
+                waiting.push_back((gateway, RETRY_DELAY));
+            }
+            Ok(Some((_, Err(lack)))) => {
+                refusals[0] += usize::from(matches!(lack, Lack::NoProof { .. }));
+                refusals[1] += usize::from(matches!(lack, Lack::Failed(ClientError::MayNotRead(_))));
+                lacks.push(lack);
+            }
+            Ok(None) => break,
+            Err(_) => patience *= 2,
+        }
+    }
+    Err(verdict(lacks, pool.witnesses()))
+}
+
+/// Picks the reason to report. It takes `witnesses` gateways to include an honest one.
+fn verdict(lacks: Vec<Lack>, witnesses: usize) -> Lack {
+    use ClientError::{BadAnswer, MayNotRead, NotFound, TooOld, Unreachable};
+    let agree = |says: fn(&Lack) -> bool| lacks.iter().filter(|lack| says(lack)).count() >= witnesses;
+    let has_no_proof = agree(|lack| matches!(lack, Lack::NoProof { .. }));
+    let is_forbidden = agree(|lack| matches!(lack, Lack::Failed(MayNotRead(_))));
+    let is_missing = agree(|lack| matches!(lack, Lack::Failed(NotFound(_))));
+    let rank = |lack: &Lack| match lack {
+        // The read goes on in another way, which a single liar must not prevent.
+        Lack::NoProof { until, .. } if has_no_proof => Some((0, *until)),
+        Lack::Failed(BadAnswer { .. }) => Some((1, 0)),
+        Lack::Failed(MayNotRead(_)) if is_forbidden => Some((2, 0)),
+        Lack::NoProof { until, .. } => Some((3, *until)),
+        Lack::Failed(TooOld(_)) if !is_missing => Some((4, 0)),
+        Lack::Failed(error @ NotFound(why)) if error.is_pruned() => Some((5, first_kept(why).unwrap_or(0))),
+        Lack::Failed(_) => None,
+    };
+    let (telling, others): (Vec<_>, Vec<_>) = lacks.into_iter().partition(|lack| rank(lack).is_some());
+    telling.into_iter().min_by_key(rank).unwrap_or_else(|| {
+        let why = |lack: Lack| match lack.into_error() {
+            Unreachable(why) => why,
+            other => other.to_string(),
+        };
+        Unreachable(Vec::from_iter(others.into_iter().map(why)).join("; ")).into()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_liar_neither_hides_its_lie_nor_widens_what_is_unproven() {
+        let lie = || ClientError::BadAnswer { endpoint: String::new(), why: String::new() }.into();
+        let no_proof = |until| Lack::NoProof { until, why: ClientError::pruned("") };
+        let pruned = || ClientError::pruned("").into();
+        let found = verdict(vec![pruned(), lie(), no_proof(5), pruned()], 2);
+        assert!(matches!(found, Lack::Failed(ClientError::BadAnswer { .. })), "{found:?}");
+        let found = verdict(vec![lie(), no_proof(u64::MAX), no_proof(5)], 2);
+        assert!(matches!(found, Lack::NoProof { until: 5, .. }), "{found:?}");
+        let found = verdict(vec![ClientError::MayNotRead(String::new()).into()], 2);
+        assert!(matches!(found, Lack::Failed(ClientError::Unreachable(_))), "{found:?}");
+    }
+}
