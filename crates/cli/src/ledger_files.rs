@@ -1,11 +1,15 @@
 //! Finds and reads a ledger's files, either in a node's directory or in a backup copy.
 
-use crate::failure::{Failure, Result};
-use quorate_client::ErrorCode;
+mod advice;
+mod error;
+
+pub(crate) use advice::unusable;
+pub(crate) use error::Result;
+pub use error::{AuditError, Cause};
 use quorate_ledger::reopen::{has_opening, is_opening};
 use quorate_proof::TrustRoot;
 use quorate_storage::blocks::{Base, KeptBlocks, read_base};
-use quorate_storage::state::{OpenedState, is_damage, open_state};
+use quorate_storage::state::{OpenedState, open_state};
 use quorate_storage::{Handovers, RealDisk, reopened, state_file};
 use std::path::{Path, PathBuf};
 
@@ -19,18 +23,6 @@ pub(crate) struct LedgerFiles {
     handovers: PathBuf,
     /// The directory for temporary files.
     pub(crate) scratch: PathBuf,
-}
-
-/// What is wrong with the files of a ledger.
-#[derive(Clone, Copy)]
-pub(crate) enum Damage {
-    /// A block file is missing, or fails its checksums.
-    Blocks,
-    /// The state or its index fails its checksums.
-    State,
-    Handover,
-    /// The files are intact, but their content is not what the members signed.
-    Content,
 }
 
 impl LedgerFiles {
@@ -49,36 +41,17 @@ impl LedgerFiles {
         let is_block_file = |entry: std::io::Result<std::fs::DirEntry>| {
             entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "blk"))
         };
-        let mut files = std::fs::read_dir(path).map_err(|error| Failure::io(path, &error))?;
+        let failed = |cause| AuditError::new(path, path, cause);
+        let mut files = std::fs::read_dir(path).map_err(|error| failed(Cause::Io(path.to_owned(), error)))?;
         // The backup of a ledger without blocks may have lost its empty folders.
         if files.any(is_block_file) || path.join(state_file::NAME).is_file() {
             return found(path.to_owned(), path.to_owned());
         }
-        let what = format!("{} holds no ledger", path.display());
-        let why = "it contains no blocks/ directory, no data/blocks/ directory and no *.blk files";
-        Err(Failure::input(what, why).fix("name the directory of a node, or its data directory"))
+        Err(failed(Cause::NoLedger))
     }
 
-    /// What to do about `damage`. A node mends most damage by itself, but nobody mends a backup.
-    pub(crate) fn advice(&self, damage: Damage) -> &'static str {
-        if !quorate_node::is_initialised(&self.data) {
-            return "use another copy, or make a new one in another directory: quorate backup create";
-        }
-        match damage {
-            Damage::Blocks => {
-                "start the node, or let it run: it fetches these blocks from its peers by itself, and \
-                 quorate status shows a gap until then"
-            }
-            Damage::State => "start or restart the node: it rebuilds its state and index by itself",
-            Damage::Handover => {
-                "a running node writes this file again by itself; for a stopped node, copy the file from \
-                 another replica"
-            }
-            Damage::Content => {
-                "check that the genesis is this ledger's. If it is, treat the disk as lost: stop the node, \
-                 run quorate node set-aside, then: quorate node recover"
-            }
-        }
+    pub(crate) fn error(&self, cause: Cause) -> AuditError {
+        AuditError::new(&self.named, &self.data, cause)
     }
 
     /// Adds the members of later epochs to `trust`, by applying the stored handovers. A handover
@@ -88,12 +61,7 @@ impl LedgerFiles {
         let handovers = Handovers::new(disk, trust.ledger());
         loop {
             let epoch = trust.members().epoch();
-            let invalid = |why: String| {
-                Failure::new(ErrorCode::LedgerInvalid)
-                    .what(format!("the handover of epoch {epoch} in {} is not valid", self.named.display()))
-                    .why(why)
-                    .fix(self.advice(Damage::Handover))
-            };
+            let invalid = |why: String| self.error(Cause::Handover { epoch: epoch.get(), why });
             let found = handovers.get(epoch).map_err(|error| invalid(error.to_string()))?;
             let Some(handover) = found else { return Ok(trust) };
             trust.follow(&handover).map_err(|error| invalid(error.to_string()))?;
@@ -108,8 +76,8 @@ impl LedgerFiles {
 
     /// The header and certificate of the last pruned block, if blocks were pruned.
     pub(crate) fn base(&self, trust: &TrustRoot) -> Result<Option<Base>> {
-        let disk = RealDisk::open(&self.blocks).map_err(|error| Failure::io(&self.blocks, &error))?;
-        read_base(&disk, trust.ledger()).map_err(|error| self.unreadable_blocks(&error))
+        let disk = RealDisk::open(&self.blocks).map_err(|error| self.unreadable_blocks(error))?;
+        read_base(&disk, trust.ledger()).map_err(|error| self.unreadable_blocks(error))
     }
 
     /// Whether the ledger was reopened, as far as the genesis and the blocks show.
@@ -130,31 +98,16 @@ impl LedgerFiles {
         entries.into_iter().chain(kept).collect()
     }
 
-    pub(crate) fn unreadable_blocks(&self, error: &std::io::Error) -> Failure {
-        let failure = Failure::io(&self.blocks, error);
-        match error.kind() {
-            std::io::ErrorKind::InvalidData => {
-                failure.why("a file is damaged").fix(self.advice(Damage::Blocks))
-            }
-            _ => failure,
-        }
+    pub(crate) fn unreadable_blocks(&self, error: std::io::Error) -> AuditError {
+        self.error(Cause::Blocks(self.blocks.clone(), error))
     }
 
     /// Opens the state without reading all of it.
     pub(crate) fn open_state(&self, trust: &TrustRoot) -> Result<OpenedState> {
-        open_state(&self.data, trust.ledger()).map_err(|error| self.unreadable_state(&error))
+        open_state(&self.data, trust.ledger()).map_err(|error| self.unreadable_state(error))
     }
 
-    pub(crate) fn unreadable_state(&self, error: &std::io::Error) -> Failure {
-        if !is_damage(error) {
-            return Failure::new(ErrorCode::Io)
-                .what(format!("the state in {} cannot be checked", self.data.display()))
-                .why(error.to_string())
-                .fix("check the permissions and the disk; to put temporary files elsewhere, set TMPDIR");
-        }
-        Failure::new(ErrorCode::LedgerInvalid)
-            .what(format!("the state in {} cannot be read", self.data.display()))
-            .why(error.to_string())
-            .fix(self.advice(Damage::State))
+    pub(crate) fn unreadable_state(&self, error: std::io::Error) -> AuditError {
+        self.error(Cause::State(error))
     }
 }

@@ -32,6 +32,7 @@
 
 mod archive;
 mod args;
+pub mod audit;
 mod budget;
 mod bundles;
 mod checks;

@@ -3,11 +3,12 @@
 mod blocks;
 mod state;
 
+use crate::audit::Options;
 use crate::commands::operate::reopened_stores::{check_not_sealed, check_not_unfinished, check_replaceable};
 use crate::commands::operate::verify::{self, Verify};
 use crate::context::{Context, load_config, read_genesis};
 use crate::failure::{Failure, Result};
-use crate::ledger_files::LedgerFiles;
+use crate::ledger_files::{LedgerFiles, unusable};
 use crate::options::NodeFile;
 use crate::schema::Document;
 use blocks::Source;
@@ -245,7 +246,7 @@ fn newest_header(backup: &Backup, trust: &TrustRoot) -> Result<Header, Unproven>
     }
     match backup.header(backup.tip())? {
         Some(header) => Ok(header),
-        None => Ok(genesis_header(trust.genesis()).map_err(verify::unusable)?),
+        None => Ok(genesis_header(trust.genesis()).map_err(unusable)?),
     }
 }
 
@@ -317,7 +318,7 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
     if config.node.dir.is_dir() {
         files.scratch.clone_from(&config.node.dir);
     }
-    let warnings = verify::audit(context, &trust, &files, (false, None))?.0.warnings;
+    let warnings = verify::audit(context, &trust, &files, Options::default())?.warnings;
     let (store, height) = quorate_node::init_from_backup(&config, &files.data)?;
     let dir = config.node.dir.display().to_string();
     let document = json!({

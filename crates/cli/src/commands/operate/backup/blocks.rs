@@ -87,7 +87,7 @@ impl<'a> Source<'a> {
         let trust = &mut self.trust;
         let mut check = |certificate: &quorate_types::BlockCertificate| {
             if certificate.epoch > trust.members().epoch() {
-                *trust = files.follow(trust.clone()).map_err(|failure| failure.sentence())?;
+                *trust = files.follow(trust.clone()).map_err(|error| Failure::from(error).sentence())?;
             }
             trust.check_certificate(certificate).map(drop).map_err(|error| error.to_string())
         };

@@ -1,10 +1,9 @@
 //! Adds the state of the last checkpoint to a backup. Without this state, no node can be restored
 //! from the backup. The state is copied in parts, and only a few parts are in memory at a time.
 
-use crate::commands::operate::verify;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::ledger_files::LedgerFiles;
+use crate::ledger_files::{LedgerFiles, unusable};
 use quorate_client::{ClientError, ErrorCode, StateDownload};
 use quorate_crypto::header_hash;
 use quorate_ledger::{Machine, StateProof, applications};
@@ -161,7 +160,7 @@ impl ProvenState {
         match self {
             Self::None => {
                 let genesis = Machine::genesis(trust.genesis(), applications());
-                backup.finish_without_checkpoint(&genesis.map_err(verify::unusable)?)?;
+                backup.finish_without_checkpoint(&genesis.map_err(unusable)?)?;
                 Ok(true)
             }
             Self::WithoutProof => Err(BackupError::NoCheckpoint.into()),
@@ -188,7 +187,7 @@ fn repaired(files: &LedgerFiles, trust: &TrustRoot, folder: &Path) -> Result<Ope
     }
     drop(StateFile::open(&copy).map_err(BackupError::from)?);
     // Dropping `folder` deletes the copy, but the caller can still read it through the open file.
-    open_state(folder.path(), trust.ledger()).map_err(|error| files.unreadable_state(&error))
+    open_state(folder.path(), trust.ledger()).map_err(|error| files.unreadable_state(error).into())
 }
 
 /// Checks that the members signed `header`, and that `backup` has the same block.

@@ -94,7 +94,10 @@ fn member(checks: &mut Checks, config: &FileConfig, first: TrustRoot) -> Option<
             return None;
         }
     };
-    let later = LedgerFiles::find(dir).ok().map(|files| files.follow(first.clone())).transpose();
+    let later = LedgerFiles::find(dir)
+        .ok()
+        .map(|files| files.follow(first.clone()).map_err(Failure::from))
+        .transpose();
     let trust = later.as_ref().ok().cloned().flatten().unwrap_or(first);
     let store = store_at(dir).ok();
     let seat = trust

@@ -4,7 +4,7 @@
 mod blocks;
 mod difference;
 
-use super::state::state_text;
+use crate::audit::StoredState;
 use crate::context::Context;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
@@ -76,7 +76,7 @@ fn compare_blocks(sides: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<Seq> {
 /// Compares the stored states, if both can be read and belong to the same block.
 fn compare_states(files: &[LedgerFiles; 2], trust: &TrustRoot) -> Result<String> {
     let unread = |files: &LedgerFiles, state: &OpenedState| {
-        Ok(format!("not compared: in {}, {}", files.named.display(), state_text(state)))
+        Ok(format!("not compared: in {}, {}", files.named.display(), StoredState::of(state)))
     };
     let (left, right) = match (files[0].open_state(trust)?, files[1].open_state(trust)?) {
         (OpenedState::Open(left), OpenedState::Open(right)) => (left, right),
@@ -115,7 +115,7 @@ fn first_key([mut left, mut right]: [impl Iterator<Item = Result<Leaf>>; 2]) -> 
 
 /// All keys of a state with their values, in order.
 fn leaves(files: &LedgerFiles, state: &StateReader) -> Result<impl Iterator<Item = Result<Leaf>>> {
-    let unreadable = |error| files.unreadable_state(&error);
+    let unreadable = |error| Failure::from(files.unreadable_state(error));
     Ok(state.leaves_below(&[]).map_err(unreadable)?.map(move |leaf| leaf.map_err(unreadable)))
 }
 

@@ -1,34 +1,20 @@
 //! Searches a stored state for clients that the operators have removed.
 
-use crate::names::word;
-use quorate_crypto::public_key_to_text;
 use quorate_ledger::Machine;
 use quorate_storage::state::StateReader;
 use quorate_types::{KeyRecord, PublicKey, StateKey};
-use serde_json::{Value, json};
 
 /// A key that belonged to a client whom the operators have removed. The key can never be registered
 /// again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Removed {
-    key: PublicKey,
-    name: String,
+#[non_exhaustive]
+pub struct Removed {
+    /// The key.
+    pub key: PublicKey,
+    /// The client's name.
+    pub name: String,
     /// The height of the block that removed the client.
-    block: u64,
-}
-
-impl Removed {
-    pub(super) fn document(&self) -> Value {
-        json!({ "name": self.name, "key": public_key_to_text(&self.key), "block": self.block })
-    }
-
-    pub(super) fn text(&self) -> String {
-        let (name, key, block) = (word(&self.name), public_key_to_text(&self.key), self.block);
-        format!(
-            "client {name} was removed in block {block}: since then, transactions from {key} have had no \
-             effect"
-        )
-    }
+    pub block: u64,
 }
 
 /// Returns the keys of removed clients from the state of `machine`, in order of removal.

@@ -1,8 +1,7 @@
 //! Re-executes the blocks of a ledger. The state is stored in a temporary directory, so it need not
 //! fit in memory.
 
-use super::unusable;
-use crate::failure::{Failure, Result};
+use super::Cause;
 use quorate_crypto::HashedBatch;
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, applications};
@@ -24,18 +23,13 @@ pub(super) struct Replay {
 /// commits only to free obsolete pages, so it can commit rarely.
 const BYTES_PER_COMMIT: u64 = 64 << 20;
 
-pub(super) fn failure(error: &io::Error) -> Failure {
-    Failure::io(&std::env::temp_dir(), error)
-        .fix("set TMPDIR to a folder with room for the state of the ledger")
-}
-
 impl Replay {
-    pub(super) fn new(trust: &TrustRoot) -> Result<Self> {
-        let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
+    pub(super) fn new(trust: &TrustRoot) -> Result<Self, Cause> {
+        let folder = tempfile::tempdir().map_err(Cause::Temporary)?;
         let open = |disk| StateStore::open(Arc::new(disk), trust.ledger(), TreeSizes::default());
-        let store = RealDisk::open(folder.path()).and_then(open).map_err(|error| failure(&error))?;
-        let machine =
-            Machine::genesis_in(trust.genesis(), applications(), store.empty_tree()).map_err(unusable)?;
+        let store = RealDisk::open(folder.path()).and_then(open).map_err(Cause::Temporary)?;
+        let machine = Machine::genesis_in(trust.genesis(), applications(), store.empty_tree())
+            .map_err(|error| Cause::Genesis(error.to_string()))?;
         Ok(Self { machine, store, written: 0, _folder: folder })
     }
 
