@@ -25,6 +25,8 @@ use std::net::SocketAddr;
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) code: ErrorCode,
+    /// Why the ledger refuses a change: the code of a `Refusal`, `RoleRefusal` or `ContractRefusal`.
+    pub(crate) refusal: Option<u8>,
     what: Option<String>,
     why: Option<String>,
     fix: Vec<String>,
@@ -41,7 +43,7 @@ pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 impl Failure {
     /// Creates a failure with the default messages for `code`.
     pub(crate) fn new(code: ErrorCode) -> Self {
-        Self { code, what: None, why: None, fix: Vec::new(), txid: None, causes: Vec::new(), exit: None }
+        Self { code, refusal: None, what: None, why: None, fix: Vec::new(), txid: None, causes: Vec::new(), exit: None }
     }
 
     #[must_use]
@@ -84,9 +86,15 @@ impl Failure {
         self
     }
 
-    /// Whether this failure has the given reason. Compares the two reasons as text.
-    pub(crate) fn is_why(&self, why: impl ToString) -> bool {
-        self.why.as_ref() == Some(&why.to_string())
+    /// Records the code with which the ledger refuses, or would refuse, the change.
+    #[must_use]
+    pub(crate) fn refusal(mut self, code: u8) -> Self {
+        self.refusal = Some(code);
+        self
+    }
+
+    pub(crate) fn is_refusal(&self, refusal: quorate_types::Refusal) -> bool {
+        self.refusal == Some(refusal.code())
     }
 
     /// Whether this failure is that no gateway answered, and none refused either.

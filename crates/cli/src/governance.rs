@@ -1,7 +1,6 @@
 //! What the commands share that change members, clients, operators, settings or rules.
 //!
-//! - `recent` decides how new a proven state must be before a command signs something that depends
-//!   on it.
+//! - `obstacles` puts the errors of the client's module `governance` into words. That module has the steps.
 //! - `council` proposes a change of access rights, and says who else must approve it.
 //! - `words` describes such changes, and the rights of a key. `seats` describes members, and
 //!   `roles` applications, roles and budgets.
@@ -18,11 +17,11 @@ pub(crate) mod contracts;
 pub(crate) mod council;
 pub(crate) mod details;
 pub(crate) mod fate;
+pub(crate) mod obstacles;
 pub(crate) mod outdated;
 pub(crate) mod overrides;
 pub(crate) mod proposal;
 pub(crate) mod raising;
-pub(crate) mod recent;
 pub(crate) mod roles;
 pub(crate) mod seats;
 pub(crate) mod setup;
@@ -37,7 +36,7 @@ use crate::outcome::{committed, with_progress};
 use crate::output::time;
 use council::Council;
 use proposal::Proposal;
-use quorate_client::{Client, ClientError, KeyRights, Outcome, ProvenOutcome};
+use quorate_client::{Access, Client, KeyRights, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{AccessChange, ErrorCode, PublicKey, Refusal, RegistryMode, TransactionId};
@@ -52,23 +51,34 @@ pub(crate) fn as_operator(context: &Context) -> Context {
     context
 }
 
+/// Like [`Access::current`], and tells the user if that takes long.
+pub(crate) async fn current<'c>(context: &Context, client: &'c Client) -> Result<Access<'c>> {
+    with_progress(context, client.access().current()).await
+}
+
 /// Waits for the outcome of a submitted governance transaction. If the ledger refuses the
 /// transaction, returns an error that includes the ledger's reason.
 pub(crate) async fn submit_call(
     context: &Context,
-    submitted: impl Future<Output = std::result::Result<Outcome, ClientError>>,
+    submitted: impl Future<Output = Result<Outcome, impl Into<Failure>>>,
 ) -> Result<ProvenOutcome> {
     let outcome = with_progress(context, submitted).await?;
     if let Outcome::Failed(done) = &outcome
         && let Some(refusal) = done.refusal()
     {
-        let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id);
+        let failure = Failure::new(ErrorCode::ChangeRefused)
+            .why(refusal.to_string())
+            .refusal(refusal.code())
+            .txid(done.verified.id);
         return Err(advice(refusal).iter().copied().fold(failure, Failure::fix));
     }
     if let Outcome::Failed(done) = &outcome
         && let Some(refusal) = done.role_refusal()
     {
-        let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).txid(done.verified.id);
+        let failure = Failure::new(ErrorCode::ChangeRefused)
+            .why(refusal.to_string())
+            .refusal(refusal.code())
+            .txid(done.verified.id);
         return Err(failure.fix(role_advice(refusal)));
     }
     if let Outcome::Failed(done) | Outcome::Committed(done) = &outcome

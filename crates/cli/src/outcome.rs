@@ -147,23 +147,23 @@ pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
 /// Awaits `work`. On a terminal, prints a progress note after 0.3 s and another after 3 s.
 pub(crate) async fn with_progress<T>(
     context: &Context,
-    work: impl Future<Output = Result<T, ClientError>>,
+    work: impl Future<Output = Result<T, impl Into<Failure>>>,
 ) -> Result<T> {
     use std::io::IsTerminal;
     tokio::pin!(work);
     if context.output.quiet || !std::io::stderr().is_terminal() {
-        return Ok(work.await?);
+        return work.await.map_err(Into::into);
     }
     for (after, text) in [
         (300, "waiting for a certificate..."),
         (2_700, "still waiting; to look for the reason, run: quorate why"),
     ] {
         tokio::select! {
-            done = &mut work => return Ok(done?),
+            done = &mut work => return done.map_err(Into::into),
             () = tokio::time::sleep(Duration::from_millis(after)) => to_stderr(text),
         }
     }
-    Ok(work.await?)
+    work.await.map_err(Into::into)
 }
 
 /// Returns the proven outcome if the transaction committed. Turns every other outcome into a

@@ -11,6 +11,7 @@ mod reports;
 mod state;
 mod submissions;
 
+pub use access::governance;
 pub use access::{
     Access, AccessProposal, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership,
     Newest, OperatorKey,

@@ -3,6 +3,7 @@
 //! outcome into an error.
 
 use crate::checks::too_large;
+use crate::governance::ChangeError;
 use crate::lease::LeaseError;
 use crate::link::reason;
 use crate::session::SessionError;
@@ -43,6 +44,9 @@ pub enum Error {
     /// A write of a [`crate::Writer`] did not commit, or its outcome is not known yet.
     #[error("{0}")]
     Write(#[from] WriteError),
+    /// The members or the rules were not changed.
+    #[error("{0}")]
+    Change(#[from] ChangeError),
 }
 
 impl Error {
@@ -53,6 +57,7 @@ impl Error {
             Self::NotCommitted(error) => error.code(),
             Self::Lease(error) => error.code(),
             Self::Write(error) => error.code(),
+            Self::Change(error) => error.code(),
         }
     }
 
@@ -60,7 +65,7 @@ impl Error {
     /// [`ClientError::MayNotRead`] instead.
     pub fn denial(&self) -> Option<Denial> {
         match self {
-            Self::Client(_) => None,
+            Self::Client(_) | Self::Change(_) => None,
             Self::NotCommitted(error) => error.denial(),
             Self::Lease(error) => error.denial(),
             Self::Write(error) => error.denial(),

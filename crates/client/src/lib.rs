@@ -86,6 +86,7 @@ mod unproven;
 mod writer;
 
 pub use builder::Builder;
+pub use client::governance;
 pub use client::{
     Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Contract,
     Evidence, Leaves, Membership, Newest, OperatorKey, QueryAnswer, StateDownload,

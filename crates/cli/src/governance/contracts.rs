@@ -97,7 +97,8 @@ pub(crate) fn missing(name: &str) -> Failure {
 
 pub(crate) fn refused(refusal: ContractRefusal) -> Failure {
     use ContractRefusal as Why;
-    Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).fix(match refusal {
+    Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).refusal(refusal.code()).fix(match refusal
+    {
         Why::BadName | Why::ReservedName => "choose another name",
         Why::TooMuchCode => "pause a contract that is not needed: quorate contract pause NAME",
         Why::TooManyChecks => "run the command again",

@@ -5,7 +5,7 @@ use super::proposal::{Matter, Proposal};
 use super::roles::outlook::Outlook;
 use super::roles::{Step, steps};
 use super::voters::Voters;
-use super::{Stage, as_operator, outdated, recent, settle, submit_call, verb, wait, what_next, words};
+use super::{Stage, as_operator, outdated, settle, submit_call, verb, wait, what_next, words};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -96,7 +96,7 @@ impl Council {
     async fn meet_if(context: &Context, check_rules: fn(u32) -> Result) -> Result<Self> {
         let context = as_operator(context);
         let client = context.client(None).await?;
-        let council = Self::of(&context, client.clone(), recent::newest(&client).await?).await?;
+        let council = Self::of(&context, client.clone(), client.access().recent().await?).await?;
         check_rules(council.settings.rules)?;
         check_operator(&council.operators, &context.own_key()?.public_key())?;
         Ok(council)
@@ -283,6 +283,7 @@ fn check_operator(operators: &[OperatorKey], own: &PublicKey) -> Result {
             .why("only operators can make such changes, and the genesis lists no operator")
             .fix("create another ledger, with the key of at least one operator: genesis new --operator"),
         false => failure
+            .refusal(quorate_types::Refusal::NotAnOperator.code())
             .what("this key cannot change clients, operators or settings")
             .why(format!("{} is not an operator's key", public_key_to_text(own)))
             .fix("sign with the key of an operator: --key FILE; to see the operators: quorate operator list"),

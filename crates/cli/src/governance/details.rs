@@ -6,12 +6,13 @@ use super::proposal::{Matter, Proposal, prove};
 use super::raising::standing::summary;
 use super::roles::outlook::Outlook;
 use super::roles::{Step, steps};
-use super::seats::Seating;
+use super::seats::SeatingWords;
 use super::voters::Voters;
 use super::{seats, words};
 use crate::failure::Result;
 use crate::lookalikes::look;
 use crate::names::{word, words as list};
+use quorate_client::governance::{Seating, with_addresses};
 use quorate_client::raises::RaisePlan;
 use quorate_client::{AccessSettings, Client, KeyRights};
 use quorate_crypto::public_key_to_text;
@@ -90,8 +91,8 @@ pub(crate) async fn of(
         leases
             .extend(some.iter().enumerate().filter_map(|(at, name)| Some((name.to_vec(), read.lease(at)?))));
     }
-    let (trust, mut members) = (client.trust(), seats::newest(&known).clone());
-    members.seats = members.seats.iter().map(|seat| seats::with_addresses(&trust, seat)).collect();
+    let (trust, mut members) = (client.trust(), known.newest().clone());
+    members.seats = members.seats.iter().map(|seat| with_addresses(&trust, seat)).collect();
     let rights = rights.into_iter().map(|rights| (rights.key, rights)).collect();
     let facts = Facts { voters, settings, members, rights, leases, is_before: is_pending };
     let mut details = match &proposal.matter {

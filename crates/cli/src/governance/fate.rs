@@ -6,11 +6,11 @@
 
 use super::details;
 use super::proposal::{Proposal, RETRY_PAUSE, Sight};
-use super::raising::proposals::Raises;
 use super::voters::Voters;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::time;
+use quorate_client::governance::Raises;
 use quorate_client::{Client, Outcome, TransactionResult};
 use quorate_types::contracts::ContractRefusal;
 use quorate_types::{ErrorCode, Governance, TransactionId, governance};

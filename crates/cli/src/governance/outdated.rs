@@ -1,11 +1,11 @@
 //! Finds the later decisions that a waiting proposal would undo (G6).
 
 use super::proposal::{Matter, Proposal, prove};
-use super::seats::{self, Seating};
 use super::voters::Voters;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::names::word;
+use quorate_client::governance::Seating;
 use quorate_client::{Client, Membership, Outcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::decisions::{Subject, height_in, outdates, proposed_key};
@@ -54,7 +54,7 @@ pub(crate) async fn find(
     }
     let (Matter::Members(change), None) = (matter, proposed) else { return Ok(None) };
     let known = client.access().since(height).membership().await?;
-    let mut undone = moves_undone(client, seats::newest(&known), change);
+    let mut undone = moves_undone(client, known.newest(), change);
     undone.extend(epochs_undone(client, &known, id, change).await?);
     Ok((!undone.is_empty()).then_some(Outdated::Undoes(undone)))
 }
@@ -131,7 +131,7 @@ async fn epochs_undone(
     id: TransactionId,
     change: &Change,
 ) -> Result<Vec<String>> {
-    let (now, newest) = (seats::newest(known), known.epoch + u64::from(known.next.is_some()));
+    let (now, newest) = (known.newest(), known.epoch + u64::from(known.next.is_some()));
     // The gateways may have pruned the proposal's block. Then any earlier epoch can be the proposal's.
     let proposed = match client.outcome(id, Duration::ZERO).await {
         Ok(Outcome::Committed(done)) => Some(done.verified.height),

@@ -1,11 +1,12 @@
 //! A proposal of any kind, and how commands find it in a proven state.
 
-use super::raising::proposals::{Raises, in_words};
+use super::raising::proposals::{if_any, in_words};
 use super::{seats, words};
 use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
+use quorate_client::governance::Raises;
 use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_client::{Access, ChangeProposal, Client, Freshness, OperatorKey, ProvenOutcome, ProvenRead};
 use quorate_types::roles::{LedgerChange, PendingChanges};
@@ -126,7 +127,7 @@ pub(crate) async fn pending(context: &Context, client: &Client, access: Access<'
     let (of_access, known) = tokio::try_join!(access.change_proposals(), access.membership())?;
     let of_members = known.proposals.into_iter().map(|(id, pending)| Proposal::of_members(id, pending));
     let mut all: Vec<Proposal> = of_access.into_iter().map(Proposal::from).chain(of_members).collect();
-    let raises = Raises::if_any(context, client).await?;
+    let raises = if_any(context, client).await?;
     all.extend(raises.iter().flat_map(Raises::open).map(Proposal::of_raise));
     all.retain(|proposal| !proposal.has_expired(client));
     all.sort_by_key(|proposal| proposal.until);

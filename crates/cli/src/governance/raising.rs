@@ -1,26 +1,21 @@
 //! Raises the version of the rules that a ledger follows, for `quorate rules`, `quorate proposal`
 //! and new testnets.
 //!
-//! - `reports` compares what the gateways say about versions.
-//! - `standing` finds out what can be raised, and who must approve it.
+//! - `reports` and `standing` describe what can be raised, and who must approve it.
 //! - `texts` writes and reads the approvals that travel as files.
-//! - `climb` carries approved steps out.
-//! - `proposals` collects approvals on the nodes.
+//! - `proposals` collects approvals on the nodes, and has the client carry them out.
 
-pub(crate) mod climb;
 pub(crate) mod proposals;
 pub(crate) mod reports;
 pub(crate) mod standing;
 pub(crate) mod texts;
 
 use crate::failure::Result;
-use climb::{approve, climb, unapproved};
 use quorate_client::Client;
+use quorate_client::governance::{Standing, approve_steps, known_by_all, reports, statuses, unapproved};
 use quorate_crypto::Ed25519Signer;
 use quorate_testnet::{operator_keys, ready};
 use quorate_types::ErrorCode;
-use reports::{known_by_all, reports, statuses};
-use standing::Standing;
 use std::path::Path;
 use std::time::Duration;
 
@@ -46,11 +41,11 @@ async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]) -> Result
             }
             let Some(plan) = standing.plan(&application, None, RAISE_LIMIT)? else { break };
             let mut steps = unapproved(&plan);
-            operators.iter().for_each(|operator| approve(&mut steps, &trust.ledger(), operator));
-            match climb(client, &steps, 1).await {
+            operators.iter().for_each(|operator| approve_steps(&mut steps, &trust.ledger(), operator));
+            match client.access().climb(&steps, 1).await {
                 Ok(raised) => active = raised.version,
                 Err(_) if failures + 1 < MAX_FAILURES => failures += 1,
-                Err(failure) => return Err(failure),
+                Err(error) => return Err(error.into()),
             }
         }
     }

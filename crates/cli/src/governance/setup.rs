@@ -1,7 +1,6 @@
 //! Adds `coord` to a testnet, so that `quorate proxy` works without an operator's step.
 
 use super::raising::ready_with_newest_rules;
-use super::recent;
 use crate::failure::Result;
 use quorate_client::{Client, Outcome};
 use quorate_crypto::{Ed25519Signer, Signer};
@@ -21,7 +20,7 @@ pub(crate) async fn ready_with_coord(dir: &Path, limit: Duration) -> Result<Clie
 }
 
 async fn add_coord(dir: &Path, client: &Client, limit: Duration) -> Result {
-    let access = recent::newest(client).await?;
+    let access = client.access().recent().await?;
     let (settings, operators, applications) =
         tokio::try_join!(access.settings(), access.operators(), access.applications())?;
     let is_listed = rules::rules(settings.rules).is_some_and(|rules| rules.built_ins.contains(&coord::APP));

@@ -1,14 +1,17 @@
 //! Counts the approvals of a proposal as the ledger does (A4), and says what must happen next.
 
 use super::proposal::{Matter, Proposal};
+use super::seats::SeatingWords;
 use super::{seats, words};
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
+use quorate_client::governance::Seating;
 use quorate_client::{Access, Client, OperatorKey};
 use quorate_crypto::public_key_to_text;
 use quorate_types::PublicKey;
+use quorate_types::access::counted_approvals;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +62,7 @@ impl Voters {
     }
 
     fn approvers(&self, proposal: &Proposal) -> BTreeSet<PublicKey> {
-        proposal.approvals.iter().filter_map(|key| self.person(key)).collect()
+        counted_approvals(&proposal.approvals, |key| self.person(key)).into_keys().collect()
     }
 
     /// How many approvals count: one for each person, and none for a removed key.
@@ -172,7 +175,7 @@ impl Voters {
 
     /// Describes `proposal` for `member list` and `operator list`. A change of members applies to
     /// `members`.
-    pub(crate) fn entry(&self, proposal: &Proposal, members: Option<seats::Seating<'_>>) -> String {
+    pub(crate) fn entry(&self, proposal: &Proposal, members: Option<Seating<'_>>) -> String {
         let counted = proposal.approvals.iter().filter(|key| self.person(key).is_some());
         let stuck = if self.is_stuck(proposal) { ", but waits for one more, or to be withdrawn" } else { "" };
         let mut text = format!(

@@ -11,16 +11,17 @@ mod takeover;
 pub(crate) use raise::{conclude_raise, for_raise};
 pub(crate) use takeover::for_takeover;
 
+use super::details;
 use super::fate::{self, Ended};
 use super::proposal::{Matter, Proposal, look};
 use super::voters::Voters;
-use super::{details, seats};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use clap::Args;
 use meter::Meter;
+use quorate_client::governance::{Seating, statuses, with_addresses};
 use quorate_client::{Client, Membership};
-use quorate_types::{ErrorCode, MemberSet, Quorums, TransactionId};
+use quorate_types::{ErrorCode, TransactionId};
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -34,8 +35,6 @@ const RECOUNT_INTERVAL: Duration = Duration::from_secs(10);
 const OUTAGE_LIMIT: Duration = Duration::from_secs(3_600);
 /// A wait ends once the gateways have refused the key for this long.
 const REFUSAL_LIMIT: Duration = Duration::from_secs(5);
-/// How long the nodes get to start the new epoch, once its beginning is proven.
-const RESTART_LIMIT: Duration = Duration::from_secs(20);
 /// How many empty blocks an idle ledger makes in a second to reach the end of an epoch.
 const IDLE_BLOCKS_PER_SECOND: u64 = 2;
 /// The exit code of a process that SIGINT has ended, as a shell reports it.
@@ -88,19 +87,6 @@ pub(crate) async fn for_epoch(context: &Context, client: &Client, height: u64) -
         .why("the change is decided, and takes effect when the epoch ends")
         .fix("see whether the next epoch has begun: quorate member list");
     until_stopped(context, Waiter::new(context, client).epoch(height), stopped).await
-}
-
-/// The first block in which the change of members that block `height` made is in force. `known`
-/// comes from that block or a later one.
-pub(crate) fn effective_from(client: &Client, known: &Membership, height: u64) -> u64 {
-    let last = match &known.next {
-        _ if known.set.after.get() >= height => {
-            height.next_multiple_of(client.trust().genesis().parameters.checkpoint_every)
-        }
-        Some(next) => next.after.get(),
-        None => known.set.after.get(),
-    };
-    last + 1
 }
 
 /// Tells a user who does not wait how long the change in `known` will take. `again` is a command
@@ -248,21 +234,22 @@ impl<'a> Waiter<'a> {
             return None;
         }
         let (next, trust) = (known.next.as_ref()?, self.client.trust());
-        let statuses = super::raising::reports::statuses(self.client).await;
-        if statuses.is_empty() || statuses.iter().any(|status| has_seat(next, &status.node)) {
+        let statuses = statuses(self.client).await;
+        if statuses.is_empty()
+            || statuses.iter().any(|status| Seating::new(self.client, next).has(&status.node))
+        {
             return None;
         }
         self.meter.note("the gateway's member leaves, so the wait goes on with the members that stay");
         let mut context = super::as_operator(self.context);
-        context.global.endpoint =
-            next.seats.iter().map(|seat| seats::with_addresses(&trust, seat).api).collect();
+        context.global.endpoint = next.seats.iter().map(|seat| with_addresses(&trust, seat).api).collect();
         context.client(None).await.ok()
     }
 
     async fn epoch(&mut self, height: u64) -> Result<u64> {
         let client = self.client;
         let known = self.patiently(async || Ok(client.access().since(height).membership().await?)).await?;
-        let from = effective_from(client, &known, height);
+        let from = client.access().effective_from(&known, height);
         let (first, last) = (known.height.get(), from - 1);
         let others = self.staying_gateways(&known).await;
         let (client, mut now) = (others.as_ref().unwrap_or(client), first);
@@ -273,35 +260,9 @@ impl<'a> Waiter<'a> {
             now = self.newest(client, now).await?;
         }
         // The user's next command needs the nodes, which stop between two epochs.
-        let (epoch, members) = match &known.next {
-            Some(next) if first < last => (known.epoch + 1, next),
-            _ => (known.epoch, &known.set),
-        };
-        let n = u16::try_from(members.seats.len()).unwrap_or(u16::MAX);
-        let quorum = Quorums::declared(n, members.faults).map_or(1, |quorums| quorums.strong());
-        let primary = seats::Seating::new(client, members).pair().map(|[primary, _]| &primary.member.name);
-        let restarted = async {
-            loop {
-                let mut statuses = super::raising::reports::statuses(client).await;
-                let left = statuses.extract_if(.., |status| !has_seat(members, &status.node));
-                let staying = client.gateways().len().saturating_sub(left.count());
-                let has_primary = statuses.iter().any(|status| Some(&status.node) == primary);
-                if (has_primary || statuses.len() >= quorum.min(staying))
-                    && statuses.iter().all(|status| status.epoch >= epoch)
-                {
-                    return;
-                }
-                tokio::time::sleep(PAUSES.0).await;
-            }
-        };
-        // These reports have no proof, so a liar can only use up the limit.
-        let _ = tokio::time::timeout(RESTART_LIMIT, restarted).await;
+        client.access().settle_epoch(&known, from).await;
         Ok(from)
     }
-}
-
-fn has_seat(members: &MemberSet, name: &str) -> bool {
-    members.seats.iter().any(|seat| seat.member.name == name)
 }
 
 async fn pause(begun: Instant) {

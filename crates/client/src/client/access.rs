@@ -2,6 +2,7 @@
 
 mod claims;
 mod contracts;
+pub mod governance;
 mod lists;
 mod members;
 mod proven;
@@ -23,7 +24,6 @@ use quorate_proof::{KeyProof, KeyRights};
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{
     AccessChange, AccessRequest, Governance, PendingAccess, PublicKey, StateKey, TransactionId, access,
-    governance,
 };
 pub use roles::ClientRights;
 use std::time::Duration;
@@ -44,7 +44,8 @@ impl Client {
 /// A handle for reading and changing a ledger's clients, operators, roles and settings.
 ///
 /// An operator proposes changes with [`Access::propose`]. They take effect once enough operators
-/// have approved them. These calls work only if the ledger's rules are at version 3 or later.
+/// have approved them. These calls work only if the ledger's rules are at version 3 or later. For
+/// changes of members and rules, see [`governance`].
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -188,7 +189,7 @@ impl Access<'_> {
     }
 
     async fn submit(&self, payload: Vec<u8>) -> Result<Outcome, ClientError> {
-        self.client.submit(self.client.sign_payload(governance::APP, payload)?).await
+        self.client.submit(self.client.sign_payload(quorate_types::governance::APP, payload)?).await
     }
 
     /// Waits until every responsive gateway has executed the block at `height`. Those gateways then

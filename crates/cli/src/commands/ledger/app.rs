@@ -6,7 +6,6 @@ use crate::context::Context;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
-use crate::governance::recent;
 use crate::governance::wait::Wait;
 use crate::names::{self, word};
 use crate::output::{bytes, time};
@@ -76,7 +75,7 @@ pub(crate) async fn run(context: &Context, command: App) -> Result {
 
 async fn list(context: &Context) -> Result {
     let client = context.client(None).await?;
-    let access = recent::newest(&client).await?;
+    let access = client.access().recent().await?;
     let (settings, names) = tokio::try_join!(access.settings(), access.applications())?;
     let trust = client.trust();
     let origin = |name: &String| if *name == trust.genesis().app { "genesis" } else { "added" };

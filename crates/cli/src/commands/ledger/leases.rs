@@ -14,6 +14,7 @@ use crate::schema::{Document, LIST};
 use clap::Args;
 use quorate_client::v1::read_local_request::KvScan;
 use quorate_client::{AccessChange, Lease, Pager, v1};
+use quorate_types::Refusal;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
@@ -82,11 +83,11 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Aske
 /// Revokes the lock `name`.
 pub(super) async fn revoke(context: &Context, name: String) -> Result {
     governance::decide(context, AccessChange::EndLease(name.into_bytes())).await.map_err(|failure| {
-        match failure.sentence().contains("is not an operator's key") {
+        match failure.is_refusal(Refusal::NotAnOperator) {
             true => failure
                 .what("only an operator can end a lease")
                 .fix("or stop the process that holds the lock; to find it: quorate lease list"),
-            false if failure.sentence().contains("no client has a lease") => {
+            false if failure.is_refusal(Refusal::NoSuchLease) => {
                 failure.only_fix("check the name; to list the locks that are held: quorate lease list")
             }
             false => failure,

@@ -13,7 +13,7 @@ use crate::failure::{Failure, Result};
 use crate::governance::council::{self, Council};
 use crate::governance::overrides::Overrides;
 use crate::governance::wait::Wait;
-use crate::governance::{decide, recent, settle, submit_call, words};
+use crate::governance::{current, decide, settle, submit_call, words};
 use crate::names::word;
 use crate::options::duration;
 use crate::schema::{Document, RIGHTS};
@@ -298,7 +298,7 @@ async fn set(context: &Context, settings: &Settings) -> Result {
     if first.is_some() || longest.is_some() {
         let now = match first.and(longest) {
             Some(_) => council.settings.view_timeouts,
-            None => recent::current(context, &council.client).await?.settings().await?.view_timeouts,
+            None => current(context, &council.client).await?.settings().await?.view_timeouts,
         };
         changes.push(AccessChange::SetViewTimeouts {
             first_ms: first.unwrap_or(now.first_ms),

@@ -3,7 +3,6 @@
 mod joining;
 mod list;
 mod pair;
-mod quorum;
 pub(super) mod ready;
 pub(super) mod recovery;
 pub(crate) mod request;
@@ -12,25 +11,26 @@ mod rotation;
 use super::proposal::{self, Group};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::obstacles::doubts;
 use crate::governance::overrides::{NoQuorum, Overrides};
 use crate::governance::proposal::Proposal;
-use crate::governance::seats::Seating;
+use crate::governance::raising::standing::of_all_members;
+use crate::governance::seats::SeatingWords;
 use crate::governance::voters::Voters;
 use crate::governance::wait::{self, Wait};
 use crate::governance::{
-    Stage, as_operator, council, decide, outdated, recent, seats, submit_call, verb, what_next,
+    Stage, as_operator, council, current, decide, outdated, seats, submit_call, verb, what_next,
 };
 use crate::names::word;
 use crate::options::NodeFile;
 use crate::schema::{Document, Fields};
 use clap::Subcommand;
+use quorate_client::governance::{ReadyFrom, Seating, with_addresses};
 use quorate_client::{Client, Membership, ProvenOutcome};
 use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
-use quorate_types::{
-    AccessChange, Change, ErrorCode, Governance, Ready, Refusal, Seat, TransactionId, governance,
-};
+use quorate_types::{AccessChange, Change, ErrorCode, Refusal, Seat, TransactionId};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -191,21 +191,17 @@ async fn client(context: &Context) -> Result<Client> {
     as_operator(context).client(None).await
 }
 
-/// Submits a governance transaction. If the ledger refuses it, returns an error that includes the
-/// ledger's reason.
-async fn submit(context: &Context, client: &Client, call: &Governance) -> Result<ProvenOutcome> {
-    let signed = client.sign_payload(governance::APP, call.to_payload())?;
-    let submitted = submit_call(context, client.submit(signed)).await;
-    submitted.map_err(|failure| match call {
-        Governance::Approve { .. } if failure.is_why(Refusal::NotReady) => failure.fix(
-            "the node's statement that it is ready is too old: approve again. If you passed it with \
-             --ready, get a new one: quorate member ready --dir DIR",
-        ),
-        Governance::Propose { .. } if failure.is_why(Refusal::ChangePending) => failure.fix(AFTER_THE_EPOCH),
-        Governance::Propose { .. } if failure.is_why(Refusal::NotAnOperator) => failure
-            .fix("sign with the key of an operator: --key operator.pem; to see the operators: quorate operator list"),
-        _ => failure,
-    })
+/// Fails if `change` would stop the ledger, unless the user allows that.
+async fn check_quorum(context: &Context, client: &Client, known: &Membership, change: &Change) -> Result {
+    if context.global.allows_no_quorum {
+        return Ok(());
+    }
+    let wider = async { of_all_members(&as_operator(context), client.clone()).await };
+    if let Some(roll) = client.access().check_quorum(known, change, wider).await? {
+        let (needed, all, doubts) = (roll.needed, roll.signers.len(), doubts(&roll));
+        context.output.note(format!("warning: commits will need {needed} of {all} members, and {doubts}"));
+    }
+    Ok(())
 }
 
 /// Proposes `change`, and prints the outcome. If `context` comes from [`Wait::onto`], waits as the
@@ -215,10 +211,12 @@ async fn propose(
     client: &Client,
     known: &Membership,
     change: Change,
-    ready: Option<Ready>,
+    ready: &ReadyFrom,
 ) -> Result {
-    let seating = Seating::new(client, seats::newest(known));
-    quorum::check(context, client, known, &change).await?;
+    // The check of the quorum counts on the new node.
+    client.access().ready(&change, ready).await?;
+    let seating = Seating::new(client, known.newest());
+    check_quorum(context, client, known, &change).await?;
     let same = known.proposals.iter().filter(|(_, pending)| pending.change == change);
     let same: Vec<Proposal> = same.map(|(id, pending)| Proposal::of_members(*id, pending.clone())).collect();
     if !same.is_empty() {
@@ -230,7 +228,15 @@ async fn propose(
             }
         }
     }
-    let done = submit(context, client, &Governance::Propose { change: change.clone(), ready }).await?;
+    let sent = submit_call(context, client.access().send_proposal(&change, ready)).await;
+    let done = sent.map_err(|failure| match failure.refusal.and_then(Refusal::from_code) {
+        Some(Refusal::ChangePending) => failure.fix(AFTER_THE_EPOCH),
+        Some(Refusal::NotAnOperator) => failure.fix(
+            "sign with the key of an operator: --key operator.pem; to see the operators: quorate operator \
+             list",
+        ),
+        _ => failure,
+    })?;
     let more = json!({ "schema": "quorate.member.propose.v1" });
     seating.warning_of_new_pair(&change).into_iter().for_each(|warning| context.output.note(warning));
     report(context, client, (done.verified.id, &done), (seating, &change), more).await
@@ -250,7 +256,7 @@ async fn report(
     let pending = Stage::pending(client, id, height).await?;
     let known = client.access().since(height).membership().await?;
     let promoted = change.add.as_ref().filter(|_| before.is_promotion(change)).map(|joiner| &joiner.name);
-    let stage = pending.unwrap_or_else(|| Stage::From(wait::effective_from(client, &known, height)));
+    let stage = pending.unwrap_or_else(|| Stage::From(client.access().effective_from(&known, height)));
     let own = json!({
         "schema": "quorate.member.approve.v1", "change": words, "arithmetic": after,
         "joiner": seats::joiner_document(change),
@@ -298,12 +304,12 @@ async fn report(
 
 async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result {
     let client = client(context).await?;
-    let known = recent::current(context, &client).await?.membership().await?;
+    let known = current(context, &client).await?.membership().await?;
     pair::check_leaver(Seating::new(&client, &known.set), &name)?;
     let (left, faults) = (known.set.seats.len() - 1, faults.unwrap_or(known.set.faults));
     let change = Change { remove: Some(name.clone()), add: None, faults };
-    propose(context, &client, &known, change, None).await.map_err(|failure| {
-        if !failure.is_why(Refusal::BadQuorum) {
+    propose(context, &client, &known, change, &ReadyFrom::default()).await.map_err(|failure| {
+        if !failure.is_refusal(Refusal::BadQuorum) {
             return failure;
         }
         if known.next.is_some() {
@@ -326,7 +332,7 @@ async fn remove(context: &Context, name: String, faults: Option<u16>) -> Result 
 
 /// Returns the peer address and the client API address of `seat`.
 fn addresses(client: &Client, seat: &Seat) -> (String, String) {
-    let Seat { peer, api, .. } = seats::with_addresses(&client.trust(), seat);
+    let Seat { peer, api, .. } = with_addresses(&client.trust(), seat);
     (peer, api)
 }
 
@@ -382,22 +388,30 @@ pub(super) async fn approve(
     more: Value,
 ) -> Result {
     let known = client.access().since(height).membership().await?;
-    let seating = Seating::new(client, seats::newest(&known));
+    let seating = Seating::new(client, known.newest());
     let client = &match is_last {
         true => {
-            quorum::check(context, client, &known, change).await?;
+            check_quorum(context, client, &known, change).await?;
             pair::before_last_approval(context, client, seating, change).await?
         }
         false => client.clone(),
     };
-    let send = async |ready| submit(context, client, &Governance::Approve { proposal, ready }).await;
-    let done = ready::approve_with(context, client, change, ready, send).await?;
+    let given = ready.filter(|_| change.add.is_some()).map(ready::from_text).transpose()?;
+    let ready = ready::of_joiner(context, given)?;
+    let sent = submit_call(context, client.access().send_approval(proposal, change, &ready)).await;
+    let done = sent.map_err(|failure| match failure.is_refusal(Refusal::NotReady) {
+        true => failure.fix(
+            "the node's statement that it is ready is too old: approve again. If you passed it with \
+             --ready, get a new one: quorate member ready --dir DIR",
+        ),
+        false => failure,
+    })?;
     report(context, client, (proposal, &done), (seating, change), more).await
 }
 
 /// Withdraws `proposal`, whatever kind of change it contains. Returns the block that did so.
 pub(super) async fn withdraw(context: &Context, client: &Client, proposal: TransactionId) -> Result<u64> {
-    Ok(submit(context, client, &Governance::Withdraw { proposal }).await?.verified.height.get())
+    Ok(submit_call(context, client.access().withdraw(proposal)).await?.verified.height.get())
 }
 
 const CHANGE: Fields = &[

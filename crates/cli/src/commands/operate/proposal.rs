@@ -9,13 +9,14 @@ use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
 use crate::governance::overrides::Overrides;
 use crate::governance::proposal::{Matter, Prefix, Proposal, look};
-use crate::governance::raising::proposals::Raises;
+use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
 use crate::governance::wait::Wait;
 use crate::governance::{as_operator, contracts, details, fate, outdated};
 use crate::schema::{Document, Fields};
 use clap::Subcommand;
 use quorate_client::Client;
+use quorate_client::governance::Raises;
 use quorate_types::contracts::ContractRefusal::{AlreadyPaused, NotPaused, OtherModule};
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{ErrorCode, Refusal};
@@ -99,7 +100,7 @@ async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
     let height = client.access().newest().await?.height;
     let id = prefix.resolve(context, &client, client.access().since(height)).await?;
     let now = look(&client, id, height).await?;
-    let raises = if now.stored.is_none() { Raises::if_any(context, &client).await? } else { None };
+    let raises = if now.stored.is_none() { proposals::if_any(context, &client).await? } else { None };
     let raise = match raises.as_ref().and_then(|raises| fate::of_raise(raises, id)) {
         Some((_, Some(ended))) => return Err(ended.failure(format!("the proposal {id} is not pending"))),
         raise => raise.map(|(proposal, _)| proposal),
@@ -154,11 +155,11 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
 pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Result {
     let Found { client, height, proposal, voters, raises } = find(context, &Prefix::read(id)?).await?;
     let withdrawn = match proposal.matter {
-        Matter::Raise(_) => raises
-            .expect(FOUND)
-            .withdraw(proposal.id, &as_operator(context).own_key()?)
-            .await
-            .map(|()| height),
+        Matter::Raise(_) => {
+            proposals::withdraw(context, raises.expect(FOUND), proposal.id, &as_operator(context).own_key()?)
+                .await
+                .map(|()| height)
+        }
         Matter::Members(_) | Matter::Access(_) => member::withdraw(context, &client, proposal.id).await,
     };
     let height = withdrawn.map_err(|failure| with_way_out(failure, &proposal, &voters))?;
@@ -181,13 +182,13 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
             .fix(voters.way_out(proposal))
             .fix("then propose what is still wanted")
     };
-    if (0..=u8::MAX).filter_map(RoleRefusal::from_code).any(|refusal| failure.is_why(refusal))
-        || [OtherModule, AlreadyPaused, NotPaused].iter().any(|refusal| failure.is_why(refusal))
+    let Some(code) = failure.refusal else { return failure };
+    if RoleRefusal::from_code(code).is_some()
+        || [OtherModule, AlreadyPaused, NotPaused].iter().any(|refusal| refusal.code() == code)
     {
         return impossible(failure);
     }
-    let mut refusals = (1..).map_while(Refusal::from_code);
-    match refusals.find(|refusal| failure.is_why(refusal)) {
+    match Refusal::from_code(code) {
         None | Some(Refusal::NotReady) => failure,
         Some(Refusal::AlreadyApproved) => {
             let failure =

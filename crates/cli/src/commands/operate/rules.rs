@@ -5,13 +5,14 @@ mod raise;
 
 use crate::context::Context;
 use crate::failure::Result;
-use crate::governance::raising::reports::{RulesReport, known_by_all, option_for, reports, statuses};
+use crate::governance::raising::reports::option_for;
 use crate::governance::raising::standing::summary;
 use crate::governance::wait::Wait;
 use crate::names::words;
 use crate::schema::{Document, Fields};
 use clap::Subcommand;
 use files::Raising;
+use quorate_client::governance::{RulesReport, known_by_all, reports, statuses};
 use quorate_client::raises::MAX_STEPS;
 use quorate_types::raise::subject;
 use serde_json::{Value, json};

@@ -3,11 +3,12 @@
 //! The text is hex: for each step, the payload of a raise that lacks only the declarations. Released
 //! programs write and read the same text for a single step.
 
-use super::climb::{Step, is_signed};
 use crate::failure::{Failure, Result};
 use crate::output::{short, time};
 use crate::text_files;
+use quorate_client::governance::Step;
 use quorate_client::raises::{MAX_STEPS, RaisePlan};
+use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
 use quorate_types::layout::Reader;
 use quorate_types::text_file::is_control;
 use quorate_types::{LedgerId, Raise, RaiseTarget, limits, rules};
@@ -109,7 +110,9 @@ pub(crate) fn unite(raises: Vec<Raise>, ledger: &LedgerId) -> Result<Given> {
         for approval in approvals {
             let is_known =
                 steps.get(&target).is_some_and(|known| known.get(&approval.key) == Some(&approval));
-            if is_known || is_signed(approval.key, target.approved_bytes(ledger), approval.signature) {
+            let claim =
+                Claim::new(approval.key, target.approved_bytes(ledger), approval.signature, Rule::Strict);
+            if is_known || Ed25519Verifier.verify(&[claim]) == [true] {
                 steps.entry(target.clone()).or_default().insert(approval.key, approval);
             } else {
                 has_false = true;

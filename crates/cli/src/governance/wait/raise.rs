@@ -3,11 +3,11 @@
 use super::{Waiter, pause, until_stopped};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::raising::climb::Raised;
-use crate::governance::raising::proposals::{Raises, withdrawn};
+use crate::governance::raising::proposals::carry_out;
 use crate::options::KeyUse;
 use crate::output::time;
 use quorate_client::Client;
+use quorate_client::governance::{ChangeError, Raised, Raises};
 use quorate_client::raises::RaiseProposal;
 use quorate_types::ErrorCode;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub(crate) async fn conclude_raise(
         return Ok(Some(raised));
     }
     if raises.is_complete(proposal) {
-        match raises.carry_out(proposal).await {
+        match carry_out(context, raises, proposal).await {
             Err(failure) if context.global.waits && failure.code == ErrorCode::RulesNotRaised => {
                 context.output.note(format!("warning: {}; the wait goes on", failure.sentence()));
             }
@@ -54,7 +54,7 @@ impl Waiter<'_> {
         let (context, client, begun) = (self.context, self.client, Instant::now());
         let (plan, id, mut tried, mut obstacle) = (held.plan().clone(), held.id(), begun, String::new());
         loop {
-            let raises = self.patiently(async || Raises::read(context, client.clone()).await).await?;
+            let raises = self.patiently(async || Ok(Raises::read(client.clone()).await?)).await?;
             self.meter.resume();
             if let Some(raised) = raises.reached(&held)? {
                 client.access().settle(raised.height).await;
@@ -62,7 +62,7 @@ impl Waiter<'_> {
             }
             held = raises.get(id).cloned().unwrap_or(held);
             if held.is_withdrawn() {
-                return Err(withdrawn(id));
+                return Err(ChangeError::Withdrawn(id).into());
             }
             if plan.until <= raises.standing.now {
                 return Err(Failure::new(ErrorCode::RulesNotRaised)
@@ -76,7 +76,7 @@ impl Waiter<'_> {
             if have < needed {
                 tried = Instant::now();
             } else if tried.elapsed() >= RETRY_INTERVAL && context.global.key_use == KeyUse::Signs {
-                match raises.carry_out(&held).await {
+                match carry_out(context, &raises, &held).await {
                     Ok(raised) => return Ok(raised),
                     Err(failure) => obstacle = format!("; {}", failure.sentence()),
                 }

@@ -43,6 +43,14 @@ pub struct Membership {
     pub evidence: Evidence,
 }
 
+impl Membership {
+    /// The members to which a pending change will apply. The ledger makes no change while another one
+    /// waits for the end of the epoch.
+    pub fn newest(&self) -> &MemberSet {
+        self.next.as_ref().unwrap_or(&self.set)
+    }
+}
+
 impl Access<'_> {
     /// Returns the members and the proposed changes, verified by proofs.
     ///

@@ -149,6 +149,9 @@ mod tests {
         assert_eq!(recorded(false, b"out of fuel").unwrap()[0].fuel, 50_000_000);
         let failure = recorded(true, b"7").unwrap_err();
         assert_eq!(failure.headline(), "in sums, the sandbox gives another result for 11");
-        assert!(failure.is_why("the test's call committed with 7, but there it failed with out of fuel"));
+        assert_eq!(
+            failure.texts().1,
+            "the test's call committed with 7, but there it failed with out of fuel"
+        );
     }
 }

@@ -3,7 +3,6 @@
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{existing, refused};
-use crate::governance::recent;
 use quorate_types::contracts::ContractRecord;
 use serde_json::{Value, json};
 use std::io::Write;
@@ -19,7 +18,7 @@ const fn state(record: &ContractRecord) -> &'static str {
 
 pub(super) async fn list(context: &Context) -> Result {
     let client = context.client(None).await?;
-    let contracts = recent::newest(&client).await?.contracts().await?;
+    let contracts = client.access().recent().await?.contracts().await?;
     let row = |(name, record): &(String, ContractRecord)| {
         let ContractRecord { deployed, module, .. } = record;
         vec![
@@ -43,7 +42,7 @@ pub(super) async fn list(context: &Context) -> Result {
 
 pub(super) async fn one(context: &Context, name: &str, save: Option<&Path>) -> Result {
     let client = context.client(None).await?;
-    let access = recent::newest(&client).await?;
+    let access = client.access().recent().await?;
     let record = existing(access, name).await?;
     if let Some(path) = save {
         let wasm = access.module(&record.module).await?.map_err(refused)?;

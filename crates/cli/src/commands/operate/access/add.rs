@@ -114,7 +114,7 @@ fn additions(clients: &[NamedKey]) -> Vec<LedgerChange> {
 
 /// Extends `failure` to say that only `done` of the `total` clients were added or proposed.
 fn unfinished(failure: Failure, done: usize, total: usize) -> Failure {
-    let is_full = failure.is_why(Refusal::TooManyOwnProposals);
+    let is_full = failure.is_refusal(Refusal::TooManyOwnProposals);
     let failure = failure.what(format!("only {done} of {total} clients are added or proposed"));
     match is_full {
         true => failure

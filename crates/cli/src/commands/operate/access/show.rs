@@ -9,11 +9,12 @@ use crate::governance::council::has_roles;
 use crate::governance::proposal::{Matter, Proposal, pending};
 use crate::governance::roles::steps;
 use crate::governance::voters::Voters;
-use crate::governance::{recent, rights_document, rights_text_with, seats, words};
+use crate::governance::{rights_document, rights_text_with, words};
 use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
 use crate::output::time;
+use quorate_client::governance::Seating;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{ErrorCode, LedgerTime, RegistryMode, raise};
@@ -23,7 +24,7 @@ use std::path::Path;
 
 pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let client = context.client(None).await?;
-    let access = recent::newest(&client).await.unwrap_or(client.access());
+    let access = client.access().recent().await.unwrap_or(client.access());
     let settings = access.settings().await?;
     let (mut clients, heights) = access.client_listing(former).await?;
     clients.sort_by_cached_key(|client| look(&client.name));
@@ -90,7 +91,7 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
 
 pub(super) async fn operators(context: &Context) -> Result {
     let client = context.client(None).await?;
-    let proven = recent::newest(&client).await.ok();
+    let proven = client.access().recent().await.ok();
     let access = proven.unwrap_or(client.access());
     let settings = access.settings().await?;
     let mut operators = access.operators().await?;
@@ -120,7 +121,7 @@ pub(super) async fn operators(context: &Context) -> Result {
         "proposals": own.iter().map(|one| proposal_document(one, &voters)).collect::<Vec<_>>(),
         "other_proposals": others.iter().map(|one| voters.describe(one, json!({}))).collect::<Vec<_>>(),
     });
-    let members = known.as_ref().map(|known| seats::Seating::new(&client, seats::newest(known)));
+    let members = known.as_ref().map(|known| Seating::new(&client, known.newest()));
     context.output.data(&document, || text(&settings, &voters, &proposals, members));
     Ok(())
 }
@@ -144,7 +145,7 @@ fn text(
     settings: &AccessSettings,
     voters: &Voters,
     proposals: &[Proposal],
-    members: Option<seats::Seating<'_>>,
+    members: Option<Seating<'_>>,
 ) -> String {
     let Voters { operators, names, .. } = voters;
     if operators.is_empty() {

@@ -1,23 +1,23 @@
 //! How a node becomes a member. Its organisation signs a request, and an operator proposes that
 //! request from any machine. If one person holds all keys, `member add --dir` does both steps.
 
-use super::request::{self, Request};
+use super::request;
 use super::{addresses, bad_address, client, pair, propose, ready, store};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::current;
 use crate::governance::overrides::NoQuorum;
-use crate::governance::recent;
-use crate::governance::seats::Seating;
 use crate::governance::wait::Wait;
 use crate::lookalikes::look;
 use crate::names::{check_new, word, words};
 use crate::options::NodeFile;
 use clap::Args;
+use quorate_client::governance::{Request, Seating, joiner};
 use quorate_client::{Client, Membership};
-use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
+use quorate_crypto::{Ed25519Signer, public_key_to_text};
 use quorate_node::{FileConfig, Keys};
 use quorate_types::genesis::address::{api_fault, peer_fault};
-use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Refusal, Signature, StoreId, rules};
+use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Refusal, rules};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -60,31 +60,6 @@ pub(crate) struct Add {
     no_quorum: NoQuorum,
     #[command(flatten)]
     wait: Wait,
-}
-
-/// Builds the description of a joining member, signed with `vote` and `transport`. The signatures
-/// prove that the member's node owns both keys (G5).
-pub(super) fn joiner(
-    ledger: &LedgerId,
-    (name, store): (String, StoreId),
-    (vote, transport): (&Ed25519Signer, &Ed25519Signer),
-    (peer, api): (String, String),
-) -> Joiner {
-    let unsigned = Signature([0; 64]);
-    let (vote_key, transport_key) = (vote.public_key(), transport.public_key());
-    let mut joiner = Joiner {
-        name,
-        vote: vote_key,
-        transport: transport_key,
-        store,
-        peer,
-        api,
-        vote_proof: unsigned,
-        transport_proof: unsigned,
-    };
-    let bytes = joiner.signed_bytes(ledger);
-    (joiner.vote_proof, joiner.transport_proof) = (vote.sign(&bytes), transport.sign(&bytes));
-    joiner
 }
 
 impl NewNode {
@@ -153,7 +128,7 @@ pub(super) fn request(context: &Context, node: &NewNode) -> Result {
 
 /// Prints the request for `joiner`, signed with `signer`.
 pub(super) fn print_request(context: &Context, ledger: &LedgerId, joiner: &Joiner, signer: &Ed25519Signer) {
-    let (text, vote) = (request::to_text(ledger, joiner, signer), public_key_to_text(&joiner.vote));
+    let (text, vote) = (Request::write(ledger, joiner, signer), public_key_to_text(&joiner.vote));
     let document =
         json!({ "schema": "quorate.member.request.v1", "request": text, "name": joiner.name, "vote": vote });
     context.output.data(&document, || text.clone());
@@ -178,23 +153,18 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
         }
     };
     let client = client(context).await?;
-    let known = recent::current(context, &client).await?.membership().await?;
+    let known = current(context, &client).await?.membership().await?;
     if let Some(name) = &add.replace {
         pair::check_leaver(Seating::new(&client, &known.set), name)?;
     }
     check_place(&client, &known, &joiner, add.replace.as_deref())?;
     let faults = add.faults.unwrap_or(known.set.faults);
-    let change = Change { remove: add.replace, add: Some(joiner.clone()), faults };
-    let attempt = async || {
-        let ready = match (given, &config) {
-            (Some(ready), _) => ready::checked(ready, &client.trust().ledger(), &joiner)?,
-            (None, Some(config)) => ready::of_local_node(context, config).await?,
-            (None, None) => ready::of_joiner(context, &client, &change).await?,
-        };
-        propose(context, &client, &known, change.clone(), Some(ready)).await
+    let change = Change { remove: add.replace, add: Some(joiner), faults };
+    let ready = match (given, &config) {
+        (None, Some(config)) => ready::of_local_node(context, config).await?.1,
+        _ => ready::of_joiner(context, given)?,
     };
-    let wait = if given.is_some() { std::time::Duration::ZERO } else { context.global.timeout };
-    ready::retry_if_too_old(wait, attempt)
+    propose(context, &client, &known, change.clone(), &ready)
         .await
         .map_err(|failure| explained(failure, (&client, &known), &change))
 }
@@ -203,15 +173,15 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
 fn explained(failure: Failure, (client, known): (&Client, &Membership), change: &Change) -> Failure {
     let (members, faults) = (Seating::new(client, &known.set).names_after(change).len(), change.faults);
     let possible = members.saturating_sub(1) / 3;
-    if let Some(name) = change.remove.as_deref().filter(|_| failure.is_why(Refusal::NoSuchMember)) {
+    if let Some(name) = change.remove.as_deref().filter(|_| failure.is_refusal(Refusal::NoSuchMember)) {
         let names = words(known.set.seats.iter().map(|seat| seat.member.name.as_str()));
         failure.what(format!("{} is no member", word(name))).fix(format!("give --replace one of: {names}"))
-    } else if failure.is_why(Refusal::BadQuorum) {
+    } else if failure.is_refusal(Refusal::BadQuorum) {
         failure
             .what(format!("{members} members cannot tolerate f={faults} faulty"))
             .why(format!("that takes {} members", 3 * usize::from(faults) + 1))
             .fix(format!("leave --faults out, or give at most --faults {possible}"))
-    } else if failure.is_why(Refusal::CrashOnly) {
+    } else if failure.is_refusal(Refusal::CrashOnly) {
         failure.fix("leave --faults out, or give at least --faults 1")
     } else {
         failure
@@ -219,7 +189,7 @@ fn explained(failure: Failure, (client, known): (&Client, &Membership), change: 
 }
 
 fn newcomer_in(request: Request) -> Result<Joiner> {
-    let Request { joiner, replaces } = request;
+    let Request { joiner, replaces, .. } = request;
     if replaces.is_some() {
         return Err(Failure::input(
             "this request is not a new member's",

@@ -3,11 +3,12 @@
 use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::proposal::{Matter, Proposal, pending};
-use crate::governance::seats::Seating;
+use crate::governance::seats::SeatingWords;
 use crate::governance::voters::Voters;
 use crate::governance::{seats, wait};
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
+use quorate_client::governance::{Seating, with_addresses};
 use quorate_client::{Client, Evidence, Membership};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{Pending, Seat, TransactionId};
@@ -28,7 +29,7 @@ pub(super) async fn run(context: &Context) -> Result {
         }
     };
     let trust = client.trust();
-    known.set.seats = known.set.seats.iter().map(|seat| seats::with_addresses(&trust, seat)).collect();
+    known.set.seats = known.set.seats.iter().map(|seat| with_addresses(&trust, seat)).collect();
     let as_proposal = |(id, pending): &(TransactionId, Pending)| Proposal::of_members(*id, pending.clone());
     known.proposals.retain(|one| !as_proposal(one).has_expired(&client));
     let proposals: Vec<Proposal> = known.proposals.iter().map(as_proposal).collect();
@@ -55,7 +56,7 @@ pub(super) async fn run(context: &Context) -> Result {
         lines.extend(
             proposals
                 .iter()
-                .map(|proposal| voters.entry(proposal, Some(Seating::new(&client, seats::newest(&known))))),
+                .map(|proposal| voters.entry(proposal, Some(Seating::new(&client, known.newest())))),
         );
         match others.len() {
             0 => {}

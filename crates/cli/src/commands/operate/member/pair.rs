@@ -1,15 +1,13 @@
 //! `member promote`, and the checks that keep a pair from losing its primary (P1, P6).
 
-use super::joining::joiner;
-use super::{addresses, client, own_seat, propose, quorum, ready, store};
+use super::{addresses, client, own_seat, propose, store};
 use crate::context::Context;
 use crate::diagnosis::pair::{Pair, State, reopen_command};
 use crate::failure::{Failure, Result};
-use crate::governance::raising::reports::statuses;
 use crate::governance::raising::standing::of_all_members;
-use crate::governance::seats::Seating;
-use crate::governance::{as_operator, recent, wait};
+use crate::governance::{as_operator, current, wait};
 use crate::names::word;
+use quorate_client::governance::{Node, ReadyFrom, Seating, joiner, statuses};
 use quorate_client::{Client, v1};
 use quorate_crypto::Signer;
 use quorate_node::{FileConfig, Keys};
@@ -29,7 +27,7 @@ pub(super) async fn promote(context: &Context, config: &FileConfig) -> Result {
     if let Some(pair) = pair.filter(|pair| pair.state == State::PrimaryAway && !is_starting) {
         return Err(not_in_step(&pair));
     }
-    let known = recent::current(context, &client).await?.membership().await?;
+    let known = current(context, &client).await?.membership().await?;
     let own = own_seat(config, &known)?;
     let name = &own.member.name;
     let Some([primary, _]) = Seating::new(&client, &known.set).pair() else {
@@ -39,7 +37,7 @@ pub(super) async fn promote(context: &Context, config: &FileConfig) -> Result {
             .fix("to see the members: quorate member list"));
     };
     // A repeated command takes up the wait of an interrupted one.
-    let newest = known.next.as_ref().unwrap_or(&known.set);
+    let newest = known.newest();
     if Seating::new(&client, newest).is_primary(name) {
         wait::for_takeover(context, &client, newest.after.get(), name).await?;
         let epoch = client.trust().members().epoch().get();
@@ -66,13 +64,8 @@ pub(super) async fn promote(context: &Context, config: &FileConfig) -> Result {
     let change =
         Change { remove: Some(primary.member.name.clone()), add: Some(joiner), faults: known.set.faults };
     // A node on its original directory signs no READY yet (G3).
-    let node =
-        ready::Node { store: store.id, keys: Vec::from_iter(store.must_be_named.then_some(own.member.vote)) };
-    let attempt = async || {
-        let ready = ready::at_height_of_node(&client, vote, &node, context.global.timeout).await?;
-        propose(context, &client, &known, change.clone(), Some(ready)).await
-    };
-    ready::retry_if_too_old(context.global.timeout, attempt).await
+    let node = Node::new(store.id, Vec::from_iter(store.must_be_named.then_some(own.member.vote)));
+    propose(context, &client, &known, change, &ReadyFrom::Key(vote.clone(), node)).await
 }
 
 /// Checks `change` before the approval that decides it. Returns the client to go on with, which for a
@@ -92,7 +85,7 @@ pub(super) async fn before_last_approval(
     let admitted = seating.pair().and_then(|[_, standby]| standby.member.store);
     if let Some((admitted, joiner)) = admitted.zip(change.add.as_ref())
         && admitted != joiner.store
-        && quorum::answers_with(&client, admitted).await
+        && client.access().has_gateway_on(admitted).await
     {
         return Err(Failure::new(ErrorCode::ChangeRefused)
             .what("the proposal is out of date")

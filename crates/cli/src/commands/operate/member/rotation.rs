@@ -1,14 +1,15 @@
 //! How a member gets new keys. Its present vote key signs the request, so an operator on another
 //! machine can tell the member's own wish from a takeover of its seat.
 
-use super::joining::{check_fields, joiner, print_request};
-use super::request::{self, Request};
+use super::joining::{check_fields, print_request};
+use super::request;
 use super::{addresses, client, own_seat, propose, ready, store};
 use crate::commands::operate::key::MemberFile;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::{outdated, recent};
+use crate::governance::{current, outdated};
 use crate::names::word;
+use quorate_client::governance::{Node, ReadyFrom, Request, joiner};
 use quorate_client::{Client, Membership};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_node::{FileConfig, Keys};
@@ -39,17 +40,12 @@ fn change_to(joiner: Joiner, known: &Membership) -> Change {
 /// `member rotate`, on the machine that has both the node's keys and an operator's key.
 pub(super) async fn rotate(context: &Context, config: &FileConfig) -> Result {
     let client = client(context).await?;
-    let known = recent::current(context, &client).await?.membership().await?;
+    let known = current(context, &client).await?.membership().await?;
     let own = own_seat(config, &known)?;
     let (joiner, vote) = prepare(&client, config, own)?;
     advise_backup(context, config);
-    let node = ready::Node { store: joiner.store, keys: vec![own.member.vote, joiner.vote] };
-    let change = change_to(joiner, &known);
-    let attempt = async || {
-        let ready = ready::at_height_of_node(&client, &vote, &node, context.global.timeout).await?;
-        propose(context, &client, &known, change.clone(), Some(ready)).await
-    };
-    ready::retry_if_too_old(context.global.timeout, attempt).await
+    let node = Node::new(joiner.store, vec![own.member.vote, joiner.vote]);
+    propose(context, &client, &known, change_to(joiner, &known), &ReadyFrom::Key(vote, node)).await
 }
 
 /// `member request --rotate`. The members are public, so this needs no registered key.
@@ -74,7 +70,7 @@ pub(super) async fn request(context: &Context, config: &FileConfig) -> Result {
 
 /// `member rotate REQUEST`.
 pub(super) async fn propose_request(context: &Context, path: &Path) -> Result {
-    let Request { joiner, replaces } = request::read(path, &context.ledger()?)?;
+    let Request { joiner, replaces, .. } = request::read(path, &context.ledger()?)?;
     let Some(present) = replaces else {
         return Err(Failure::input(
             "this request is not for a rotation",
@@ -83,7 +79,7 @@ pub(super) async fn propose_request(context: &Context, path: &Path) -> Result {
         .fix("propose the new member: quorate member add REQUEST"));
     };
     let client = client(context).await?;
-    let known = recent::current(context, &client).await?.membership().await?;
+    let known = current(context, &client).await?.membership().await?;
     let seat = seat_of(&known, &joiner, present)?;
     let change = change_to(joiner.clone(), &known);
     let undone = outdated::moves_undone(&client, &known.set, &change);
@@ -97,11 +93,7 @@ pub(super) async fn propose_request(context: &Context, path: &Path) -> Result {
             .output
             .note(format!("warning: the request also changes the addresses of {}", word(&joiner.name)));
     }
-    let attempt = async || {
-        let ready = ready::of_joiner(context, &client, &change).await?;
-        propose(context, &client, &known, change.clone(), Some(ready)).await
-    };
-    ready::retry_if_too_old(context.global.timeout, attempt).await
+    propose(context, &client, &known, change, &ready::of_joiner(context, None)?).await
 }
 
 /// The seat that `joiner` asks to keep. Its vote key must be `present`, which signed the request.

@@ -3,9 +3,10 @@
 use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::proposal::Proposal;
-use crate::governance::raising::proposals::{Raises, by_files, in_words};
+use crate::governance::raising::proposals::{self, in_words, raised_text};
 use crate::governance::voters::Voters;
 use crate::governance::{as_operator, wait, what_next};
+use quorate_client::governance::{ChangeError, Raises};
 use quorate_types::TransactionId;
 use serde_json::{Value, json};
 
@@ -19,8 +20,8 @@ pub(super) async fn approve(
 ) -> Result {
     let proposal = raises.get(id).expect("the proposal was found among these").clone();
     let (words, application) = (in_words(proposal.plan()), proposal.plan().application.clone());
-    let held = raises.approve(proposal, &as_operator(context).own_key()?).await?;
-    let held = held.ok_or_else(|| by_files(&application))?;
+    let held = proposals::approve(context, &mut raises, proposal, &as_operator(context).own_key()?).await?;
+    let held = held.ok_or(ChangeError::CannotHold(application))?;
     let raised = wait::conclude_raise(context, &raises, &held).await?;
     let mut document = json!({
         "schema": "quorate.access.change.v1", "proposal": id.to_string(), "change": words,
@@ -30,7 +31,7 @@ pub(super) async fn approve(
     });
     more.as_object().into_iter().flatten().for_each(|(name, value)| document[name] = value.clone());
     context.output.data(&document, || match raised {
-        Some(raised) => raised.text(),
+        Some(raised) => raised_text(&raised),
         None => format!("approved {id}: {words}{}", what_next(&[id], &Proposal::of_raise(&held), voters)),
     });
     Ok(())

@@ -5,10 +5,11 @@ use crate::failure::Result;
 use crate::governance::details::{self, Detail};
 use crate::governance::fate::{self, Ended, Fate};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look, pending};
-use crate::governance::raising::proposals::Raises;
+use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
-use crate::governance::{as_operator, seats, wait};
+use crate::governance::{as_operator, wait};
 use crate::output::time;
+use quorate_client::governance::Raises;
 use quorate_client::{Client, Membership};
 use quorate_types::{PublicKey, TransactionId};
 use serde_json::{Value, json};
@@ -57,7 +58,7 @@ pub(super) async fn list(context: &Context) -> Result {
 }
 
 fn line(proposal: &Proposal, voters: &Voters, known: &Membership) -> String {
-    let (text, faults) = (voters.words(proposal), seats::newest(known).faults);
+    let (text, faults) = (voters.words(proposal), known.newest().faults);
     match (&proposal.matter, text.char_indices().nth(MAX_LINE)) {
         (Matter::Members(change), _) if change.faults != faults => {
             format!("{text}, and f goes from {faults} to {}", change.faults)
@@ -87,7 +88,7 @@ pub(super) async fn one(context: &Context, id: &str) -> Result {
         (shown.height, shown.effective_from) = (raised.height, Some(raised.height + 1));
         let (proposal, fate) = (shown.proposal.clone(), Fate::CarriedOut(raised.height));
         shown.ended = Some(Ended { proposal, fate, height: raised.height });
-        context.output.data(&shown.document(), || raised.text());
+        context.output.data(&shown.document(), || proposals::raised_text(&raised));
         return Ok(());
     }
     let from = wait::for_proposals(context, &client, &[id], shown.height).await?;
@@ -116,7 +117,7 @@ struct Shown {
 impl Shown {
     async fn read(context: &Context, client: &Client, id: TransactionId, height: u64) -> Result<Self> {
         let now = look(client, id, height).await?;
-        let raises = if now.stored.is_none() { Raises::if_any(context, client).await? } else { None };
+        let raises = if now.stored.is_none() { proposals::if_any(context, client).await? } else { None };
         let raise = raises.as_ref().and_then(|raises| fate::of_raise(raises, id));
         let (proposal, ended) = match now.pending(client).map(|proposal| (proposal.clone(), None)).or(raise) {
             Some(found) => found,
@@ -130,7 +131,7 @@ impl Shown {
         let details = details::of((client, height), &voters, &proposal, ended.is_none()).await?;
         let effective_from = match (ended.as_ref().map(|ended| ended.fate), &proposal.matter) {
             (Some(Fate::CarriedOut(made)), Matter::Members(_)) => {
-                Some(wait::effective_from(client, &access.membership().await?, made))
+                Some(client.access().effective_from(&access.membership().await?, made))
             }
             (Some(Fate::CarriedOut(made)), _) => Some(made + 1),
             _ => None,

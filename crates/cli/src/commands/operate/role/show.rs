@@ -3,7 +3,6 @@
 use crate::budget;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::recent;
 use crate::governance::roles::Right;
 use crate::governance::roles::outlook::{NOT_PRIVATE, OPEN};
 use crate::lookalikes::look;
@@ -33,7 +32,7 @@ fn field(label: &str, values: Vec<String>) -> impl Iterator<Item = String> {
 
 pub(super) async fn list(context: &Context) -> Result {
     let client = context.client(None).await?;
-    let access = recent::newest(&client).await?;
+    let access = client.access().recent().await?;
     let (settings, roles) = tokio::try_join!(access.settings(), access.roles())?;
     let document = json!({
         "schema": "quorate.role.list.v1", "height": settings.height, "registry": settings.registry.name(),
@@ -65,7 +64,7 @@ fn warn(context: &Context, settings: &AccessSettings, default: &Role, has_others
 
 pub(super) async fn one(context: &Context, name: &str) -> Result {
     let client = context.client(None).await?;
-    let access = recent::newest(&client).await?;
+    let access = client.access().recent().await?;
     let (settings, role, default, mut holders) =
         tokio::try_join!(access.settings(), access.role(name), access.role(DEFAULT), access.holders(name))?;
     let is_default = name == DEFAULT;

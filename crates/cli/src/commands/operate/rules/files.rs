@@ -4,15 +4,15 @@
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::as_operator;
-use crate::governance::raising::climb::{self, Step, check_next, keys, unapproved};
 use crate::governance::raising::proposals::in_words;
-use crate::governance::raising::standing::{Standing, of_all_members, summary};
+use crate::governance::raising::standing::{approver_name, of_all_members, steps_in_words, summary};
 use crate::governance::raising::texts;
 use crate::names::word;
 use crate::options::{NodeFile, duration};
 use crate::output::time;
 use clap::Args;
 use quorate_client::Client;
+use quorate_client::governance::{Standing, Step, approve_steps, approving_keys, unapproved};
 use quorate_client::raises::RaisePlan;
 use quorate_crypto::{Signer, public_key_to_text};
 use quorate_types::{Raise, raise};
@@ -41,7 +41,7 @@ impl Raising {
 
     /// The steps that these options ask for. `None` if no step is left.
     pub(super) fn plan(&self, standing: &Standing) -> Result<Option<RaisePlan>> {
-        standing.plan(self.application(), self.to, self.valid_for.unwrap_or(standing.usual_time()))
+        Ok(standing.plan(self.application(), self.to, self.valid_for.unwrap_or(standing.usual_time()))?)
     }
 }
 
@@ -70,14 +70,15 @@ pub(super) fn given(
     if has_false {
         context.output.note("warning: some signatures are not valid for this ledger, and are left out");
     }
-    for key in keys(&steps[0].1).iter().filter(|key| standing.approver(key).is_none()) {
-        context
-            .output
-            .note(format!("warning: an approval with the key {} does not count", standing.name(key)));
+    for key in approving_keys(&steps[0].1).iter().filter(|key| standing.approver(key).is_none()) {
+        context.output.note(format!(
+            "warning: an approval with the key {} does not count",
+            approver_name(standing, key)
+        ));
     }
     steps.retain(|(target, _)| target.version > active && raising.to.is_none_or(|to| target.version <= to));
     let (Some((first, _)), Some((last, _))) = (steps.first(), steps.last()) else { return Ok((plan, steps)) };
-    check_next(standing, first, active)?;
+    standing.check_next(first, active)?;
     let left = RaisePlan::new(&plan.application, first.version, last.version, plan.until);
     Ok((left.expect("a part of a plan is a plan"), steps))
 }
@@ -85,12 +86,12 @@ pub(super) fn given(
 /// Describes what an approval of `plan` signs, and who has approved `steps`.
 fn described(client: &Client, standing: &Standing, plan: &RaisePlan, steps: &[Step]) -> (String, Value) {
     let (trust, approvers) =
-        (client.trust(), steps.last().map_or_else(Vec::new, |(_, approvals)| keys(approvals)));
+        (client.trust(), steps.last().map_or_else(Vec::new, |(_, approvals)| approving_keys(approvals)));
     let (have, needed) = (standing.count(&approvers), standing.needed);
-    let names: Vec<String> = approvers.iter().map(|key| standing.name(key)).collect();
+    let names: Vec<String> = approvers.iter().map(|key| approver_name(standing, key)).collect();
     let mut lines =
         vec![in_words(plan), format!("ledger: {} {}", word(&trust.genesis().name), trust.ledger())];
-    lines.extend(standing.steps_in_words(plan));
+    lines.extend(steps_in_words(standing, plan));
     lines.push(format!("valid until {}", time(plan.until.0)));
     lines.push(match steps {
         [] => "the ledger has reached this version already".to_owned(),
@@ -99,7 +100,7 @@ fn described(client: &Client, standing: &Standing, plan: &RaisePlan, steps: &[St
     let step = |(target, approvals): &Step| {
         json!({
             "version": target.version, "summary": summary(&target.application, target.version),
-            "approvers": keys(approvals).iter().map(public_key_to_text).collect::<Vec<_>>(),
+            "approvers": approving_keys(approvals).iter().map(public_key_to_text).collect::<Vec<_>>(),
         })
     };
     let document = json!({
@@ -146,7 +147,7 @@ pub(super) async fn approve(
     if steps.is_empty() {
         return Err(reached(&standing, &plan.application));
     }
-    climb::approve(&mut steps, &client.trust().ledger(), &key);
+    approve_steps(&mut steps, &client.trust().ledger(), &key);
     let (description, mut document) = described(&client, &standing, &plan, &steps);
     context.output.note(format!("you approve: {description}"));
     let text = texts::write(&steps);

@@ -5,14 +5,16 @@ use super::files::{self, Raising};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::proposal::Proposal;
-use crate::governance::raising::climb::{Raised, Step, approve, keys, unapproved};
-use crate::governance::raising::proposals::{Raises, by_files, files_advice, in_words};
-use crate::governance::raising::reports::{known_by_all, option_for};
-use crate::governance::raising::standing::BY_MEMBERS;
+use crate::governance::raising::proposals::{self, files_advice, in_words, raised_text};
+use crate::governance::raising::reports::option_for;
+use crate::governance::raising::standing::{BY_MEMBERS, steps_in_words};
 use crate::governance::voters::Voters;
 use crate::governance::wait::conclude_raise;
 use crate::governance::{as_operator, what_next};
 use crate::output::time;
+use quorate_client::governance::{
+    Raised, Raises, Step, approve_steps, approving_keys, known_by_all, unapproved,
+};
 use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::{ErrorCode, TransactionId};
@@ -21,7 +23,7 @@ use serde_json::{Value, json};
 pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raising) -> Result {
     let (context, given) = (&as_operator(context), files::read(arguments)?);
     let own = context.own_key()?;
-    let mut raises = Raises::of_all_members(context, context.client(None).await?).await?;
+    let mut raises = proposals::read(context, context.client(None).await?).await?;
     let (plan, steps, proposal) = if given.is_empty() {
         let Some(plan) = raising.plan(&raises.standing)? else {
             return report(
@@ -62,18 +64,22 @@ async fn by_steps(
     own: &Ed25519Signer,
 ) -> Result<Raised> {
     let standing = &raises.standing;
-    approve(&mut steps, &raises.client.trust().ledger(), own);
+    approve_steps(&mut steps, &raises.client.trust().ledger(), own);
     let is_approved = |(_, approvals): &&Step| standing.counting(approvals).len() == standing.needed;
     let (approved, rest) = steps.split_at(steps.iter().take_while(is_approved).count());
-    let Some((next, approvals)) = rest.first() else { return raises.climb(approved).await };
+    let Some((next, approvals)) = rest.first() else {
+        return proposals::climb(context, raises, approved).await;
+    };
     let mut taken = Vec::new();
     if !approved.is_empty() {
-        let raised = raises.climb(approved).await?;
-        context.output.note(raised.text());
+        let raised = proposals::climb(context, raises, approved).await?;
+        context.output.note(raised_text(&raised));
         taken = raised.steps;
     }
     if !standing.has_operators {
-        return Err(standing.too_few(next.version, &keys(approvals)).fix(BY_MEMBERS));
+        return Err(
+            Failure::from(standing.too_few(next.version, &approving_keys(approvals))).only_fix(BY_MEMBERS)
+        );
     }
     let rest_plan = RaisePlan::new(&plan.application, next.version, plan.last, plan.until);
     let proposal = raises.draft(&rest_plan.expect("a part of a plan is a plan"), rest, own);
@@ -90,24 +96,25 @@ async fn by_proposal(
     own: &Ed25519Signer,
 ) -> Result<Raised> {
     let plan = proposal.plan().clone();
-    let too_few =
-        |raises: &Raises, held: &RaiseProposal| raises.standing.too_few(plan.last, &held.approvers());
+    let too_few = |raises: &Raises, held: &RaiseProposal| {
+        Failure::from(raises.standing.too_few(plan.last, &held.approvers()))
+    };
     // Any key may send a raise that has its approvals.
     if raises.standing.approver(&own.public_key()).is_some() {
-        let held = raises.approve(proposal.clone(), own).await?;
+        let held = proposals::approve(context, raises, proposal.clone(), own).await?;
         proposal = held.ok_or_else(|| {
             let advice = files_advice(&plan.application);
             too_few(raises, &proposal)
-                .fix(format!("the members' programs are too old to hold a proposal, so {advice}"))
+                .only_fix(format!("the members' programs are too old to hold a proposal, so {advice}"))
         })?;
     } else if !raises.is_complete(&proposal) {
         return Err(too_few(raises, &proposal)
-            .fix("this key is not an operator's; sign with one that is: --key FILE"));
+            .only_fix("this key is not an operator's; sign with one that is: --key FILE"));
     }
     if let Some(raised) = conclude(context, raises, &proposal).await? {
         return Ok(raised);
     }
-    Err(too_few(raises, &proposal).fix(format!(
+    Err(too_few(raises, &proposal).only_fix(format!(
         "the raise is proposed until {}; the next operator runs: quorate proposal approve {} --key FILE",
         time(plan.until.0),
         proposal.id()
@@ -117,14 +124,14 @@ async fn by_proposal(
 pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     let context = &as_operator(context);
     let own = context.own_key()?;
-    let mut raises = Raises::of_all_members(context, context.client(None).await?).await?;
+    let mut raises = proposals::read(context, context.client(None).await?).await?;
     let needed = raises.standing.needed;
     let done = |raised: Raised, id: Option<TransactionId>| {
         let mut document = document("quorate.rules.propose.v1", &raised);
         document["proposal"] = json!(id.map(|id| id.to_string()));
         (document["approvals_needed"], document["effective_from"]) =
             (needed.into(), (raised.height + 1).into());
-        context.output.data(&document, || raised.text());
+        context.output.data(&document, || raised_text(&raised));
         Ok(())
     };
     let Some(plan) = raising.plan(&raises.standing)? else {
@@ -138,11 +145,9 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     }
     let proposal =
         joined(&raises, raising, |last| last == plan.last).unwrap_or_else(|| raises.draft(&plan, &[], &own));
-    let proposal = match raises.approve(proposal.clone(), &own).await? {
-        Some(held) => held,
-        None if raises.is_complete(&proposal) => proposal,
-        None => return Err(by_files(&plan.application)),
-    };
+    let held = raises.propose(proposal, &own).await?;
+    proposals::warn(context, &held);
+    let proposal = held.proposal;
     if let Some(raised) = conclude(context, &raises, &proposal).await? {
         return done(raised, Some(proposal.id()));
     }
@@ -168,7 +173,7 @@ async fn conclude(context: &Context, raises: &Raises, proposal: &RaiseProposal) 
 async fn pending(raises: &Raises, proposal: &RaiseProposal) -> Result<String> {
     let (plan, id, standing) = (proposal.plan(), proposal.id(), &raises.standing);
     let mut lines = vec![format!("proposed {id}: {}", in_words(plan))];
-    lines.extend(standing.steps_in_words(plan));
+    lines.extend(steps_in_words(standing, plan));
     let (proposal, access) = (Proposal::of_raise(proposal), raises.client.access().since(standing.height));
     let voters = Voters::proven(&raises.client, access, std::slice::from_ref(&proposal)).await?;
     Ok(lines.join("\n  ") + &what_next(&[id], &proposal, &voters))
@@ -183,7 +188,7 @@ fn document(schema: &str, raised: &Raised) -> Value {
 }
 
 fn report(context: &Context, raises: &Raises, raised: &Raised, raising: &Raising) -> Result {
-    context.output.data(&document("quorate.rules.raise.v1", raised), || raised.text());
+    context.output.data(&document("quorate.rules.raise.v1", raised), || raised_text(raised));
     let newest = known_by_all(raises.standing.report(&raised.application)?, 1);
     if newest > raised.version && raising.to.is_none() {
         let option = option_for(&raised.application);

@@ -1,5 +1,5 @@
-use super::super::climb::{approve, unapproved};
 use super::*;
+use quorate_client::governance::{approve_steps, unapproved};
 use quorate_crypto::Ed25519Signer;
 use quorate_types::{ErrorCode, LedgerTime};
 
@@ -8,7 +8,7 @@ const LEDGER: LedgerId = LedgerId([1; 32]);
 /// The steps from version 2 to `last`, approved by the keys `by`.
 fn approved(last: u32, until: u64, by: &[u8]) -> Vec<Step> {
     let mut steps = unapproved(&RaisePlan::new("", 2, last, LedgerTime(until)).unwrap());
-    by.iter().for_each(|seed| approve(&mut steps, &LEDGER, &Ed25519Signer::from_seed(&[*seed; 32])));
+    by.iter().for_each(|seed| approve_steps(&mut steps, &LEDGER, &Ed25519Signer::from_seed(&[*seed; 32])));
     steps
 }
 
