@@ -2,6 +2,7 @@
 
 mod at_rest;
 mod audit;
+mod automation;
 mod backup;
 mod backup_runs;
 pub(crate) mod by_hand;
