@@ -525,7 +525,9 @@ fn private_ledger(net: &Net) {
     let truth = net.truth(&format!("member list {CLIENT}"));
     let listed = net.json("member list");
     assert_eq!((&listed["evidence"], &listed["members"]), (&json!("agreement"), &truth["members"]));
-    assert_eq!(net.json_through(&net.honest[1], "member list")["evidence"], "hearsay");
+    let heard = net.json_through(&net.honest[1], "member list");
+    assert_eq!(heard["evidence"], "hearsay");
+    assert_eq!([&truth["unproven"], &heard["unproven"]], [&json!(["completeness"]), &json!(["*"])]);
     let frozen = net.json_through(&net.honest[1], &format!("client freeze bank {FIRST}"));
     assert!(text(&frozen["change"]).starts_with("client bank"), "{frozen}");
 }

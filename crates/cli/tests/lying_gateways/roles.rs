@@ -62,7 +62,8 @@ async fn no_gateway_can_change_a_role() {
 
         let alone = client(&ledger, vec![address]).await;
         for name in ["small", "large"] {
-            assert!(alone.access().role(name).await.is_err(), "lie {number} about {name}");
+            let code = alone.access().role(name).await.unwrap_err().code();
+            assert_eq!(code, ErrorCode::AnswerInvalid, "lie {number} about {name}");
         }
         let listed = alone.access().roles().await.unwrap_or_default();
         assert!(listed.iter().all(|role| roles.contains(role)), "lie {number}: {listed:?}");
@@ -83,6 +84,14 @@ async fn no_gateway_can_invent_or_hide_holders_and_applications() {
     for (client, holders) in [(&both, vec![both.public_key().unwrap()]), (&alone, vec![])] {
         let access = client.access();
         assert_eq!(Vec::from_iter(access.holders("small").await.unwrap().iter().map(|of| of.key)), holders);
+        assert!(
+            access
+                .clients()
+                .await
+                .unwrap()
+                .iter()
+                .all(|one| one.name != "mallory" && one.unproven().is_empty())
+        );
         assert_eq!(access.applications().await.unwrap(), ["kv"]);
         assert_eq!(access.settings().await.unwrap().default_budget, Budget::UNLIMITED);
     }

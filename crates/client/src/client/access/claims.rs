@@ -1,6 +1,6 @@
 //! Collects what the gateways claim about one list. Nothing here is verified.
 
-use super::survey::{ask_one, caught_up, survey, unreadable};
+use super::survey::{ask_one, caught_up, survey, unreadable, unreadable_from};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway};
@@ -69,11 +69,10 @@ pub(super) async fn collect(
             }
         }
     };
-    let (trust, note) = (client.trust(), &note);
-    let genesis = trust.genesis();
+    let note = &note;
     let gateways = client.pool.gateways();
     let asked = gateways.iter().enumerate().map(|(at, gateway)| async move {
-        pages(gateway, genesis, list, height, |page| note(at, page)).await.map(|heights| (at, heights))
+        pages(client, gateway, list, height, |page| note(at, page)).await.map(|heights| (at, heights))
     });
     let (done, heights): (Vec<_>, _) = survey(client, asked.collect(), enough).await?.into_iter().unzip();
     let mut entries = entries.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -84,10 +83,10 @@ pub(super) async fn collect(
     Ok(Claims { gateways: done.len(), entries, heights })
 }
 
-/// Passes each page of a gateway's list to `take`.
+/// Passes each page of a gateway's list to `take`. The client's timeout applies to each page.
 async fn pages(
+    client: &Client,
     gateway: &Gateway,
-    genesis: &Genesis,
     (kind, name): (Kind, &str),
     height: u64,
     take: impl Fn(Vec<Entry>),
@@ -108,23 +107,25 @@ async fn pages(
             let found = ask(gateway, list.clone()).await?;
             Ok((is_unknown(&found) || found.height >= height).then_some(found))
         };
-        let mut found = caught_up(gateway, height, recent).await?;
+        let mut found = client.in_time(caught_up(gateway, height, recent)).await?;
         if is_unknown(&found) {
-            take(of_genesis(genesis, (kind, name)));
+            take(of_genesis(client.trust().genesis(), (kind, name)));
             return Ok(ListHeights::at(height));
         }
         let heights = ListHeights::at(found.height).with(before);
         let next = std::mem::take(&mut found.next);
         let entries = match kind {
-            Kind::Applications => applications_in(found)?,
-            Kind::Roles => found.roles.iter().map(role_entry).collect(),
-            _ => entries_in(found)?,
+            Kind::Applications => applications_in(found),
+            Kind::Roles => Ok(found.roles.iter().map(role_entry).collect()),
+            _ => entries_in(found),
         };
+        let entries = entries.map_err(|_| unreadable_from(&gateway.url))?;
         let size = |entry: &Entry| ENTRY_BYTES + entry.name.len() + entry.data.len();
         bytes += PAGE_BYTES + entries.iter().map(size).sum::<usize>();
         if bytes > MAX_BYTES || !(next.is_empty() || next > after) {
             gateway.record_invalid_answer();
-            return Err(ClientError::Unreachable(format!("{}: its list does not end", gateway.url)));
+            let why = "its list does not end".to_owned();
+            return Err(ClientError::BadAnswer { endpoint: gateway.url.clone(), why });
         }
         take(entries);
         if next.is_empty() {

@@ -2,13 +2,13 @@
 //!
 //! A proof shows that an entry is true, but not that a list is complete. So the client collects a
 //! list from f + 1 gateways that have reached the newest block, of which one is honest, and keeps
-//! the entries that a proof confirms. A client with fewer gateways gets no false entry either, but
-//! may miss one.
+//! the entries that a proof confirms. A client with fewer gateways may miss an entry. It gets no false
+//! one, except where [`ClientKey::unproven`] says so.
 
 use super::Access;
 use super::claims::{self, Entry, Kind, is_unknown};
 use super::proven::own_key;
-use super::survey::{agreed, faults, survey, unreadable};
+use super::survey::{agreed, faults, is_lie, survey, unreadable};
 use crate::checks::{MAX_KEYS, check_role_name};
 use crate::error::ClientError;
 use crate::read::ListHeights;
@@ -22,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How many entries the client proves before it checks which gateways are still worth believing.
 const STEP: usize = 256;
+/// Up to this length, a list of all clients is proven even if too few gateways send it to outvote a liar.
+const SHORT: usize = 1_024;
 /// The client ignores the rest of a gateway's list once proofs have refuted more entries than this.
 /// An honest list can have false entries too, because one proposal can change 1,024 keys between the
 /// list and the proof.
@@ -47,7 +49,7 @@ pub struct AccessSettings {
 }
 
 /// A current or former key of a client.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 #[non_exhaustive]
 pub struct ClientKey {
     /// The key.
@@ -56,6 +58,35 @@ pub struct ClientKey {
     pub name: String,
     /// The record of changes to the key since its registration, or `None` if there were none.
     pub record: Option<KeyRecord>,
+    is_hearsay: bool,
+}
+
+impl ClientKey {
+    /// The fields that are only a gateway's word. That is `*`, for all, if fewer than f + 1 gateways have sent
+    /// a list of all clients that is too long to prove, or while the ledger can prove no state.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        if self.is_hearsay { &["*"] } else { &[] }
+    }
+}
+
+impl PartialEq for ClientKey {
+    fn eq(&self, other: &Self) -> bool {
+        (self.key, &self.name, &self.record) == (other.key, &other.name, &other.record)
+    }
+}
+
+/// The entries of a list, by id.
+struct Found {
+    entries: BTreeMap<[u8; 32], Entry>,
+    heights: ListHeights,
+    /// See [`ClientKey::unproven`].
+    is_hearsay: bool,
+}
+
+impl Found {
+    fn clients(self) -> Result<Vec<ClientKey>, ClientError> {
+        self.entries.into_values().map(|entry| client_key(entry, self.is_hearsay)).collect()
+    }
 }
 
 /// A key of an operator.
@@ -99,7 +130,12 @@ impl Access<'_> {
     pub async fn settings(&self) -> Result<AccessSettings, ClientError> {
         let height = match self.floor().await {
             Ok(height) => height,
-            Err(error) => return self.agreed_settings().await?.ok_or(error),
+            Err(error) => {
+                return match self.agreed_settings().await {
+                    Err(other) if !is_lie(&error) => Err(other),
+                    agreed => agreed.ok().flatten().ok_or(error),
+                };
+            }
         };
         let default = RoleKey::Role(DEFAULT).to_bytes();
         let keys = [
@@ -154,8 +190,8 @@ impl Access<'_> {
     ///
     /// The list includes every change that was acknowledged before this call, if a quorum of
     /// members answers within 2 seconds. This list can be very long, so the client proves only the
-    /// entries that fewer than f + 1 gateways report. If fewer gateways answer, it proves those on
-    /// which they differ. The lists of one name, of operators and of proposals are proven entry by
+    /// entries that fewer than f + 1 gateways report. If fewer gateways answer, it proves a list of up to
+    /// 1,024 clients: see [`ClientKey::unproven`]. The lists of one name, of operators and of proposals are proven entry by
     /// entry. While the ledger can prove no state, the report of f + 1 gateways stands in for a
     /// proof.
     ///
@@ -170,7 +206,7 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn clients_named(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
-        self.list(Kind::Clients, name).await?.map(client_key).collect()
+        self.listing(Kind::Clients, name).await?.clients()
     }
 
     /// Returns the former keys of the clients called `name`. A former key is one that was replaced,
@@ -179,7 +215,7 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn former_clients(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
-        self.list(Kind::FormerClients, name).await?.map(client_key).collect()
+        self.listing(Kind::FormerClients, name).await?.clients()
     }
 
     /// Returns [`Access::clients`], or all [`Access::former_clients`] if `former` is set, with the
@@ -190,12 +226,13 @@ impl Access<'_> {
     /// Fails in the same cases as [`Access::clients`].
     pub async fn client_listing(&self, former: bool) -> Result<(Vec<ClientKey>, ListHeights), ClientError> {
         let kind = if former { Kind::FormerClients } else { Kind::Clients };
-        let first = Some(self.listing(kind, "").await?).filter(|(_, heights)| heights.is_snapshot());
-        let (entries, heights) = match first {
+        let first = Some(self.listing(kind, "").await?).filter(|found| found.heights.is_snapshot());
+        let found = match first {
             Some(first) => first,
             None => self.listing(kind, "").await?,
         };
-        Ok((entries.into_values().map(client_key).collect::<Result<_, _>>()?, heights))
+        let heights = found.heights;
+        Ok((found.clients()?, heights))
     }
 
     /// All keys of operators.
@@ -253,27 +290,26 @@ impl Access<'_> {
     /// Fails in the same cases as [`Access::clients`], and if no role can have this name.
     pub async fn holders(&self, role: &str) -> Result<Vec<ClientKey>, ClientError> {
         check_role_name(role)?;
-        self.list(Kind::Holders, role).await?.map(client_key).collect()
+        self.listing(Kind::Holders, role).await?.clients()
     }
 
     /// Returns the entries of a list, sorted by id. An empty `name` matches all entries.
     async fn list(&self, kind: Kind, name: &str) -> Result<impl Iterator<Item = Entry> + use<>, ClientError> {
-        Ok(self.listing(kind, name).await?.0.into_values())
+        Ok(self.listing(kind, name).await?.entries.into_values())
     }
 
-    async fn listing(
-        &self,
-        kind: Kind,
-        name: &str,
-    ) -> Result<(BTreeMap<[u8; 32], Entry>, ListHeights), ClientError> {
+    async fn listing(&self, kind: Kind, name: &str) -> Result<Found, ClientError> {
         let (client, floor) = (self.client, self.floor().await);
         let weak = faults(&client.pool) + 1;
         let (height, enough) = floor.as_ref().map_or((0, client.pool.quorum()), |height| (*height, weak));
-        let claims = client.in_time(claims::collect(client, (kind, name), height, enough)).await?;
+        let claims = claims::collect(client, (kind, name), height, enough).await?;
         let is_long = name.is_empty() && matches!(kind, Kind::Clients | Kind::FormerClients);
+        let is_hearsay = is_long
+            && claims.gateways < weak
+            && floor.as_ref().map_or_else(|error| !is_lie(error), |_| claims.entries.len() > SHORT);
         let witnesses = match floor {
-            _ if is_long => weak.min(claims.gateways),
-            Ok(_) if kind == Kind::Holders => weak,
+            _ if is_hearsay => claims.gateways,
+            Ok(_) if is_long || kind == Kind::Holders => weak,
             Ok(_) => usize::MAX,
             Err(error) if claims.gateways < weak => return Err(error),
             Err(_) => weak,
@@ -281,7 +317,7 @@ impl Access<'_> {
         let is_one_list = claims.entries.values().all(|by| by.len() == claims.gateways)
             && claims.heights.iter().all(ListHeights::is_snapshot);
         let all = claims.heights.iter().fold(None, |all, one| Some(one.with(all))).unwrap_or_default();
-        let heights = if is_one_list { ListHeights::at(all.first) } else { all };
+        let mut heights = if is_one_list { ListHeights::at(all.first) } else { all };
         let (mut found, mut doubted) = (BTreeMap::new(), Vec::new());
         for (entry, by) in claims.entries {
             if by.len() >= witnesses {
@@ -290,20 +326,23 @@ impl Access<'_> {
                 doubted.push((entry, by));
             }
         }
-        if floor.is_ok() {
-            self.confirm((kind, name), height, doubted, &mut found).await?;
+        let is_as_sent = floor.is_err() || self.confirm((kind, name), height, doubted, &mut found).await?;
+        if is_long && is_one_list && !is_as_sent {
+            // The proofs may come from a later state than the list.
+            heights = ListHeights::at(self.newest().await?.height).with(Some(heights));
         }
-        Ok((found, heights))
+        Ok(Found { entries: found, heights, is_hearsay })
     }
 
-    /// Looks up each id in `doubted` with a proof, and puts the truth about it into `found`.
+    /// Looks up each id in `doubted` with a proof, and puts the truth about it into `found`. Returns whether
+    /// all entries were true.
     async fn confirm(
         &self,
         (kind, name): (Kind, &str),
         height: u64,
         doubted: Vec<(Entry, Vec<usize>)>,
         found: &mut BTreeMap<[u8; 32], Entry>,
-    ) -> Result<(), ClientError> {
+    ) -> Result<bool, ClientError> {
         let mut refuted = BTreeMap::<usize, usize>::new();
         let mut doubted = doubted.into_iter();
         loop {
@@ -312,7 +351,7 @@ impl Access<'_> {
             };
             let some: Vec<_> = doubted.by_ref().filter(credible).take(STEP).collect();
             if some.is_empty() {
-                return Ok(());
+                return Ok(refuted.is_empty());
             }
             let ids: BTreeSet<_> = some.iter().map(|(entry, _)| entry.id).collect();
             for id in &ids {
@@ -422,9 +461,9 @@ fn read_settings(found: &v1::Access) -> Result<AccessSettings, ClientError> {
     })
 }
 
-fn client_key(Entry { id, name, data }: Entry) -> Result<ClientKey, ClientError> {
+fn client_key(Entry { id, name, data }: Entry, is_hearsay: bool) -> Result<ClientKey, ClientError> {
     let record = (!data.is_empty()).then(|| KeyRecord::from_bytes(&data)).transpose();
-    Ok(ClientKey { key: PublicKey(id), name, record: record.map_err(|_| unreadable())? })
+    Ok(ClientKey { key: PublicKey(id), name, record: record.map_err(|_| unreadable())?, is_hearsay })
 }
 
 #[cfg(test)]

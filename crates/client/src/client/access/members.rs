@@ -1,7 +1,7 @@
 //! The members of the ledger, and the proposals to change them.
 
 use super::Access;
-use super::survey::{agreed, ask_one, caught_up, faults, survey, unreadable};
+use super::survey::{agreed, ask_one, caught_up, faults, is_lie, survey, unreadable, unreadable_from};
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway};
 use quorate_api::v1;
@@ -44,6 +44,11 @@ pub struct Membership {
 }
 
 impl Membership {
+    /// What is only the word of gateways: the `completeness` of the proposals, or `*` for all.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        if self.evidence == Evidence::Proof { &["completeness"] } else { &["*"] }
+    }
+
     /// The members to which a pending change will apply. The ledger makes no change while another one
     /// waits for the end of the epoch.
     pub fn newest(&self) -> &MemberSet {
@@ -59,9 +64,16 @@ impl Access<'_> {
     /// handle from [`Access::since`] always demands the proof.
     ///
     /// # Errors
-    /// If no gateway answers, or a demanded proof is missing.
+    /// If no gateway answers, a demanded proof is missing, or the only proof is false.
     pub async fn membership(&self) -> Result<Membership, ClientError> {
-        let Ok(height) = self.floor().await else { return self.reported_membership().await };
+        let height = match self.floor().await {
+            Ok(height) => height,
+            Err(lie) if is_lie(&lie) => {
+                let reported = self.reported_membership().await.ok();
+                return reported.filter(|found| found.evidence == Evidence::Agreement).ok_or(lie);
+            }
+            Err(_) => return self.reported_membership().await,
+        };
         let mut found = self.proven_members(height).await?;
         let pool = &self.client.pool;
         let gateways = pool.gateways();
@@ -151,6 +163,7 @@ impl Access<'_> {
 async fn reported(gateway: &Gateway) -> Result<Membership, ClientError> {
     let request = |mut api: Api| async move { api.get_members(v1::GetMembersRequest {}).await };
     let found = ask_one(gateway, request).await?;
+    let unreadable = || unreadable_from(&gateway.url);
     let set = |bytes: &[u8]| MemberSet::from_bytes(bytes).map_err(|_| unreadable());
     let proposal = |wire: &v1::Proposal| {
         let id = wire.id[..].try_into().map_err(|_| unreadable())?;

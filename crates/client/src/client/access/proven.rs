@@ -1,7 +1,7 @@
 //! Reads the ledger's own leaves with proofs, from the newest state that the gateways can prove.
 
 use super::Access;
-use super::survey::{ask_one, survey, unreadable};
+use super::survey::{ask_one, is_lie, survey, unreadable};
 use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway};
@@ -171,13 +171,13 @@ impl Access<'_> {
     async fn state(&self, keys: &[StateKey<'_>], height: u64) -> Result<ProvenState, ClientError> {
         let read = || self.client.read_proven(keys, Freshness { height, max_age: None });
         let tries = async {
+            let mut found = read().await;
             for _ in 1..TRIES {
-                if let Ok(read) = read().await {
-                    return Ok(read.state);
-                }
+                let Err(earlier) = found else { break };
                 tokio::time::sleep(RETRY_DELAY).await;
+                found = read().await.map_err(|error| if is_lie(&earlier) { earlier } else { error });
             }
-            Ok(read().await?.state)
+            Ok(found?.state)
         };
         self.client.in_time(tries).await
     }

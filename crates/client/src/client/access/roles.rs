@@ -143,9 +143,11 @@ impl Access<'_> {
         let (client, mut proven) = (self.client, BTreeMap::new());
         // This role belongs to the answer even if it has no leaf.
         let certain = Role::unchanged(if name.is_empty() { DEFAULT } else { name });
+        let mut is_caught = false;
         for _ in 0..TRIES {
-            let asked = claims::collect(client, (Kind::Roles, name), height, faults(&client.pool) + 1);
-            let claimed = one_claim_each(client.in_time(asked).await?.entries, name);
+            let claims =
+                claims::collect(client, (Kind::Roles, name), height, faults(&client.pool) + 1).await?;
+            let claimed = one_claim_each(claims.entries, name);
             let mut claimed = claimed.chain([(certain.clone(), Vec::new())]).peekable();
             let (mut invented, mut differing) = (BTreeMap::<usize, usize>::new(), BTreeMap::new());
             while claimed.peek().is_some() {
@@ -177,7 +179,13 @@ impl Access<'_> {
             }
             differing.retain(|name, _| !proven.contains_key(name));
             let Some(later) = differing.into_values().max() else { return Ok(proven) };
+            // No operator can have changed a role between a claim and a proof of the same block.
+            is_caught = later == height && claims.heights.iter().all(|claimed| claimed.last == height);
             height = later;
+        }
+        if is_caught {
+            let why = "a role differs from what the ledger proves".to_owned();
+            return Err(ClientError::BadAnswer { endpoint: client.gateways().join(", "), why });
         }
         let why = "none sends a role as the ledger proves it: they are faulty, or operators keep changing it";
         Err(ClientError::Unreachable(why.to_owned()))

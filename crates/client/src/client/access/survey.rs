@@ -99,6 +99,7 @@ fn summary(errors: Vec<ClientError>, weak: usize) -> ClientError {
                 whys.push(why);
             }
             ClientError::Unreachable(why) => whys.push(why),
+            lie @ ClientError::BadAnswer { .. } => refusal = Some(lie),
             other => refusal = refusal.or(Some(other)),
         }
     }
@@ -119,9 +120,15 @@ pub(super) fn agreed<T: PartialEq>(mut answers: Vec<(u64, T)>, needed: usize) ->
 }
 
 pub(super) fn unreadable() -> ClientError {
-    ClientError::Unreachable(
-        "a gateway's list of clients, operators or members cannot be read: the gateway is faulty, or runs a \
-         newer program"
-            .to_owned(),
-    )
+    unreadable_from("a gateway")
+}
+
+pub(super) fn unreadable_from(endpoint: &str) -> ClientError {
+    let why =
+        "its list of clients, operators or members cannot be read: it is faulty, or runs a newer program";
+    ClientError::BadAnswer { endpoint: endpoint.to_owned(), why: why.to_owned() }
+}
+
+pub(super) fn is_lie(error: &ClientError) -> bool {
+    matches!(error, ClientError::BadAnswer { .. })
 }

@@ -63,9 +63,9 @@ impl Standing {
                 }
                 (access, newest.height, newest.time.0)
             }
-            Err(lie @ ClientError::BadAnswer { .. }) => return Err(lie.into()),
             // A member approves with its vote key, with which it cannot read a private ledger.
             Err(_) if statuses.len() >= quorums.weak() => (client.access(), 0, 0),
+            Err(lie @ ClientError::BadAnswer { .. }) => return Err(lie.into()),
             Err(_) if client.public_key().is_none() && !statuses.is_empty() => (client.access(), 0, 0),
             Err(error) => return Err(error.into()),
         };

@@ -27,7 +27,7 @@ fn the_genesis_answers_for_earlier_nodes() {
 fn a_malformed_answer_is_an_error() {
     let short = v1::AccessClient { key: vec![1], ..v1::AccessClient::default() };
     assert!(claims::entries_in(v1::Access { clients: vec![short], ..v1::Access::default() }).is_err());
-    assert!(client_key(Entry { id: [1; 32], name: String::new(), data: vec![1] }).is_err());
+    assert!(client_key(Entry { id: [1; 32], name: String::new(), data: vec![1] }, false).is_err());
     assert!(read_settings(&v1::Access { registry: "secret".to_owned(), ..v1::Access::default() }).is_err());
 }
 
