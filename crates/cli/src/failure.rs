@@ -43,7 +43,16 @@ pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 impl Failure {
     /// Creates a failure with the default messages for `code`.
     pub(crate) fn new(code: ErrorCode) -> Self {
-        Self { code, refusal: None, what: None, why: None, fix: Vec::new(), txid: None, causes: Vec::new(), exit: None }
+        Self {
+            code,
+            refusal: None,
+            what: None,
+            why: None,
+            fix: Vec::new(),
+            txid: None,
+            causes: Vec::new(),
+            exit: None,
+        }
     }
 
     #[must_use]

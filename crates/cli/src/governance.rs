@@ -6,7 +6,7 @@
 //!   `roles` applications, roles and budgets.
 //! - `contracts` checks modules, and describes the changes of contracts.
 //! - `proposal` finds a proposal of any kind. `voters` counts its approvals, `details` compares it
-//!   with the state, and `fate` says how it ended.
+//!   with the state, and `fate` says how it ended. `documents` has its JSON.
 //! - `outdated` finds the later decisions that a proposal would undo, and `overrides` has the options
 //!   that overrule such checks.
 //! - `wait` waits until a change is in force.
@@ -16,6 +16,7 @@
 pub(crate) mod contracts;
 pub(crate) mod council;
 pub(crate) mod details;
+pub(crate) mod documents;
 pub(crate) mod fate;
 pub(crate) mod obstacles;
 pub(crate) mod outdated;

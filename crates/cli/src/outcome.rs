@@ -16,9 +16,11 @@ use quorate_client::{
 };
 use quorate_crypto::public_key_to_text;
 use quorate_types::{FailReason, SignedTransaction, TransactionId, VoidReason};
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Write {
@@ -288,14 +290,43 @@ fn output_document(output: &OperationOutput) -> Value {
     }
 }
 
-/// The JSON document of a lease.
+/// Text if it is UTF-8, or else hex digits.
+#[derive(Clone, PartialEq, Serialize, ToSchema)]
+#[serde(untagged)]
+pub(crate) enum Bytes {
+    Text(String),
+    Other { hex: String },
+}
+
+impl Bytes {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        String::from_utf8(bytes.to_vec()).map_or_else(|_| Self::Other { hex: hex::encode(bytes) }, Self::Text)
+    }
+}
+
+/// Who holds a lease, and until when.
+#[derive(Clone, PartialEq, Serialize, ToSchema)]
+pub(crate) struct LeaseDocument {
+    pub(crate) fence: String,
+    pub(crate) about: Bytes,
+    pub(crate) sender: String,
+    #[schema(format = DateTime)]
+    pub(crate) expires: String,
+}
+
+impl LeaseDocument {
+    pub(crate) fn of(lease: &Lease) -> Self {
+        Self {
+            fence: lease.fence.to_string(),
+            about: Bytes::of(&lease.about),
+            sender: public_key_to_text(&lease.sender),
+            expires: time(lease.expires.0),
+        }
+    }
+}
+
 pub(crate) fn lease_document(lease: &Lease) -> Value {
-    json!({
-        "fence": lease.fence.to_string(),
-        "about": bytes(&lease.about),
-        "sender": public_key_to_text(&lease.sender),
-        "expires": time(lease.expires.0),
-    })
+    json!(LeaseDocument::of(lease))
 }
 
 /// Formats a revision as `height.index`. A revision identifies the transaction that wrote a value.

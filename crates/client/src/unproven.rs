@@ -24,5 +24,11 @@ macro_rules! unproven {
 }
 
 unproven!("*" in v1::Status, v1::Waits, v1::Members, v1::Predecessor);
-unproven!("completeness" in [ClientKey], [OperatorKey], [Role], [(String, ContractRecord)]);
+unproven!("completeness" in [OperatorKey], [Role], [(String, ContractRecord)]);
 unproven!("completeness" in [AccessProposal], [ChangeProposal]);
+
+impl Unproven for [ClientKey] {
+    fn unproven(&self) -> &'static [&'static str] {
+        if self.iter().all(|client| client.unproven().is_empty()) { &["completeness"] } else { &["*"] }
+    }
+}

@@ -231,7 +231,10 @@ async fn call(request: Request) -> Result<Value, Error> {
         "clients" => listed(&access.clients().await?),
         "operators" => listed(&access.operators().await?),
         "proposals" => listed(&access.change_proposals().await?),
-        "members" => proven((), access.membership().await?),
+        "members" => {
+            let known = access.membership().await?;
+            marked((), &known, known.unproven())
+        }
         "contracts" => listed(&access.contracts().await?),
         "query" => {
             let answer = client.contract(word(0)).query("x").await?;

@@ -39,5 +39,5 @@ pub struct Report {
     /// What the copy lacks, although no pruning has removed it.
     pub warnings: Vec<String>,
     /// How many bytes at the end are not a whole block.
-    pub torn_bytes: u64,
+    pub torn_bytes: usize,
 }

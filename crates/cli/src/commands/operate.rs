@@ -21,6 +21,7 @@ mod why;
 use crate::context::Context;
 use crate::diagnosis::documents::Why;
 use crate::failure::Result;
+use crate::governance::documents::{ProposalList, ProposalShown, Withdrawn};
 use crate::options::KeyUse;
 use crate::runtime::online;
 use crate::schema::{Derived, Document};
@@ -126,8 +127,14 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
 ];
 
 /// The documents that derive their schemas.
-pub(super) const DERIVED: &[Derived] =
-    &[Derived::of::<status::Status>(), Derived::of::<health::Health>(), Derived::of::<Why>()];
+pub(super) const DERIVED: &[Derived] = &[
+    Derived::of::<status::Status>(),
+    Derived::of::<health::Health>(),
+    Derived::of::<Why>(),
+    Derived::of::<ProposalList>(),
+    Derived::of::<ProposalShown>(),
+    Derived::of::<Withdrawn>(),
+];
 
 impl Command {
     pub(super) fn key_use(&self) -> KeyUse {

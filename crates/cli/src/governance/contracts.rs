@@ -1,5 +1,6 @@
 //! Checks a module before an operator signs for it, and describes the changes of contracts (W2).
 
+use super::documents::ChangeDocument;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use quorate_client::Access;
@@ -10,7 +11,6 @@ use quorate_types::contracts::ContractChange::{self, Deploy, Pause, Resume};
 use quorate_types::contracts::{self, ContractRecord, ContractRefusal, RULES};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{Digest, ErrorCode};
-use serde_json::{Value, json};
 use std::io::Read;
 use std::path::Path;
 
@@ -131,16 +131,18 @@ pub(super) fn words(change: &ContractChange) -> String {
     }
 }
 
-pub(super) fn document(change: &ContractChange) -> Value {
+pub(super) fn document(change: &ContractChange) -> ChangeDocument {
+    let of =
+        |action| ChangeDocument { contract: Some(change.name().to_owned()), ..ChangeDocument::new(action) };
     match change {
-        Deploy { name, module, replaces } => json!({
-            "action": "deploy-contract", "contract": name, "hash": module.hash.to_string(),
-            "bytes": module.bytes, "replaces": replaces.map(|hash| hash.to_string()),
-        }),
-        Resume { name, hash } => {
-            json!({ "action": "resume-contract", "contract": name, "hash": hash.to_string() })
-        }
-        _ => json!({ "action": "pause-contract", "contract": change.name() }),
+        Deploy { module, replaces, .. } => ChangeDocument {
+            hash: Some(module.hash.to_string()),
+            bytes: Some(module.bytes),
+            replaces: Some(replaces.map(|hash| hash.to_string())),
+            ..of("deploy-contract")
+        },
+        Resume { hash, .. } => ChangeDocument { hash: Some(hash.to_string()), ..of("resume-contract") },
+        _ => of("pause-contract"),
     }
 }
 

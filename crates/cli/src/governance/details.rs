@@ -1,6 +1,7 @@
 //! Compares a proposal with the proven state: what it would change, from which value to which, and
 //! what stands in its way.
 
+use super::documents::{ChangeDocument, Setting};
 use super::outdated::{self, Outdated};
 use super::proposal::{Matter, Proposal, prove};
 use super::raising::standing::summary;
@@ -12,6 +13,7 @@ use super::{seats, words};
 use crate::failure::Result;
 use crate::lookalikes::look;
 use crate::names::{word, words as list};
+use crate::outcome::{Bytes, LeaseDocument};
 use quorate_client::governance::{Seating, with_addresses};
 use quorate_client::raises::RaisePlan;
 use quorate_client::{AccessSettings, Client, KeyRights};
@@ -21,7 +23,6 @@ use quorate_types::{
     AccessChange, Change, Lease, MemberSet, NamedKey, PublicKey, Quorums, RaiseTarget, Refusal, Seat,
     StateKey, raise,
 };
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many leaves one proof covers.
@@ -31,7 +32,7 @@ const AT_ONCE: usize = 64;
 pub(crate) struct Detail {
     /// What the change does. Further lines begin with two spaces.
     pub(crate) text: String,
-    pub(crate) document: Value,
+    pub(crate) document: ChangeDocument,
     /// Whether the state is already as the change would leave it.
     pub(crate) holds: bool,
     /// Why the ledger would refuse the change. The ledger has further reasons, and the last word.
@@ -112,7 +113,7 @@ pub(crate) async fn of(
             Some(Outdated::Refused(why)) => first.obstacle = Some(why),
             Some(Outdated::Undoes(all)) => {
                 first.text.extend(all.iter().map(|one| format!("\n  warning: {one}")));
-                first.document["undoes"] = all.into();
+                first.document.undoes = Some(all);
             }
             None => {}
         }
@@ -126,10 +127,14 @@ fn of_raise(plan: &RaisePlan, active: u32) -> Vec<Detail> {
         let (summary, holds) = (summary(&application, version), version <= active);
         let (subject, before) = (raise::subject(&application), version - 1);
         let text = format!("raise the rules of {subject} from version {before} to {version}");
-        let document = json!({
-            "action": "raise-rules", "application": application, "before": before, "after": version,
-            "summary": summary, "text": text,
-        });
+        let document = ChangeDocument {
+            application: Some(application),
+            before: Some(Some(Setting::Number(before.into()))),
+            after: Some(Some(Setting::Number(version.into()))),
+            summary: Some(summary.map(str::to_owned)),
+            text: text.clone(),
+            ..ChangeDocument::new("raise-rules")
+        };
         let more = summary.into_iter().chain(holds.then_some("this step is taken"));
         Detail { text: more.fold(text, |text, line| text + "\n  " + line), document, holds, obstacle: None }
     };
@@ -196,10 +201,13 @@ impl Facts<'_> {
             let before = old_fields.as_ref().map(|fields| &fields[at].1).filter(|before| **before != value);
             lines.extend(before.map(|before| format!("{:<15} {before}", "  in place of")));
         }
-        let mut document = json!({
-            "action": "change-members", "text": lines[0], "remove": change.remove,
-            "joiner": seats::joiner_document(change), "faults": change.faults,
-        });
+        let mut document = ChangeDocument {
+            text: lines[0].clone(),
+            remove: Some(change.remove.clone()),
+            joiner: Some(seats::joiner_document(change)),
+            faults: Some(change.faults),
+            ..ChangeDocument::new("change-members")
+        };
         let after = seating.names_after(change);
         let quorums = Quorums::declared(u16::try_from(after.len()).unwrap_or(u16::MAX), change.faults);
         if self.is_before {
@@ -210,10 +218,10 @@ impl Facts<'_> {
             lines.push(format!("{:<15} {}", "members then", list(after.iter().copied())));
             lines.extend(self.twins_of_joiner(change).into_iter().filter(|_| !is_promotion));
             lines.extend(seating.warning_of_new_pair(change));
-            document["leaver"] = shown_old.map(seats::document).into();
-            document["before"] = json!({ "faults": self.members.faults, "arithmetic": before });
-            document["after"] =
-                json!({ "faults": change.faults, "arithmetic": arithmetic, "members": after });
+            document.leaver = Some(shown_old.map(seats::document));
+            document.before = Some(Some(Setting::Quorum { faults: self.members.faults, arithmetic: before }));
+            let members = after.iter().copied().map(str::to_owned).collect();
+            document.after = Some(Some(Setting::Members { faults: change.faults, arithmetic, members }));
         } else {
             lines.push(format!("{:<15} f={}", "tolerates", change.faults));
         }
@@ -247,7 +255,7 @@ impl Facts<'_> {
                 (_, None) => unreachable!("the outlook has a finding for each step"),
             };
             let text = words::one_of(step, changes, names, operators);
-            detail.document["text"] = text.as_str().into();
+            detail.document.text.clone_from(&text);
             detail.text.insert_str(0, &text);
             let Step::Access(change) = step else {
                 details.push(detail);
@@ -277,7 +285,7 @@ impl Facts<'_> {
         if let Some(at) = last_on_operators.filter(|_| self.is_before) {
             let (detail, left) = (&mut details[at], persons.values().collect::<BTreeSet<_>>().len());
             detail.text += &format!("\n  afterwards, a change needs {need} of the {left} operators");
-            detail.document["operators_afterwards"] = left.into();
+            detail.document.operators_afterwards = Some(left);
             if left < usize::from(need) {
                 detail.obstacle.get_or_insert_with(|| Refusal::TooFewOperators.to_string());
             }
@@ -293,7 +301,7 @@ impl Facts<'_> {
                 let mut detail = self.new_key("add-operator", operator);
                 detail.holds = self.rights.get(&operator.key).is_some_and(|rights| rights.operator.is_some());
                 detail.text.extend(self.twin_of_operator(operator, spare_of.as_ref()));
-                detail.document["spare_of"] = spare_of.as_ref().map(public_key_to_text).into();
+                detail.document.spare_of = Some(spare_of.as_ref().map(public_key_to_text));
                 detail.obstacle = detail.obstacle.or_else(|| self.no_operator(spare_of.as_ref()?));
                 detail
             }
@@ -302,23 +310,28 @@ impl Facts<'_> {
             AccessChange::UnfreezeClient(key) => self.client("unfreeze-client", key, "active"),
             AccessChange::RemoveOperator(key) => {
                 let obstacle = self.no_operator(key);
-                let document = self.key_document("remove-operator", key);
+                let document = ChangeDocument::new("remove-operator").about(self.voters.names.get(key), key);
                 Detail { text: String::new(), document, holds: obstacle.is_some(), obstacle }
             }
             AccessChange::SetApprovals(number) => {
                 let old = self.settings.approvals;
-                self.setting("set-approvals", (old.into(), (*number).into()), &old.to_string())
+                self.setting(
+                    "set-approvals",
+                    [old, *number].map(|count| Some(Setting::Number(count.into()))),
+                    &old.to_string(),
+                )
             }
             AccessChange::SetRegistry(mode) => {
                 let old = self.settings.registry;
                 let told = format!("{}: {}", old.name(), words::meaning(old));
-                self.setting("set-registry", (old.name().into(), mode.name().into()), &told)
+                self.setting("set-registry", [old.name(), mode.name()].map(Setting::Word).map(Some), &told)
             }
             AccessChange::SetViewTimeouts { first_ms, longest_ms } => {
-                let value =
-                    |first, longest| json!({ "view_timeout_ms": first, "view_timeout_max_ms": longest });
+                let value = |first, longest| {
+                    Some(Setting::Timeouts { view_timeout_ms: first, view_timeout_max_ms: longest })
+                };
                 let old = self.settings.view_timeouts;
-                let values = (value(old.first_ms, old.longest_ms), value(*first_ms, *longest_ms));
+                let values = [value(old.first_ms, old.longest_ms), value(*first_ms, *longest_ms)];
                 self.setting(
                     "set-view-timeouts",
                     values,
@@ -332,43 +345,39 @@ impl Facts<'_> {
         }
     }
 
-    fn key_document(&self, action: &str, key: &PublicKey) -> Value {
-        json!({ "action": action, "name": self.voters.names.get(key), "key": public_key_to_text(key) })
-    }
-
     fn no_operator(&self, key: &PublicKey) -> Option<String> {
         let is_operator = self.rights.get(key).is_some_and(|rights| rights.operator.is_some());
         (!is_operator).then(|| format!("{} is no operator", self.voters.named(key)))
     }
 
-    fn new_key(&self, action: &str, NamedKey { name, key }: &NamedKey) -> Detail {
-        let document = json!({ "action": action, "name": name, "key": public_key_to_text(key) });
+    fn new_key(&self, action: &'static str, NamedKey { name, key }: &NamedKey) -> Detail {
+        let document = ChangeDocument::new(action).about(Some(name), key);
         let holds = self.rights.get(key).is_some_and(|rights| rights.client.as_ref() == Some(name));
         Detail { text: String::new(), document, holds, obstacle: self.taken(key) }
     }
 
     /// Describes a change that leaves the client with `key` in the state `wanted`.
-    fn client(&self, action: &str, key: &PublicKey, wanted: &str) -> Detail {
+    fn client(&self, action: &'static str, key: &PublicKey, wanted: &'static str) -> Detail {
         let rights = self.rights.get(key);
         let state = match rights.and_then(|rights| rights.record.as_ref()) {
             Some(record) if record.removed => "removed",
             Some(record) if record.frozen => "frozen",
             _ => "active",
         };
-        let mut detail = self.setting(action, (state.into(), wanted.into()), state);
-        detail.document["name"] = self.voters.names.get(key).into();
-        detail.document["key"] = public_key_to_text(key).into();
+        let mut detail = self.setting(action, [state, wanted].map(Setting::Word).map(Some), state);
+        detail.document = detail.document.about(self.voters.names.get(key), key);
         detail.obstacle =
             (state == "removed").then(|| format!("client {} is removed", self.voters.named(key)));
         detail
     }
 
     /// Describes a change from the value `old`, which reads `told`, to `new`.
-    fn setting(&self, action: &str, (old, new): (Value, Value), told: &str) -> Detail {
+    fn setting(&self, action: &'static str, [old, new]: [Option<Setting>; 2], told: &str) -> Detail {
         let holds = old == new;
-        let (mut document, mut text) = (json!({ "action": action, "after": new }), String::new());
+        let (mut document, mut text) =
+            (ChangeDocument { after: Some(new), ..ChangeDocument::new(action) }, String::new());
         if self.is_before {
-            document["before"] = old;
+            document.before = Some(old);
             text = format!("\n  now: {told}");
         }
         Detail { text, document, holds, obstacle: None }
@@ -377,14 +386,15 @@ impl Facts<'_> {
     fn address(&self, member: &str, peer: Option<&String>, api: Option<&String>) -> Detail {
         let old = self.seat(member).map(|seat| (&seat.peer, &seat.api));
         let new = (peer.or(old.map(|old| old.0)), api.or(old.map(|old| old.1)));
-        let before = old.map(|(peer, api)| json!({ "peer": peer, "api": api }));
+        let before =
+            old.map(|(peer, api)| Setting::Addresses { peer: Some(peer.clone()), api: Some(api.clone()) });
+        let after = Setting::Addresses { peer: new.0.cloned(), api: new.1.cloned() };
         let told = old.map_or_else(
             || "no member".to_owned(),
             |(peer, api)| format!("members reach it at {}, clients reach it at {}", word(peer), word(api)),
         );
-        let mut detail =
-            self.setting("set-address", (before.into(), json!({ "peer": new.0, "api": new.1 })), &told);
-        detail.document["name"] = member.into();
+        let mut detail = self.setting("set-address", [before, Some(after)], &told);
+        detail.document.name = Some(Some(Bytes::Text(member.to_owned())));
         detail.obstacle = old.is_none().then(|| format!("{} is no member", word(member)));
         detail
     }
@@ -396,8 +406,8 @@ impl Facts<'_> {
             |lease| format!("held by {}, with fence {}", public_key_to_text(&lease.sender), lease.fence),
         );
         let mut detail =
-            self.setting("end-lease", (held.map(crate::outcome::lease_document).into(), Value::Null), &told);
-        detail.document["name"] = crate::output::bytes(name);
+            self.setting("end-lease", [held.map(LeaseDocument::of).map(Setting::Lease), None], &told);
+        detail.document.name = Some(Some(Bytes::of(name)));
         detail.obstacle = held.is_none().then(|| Refusal::NoSuchLease.to_string());
         detail
     }

@@ -5,13 +5,13 @@
 
 pub(crate) mod outlook;
 
+use super::documents::GrantDocument;
 use crate::budget;
 pub(crate) use crate::denial::arguments;
 use crate::names::word;
 use quorate_types::contracts::ContractChange;
 use quorate_types::roles::{Budget, Grant, KeyRange, LedgerChange, Permission, Verb};
 use quorate_types::{AccessChange, PublicKey};
-use serde_json::{Value, json};
 
 /// Grants that people see as one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,14 +63,17 @@ impl Right {
     }
 
     /// `verb` is null if the command line cannot state the right. `range` then consists of state keys.
-    pub(crate) fn document(&self) -> Value {
+    pub(crate) fn document(&self) -> GrantDocument {
         let grant = &self.grants[0];
         let range = self.permission.as_ref().map_or(Some(&grant.range), |stated| stated.range.as_ref());
-        json!({
-            "verb": self.verb().map(Verb::name), "application": grant.app,
-            "range": range.map(KeyRange::to_string), "read": grant.rights.reads(),
-            "write": grant.rights.writes(), "text": self.text(),
-        })
+        GrantDocument {
+            verb: self.verb().map(Verb::name),
+            application: grant.app.clone(),
+            range: range.map(KeyRange::to_string),
+            read: grant.rights.reads(),
+            write: grant.rights.writes(),
+            text: self.text(),
+        }
     }
 }
 

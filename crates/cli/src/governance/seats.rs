@@ -1,10 +1,10 @@
 //! Describes members, and changes of them.
 
+use super::documents::SeatDocument;
 use crate::names::word;
 use quorate_client::governance::Seating;
 use quorate_crypto::public_key_to_text;
 use quorate_types::{Change, Joiner, Member, Quorums, Seat};
-use serde_json::{Value, json};
 
 /// The seat that `joiner` gets.
 pub(crate) fn seat_of(joiner: &Joiner) -> Seat {
@@ -70,12 +70,10 @@ pub(crate) fn fields(seat: &Seat) -> [(&'static str, String); 5] {
     ]
 }
 
-pub(crate) fn document(seat: &Seat) -> Value {
-    json!({
-        "name": seat.member.name, "vote": public_key_to_text(&seat.member.vote),
-        "transport": public_key_to_text(&seat.member.transport),
-        "store": seat.member.store.map(|store| store.to_string()), "peer": seat.peer, "api": seat.api,
-    })
+pub(crate) fn document(seat: &Seat) -> SeatDocument {
+    let Seat { member: Member { name, vote, transport, store }, peer, api } = seat.clone();
+    let (vote, transport) = (public_key_to_text(&vote), public_key_to_text(&transport));
+    SeatDocument { name, vote, transport, store: store.map(|store| store.to_string()), peer, api }
 }
 
 /// Describes the keys and addresses that `change` gives a seat to. Only these tell a member's own
@@ -86,8 +84,8 @@ pub(crate) fn joiner_lines(change: &Change) -> String {
 }
 
 /// The JSON form of [`joiner_lines`].
-pub(crate) fn joiner_document(change: &Change) -> Value {
-    change.add.as_ref().map_or(Value::Null, |joiner| document(&seat_of(joiner)))
+pub(crate) fn joiner_document(change: &Change) -> Option<SeatDocument> {
+    change.add.as_ref().map(|joiner| document(&seat_of(joiner)))
 }
 
 pub(crate) fn in_words(change: &Change) -> String {

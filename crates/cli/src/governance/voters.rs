@@ -1,5 +1,6 @@
 //! Counts the approvals of a proposal as the ledger does (A4), and says what must happen next.
 
+use super::documents::{ProposalEntry, Summary, Voter};
 use super::proposal::{Matter, Proposal};
 use super::seats::SeatingWords;
 use super::{seats, words};
@@ -12,7 +13,6 @@ use quorate_client::{Access, Client, OperatorKey};
 use quorate_crypto::public_key_to_text;
 use quorate_types::PublicKey;
 use quorate_types::access::counted_approvals;
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A sentence names at most this many operators.
@@ -39,16 +39,19 @@ impl Voters {
         let (settings, operators) = tokio::try_join!(access.settings(), access.operators())?;
         let keys = proposals.iter().flat_map(Proposal::keys);
         let names = KeyNames::proven(&client.trust(), access, keys).await?;
-        let mut voters = Self::new(settings.approvals, operators, names);
-        // A gateway can leave an approver out of the list, who would then pass for a removed one.
+        Self::new(settings.approvals, operators, names).with_approvers(access, proposals).await
+    }
+
+    /// A gateway can leave an approver out of the list, who would then pass for a removed one. So this
+    /// looks up those of `proposals` with proofs.
+    pub(crate) async fn with_approvers(mut self, access: Access<'_>, proposals: &[Proposal]) -> Result<Self> {
         let approvers = proposals.iter().flat_map(|proposal| &proposal.approvals);
-        let unlisted: BTreeSet<_> =
-            approvers.filter(|key| !voters.owners.contains_key(key)).copied().collect();
+        let unlisted: BTreeSet<_> = approvers.filter(|key| !self.owners.contains_key(key)).copied().collect();
         for rights in access.rights_of(&Vec::from_iter(unlisted)).await? {
             let person = rights.operator_record.map_or(rights.key, |record| record.person);
-            voters.owners.extend(rights.operator.map(|name| (rights.key, (person, name))));
+            self.owners.extend(rights.operator.map(|name| (rights.key, (person, name))));
         }
-        Ok(voters)
+        Ok(self)
     }
 
     /// The person who owns `key`. `None` if it is not, or no longer, the key of an operator.
@@ -202,27 +205,29 @@ impl Voters {
         text
     }
 
-    /// Adds the fields that say who proposed and approved `proposal` to the object `document`.
-    pub(crate) fn describe(&self, proposal: &Proposal, mut document: Value) -> Value {
-        let person = |key: &PublicKey| json!({ "name": self.name(key), "key": public_key_to_text(key) });
-        let approver = |key: &PublicKey| {
-            let mut approver = person(key);
-            approver["counts"] = self.person(key).is_some().into();
-            approver
+    /// Says in JSON who proposed and approved `proposal`.
+    pub(crate) fn describe(&self, proposal: &Proposal) -> ProposalEntry {
+        let name = |key: &PublicKey| self.name(key).map(str::to_owned);
+        let voter = |key: &PublicKey, counts| Voter { name: name(key), key: public_key_to_text(key), counts };
+        let summary = Summary {
+            id: proposal.id.to_string(),
+            kind: proposal.kind(),
+            change: self.words(proposal),
+            proposer: public_key_to_text(&proposal.proposer),
+            proposer_name: name(&proposal.proposer),
+            approvals: self.count(proposal),
+            approvals_needed: self.need,
+            approvers: proposal
+                .approvals
+                .iter()
+                .map(|key| voter(key, Some(self.person(key).is_some())))
+                .collect(),
+            not_approved: self.missing(proposal).iter().map(|key| voter(key, None)).collect(),
+            stuck: self.is_stuck(proposal),
+            until: time(proposal.until.0),
+            until_ms: proposal.until.0,
         };
-        document["id"] = proposal.id.to_string().into();
-        document["kind"] = proposal.kind().into();
-        document["change"] = self.words(proposal).into();
-        document["proposer"] = public_key_to_text(&proposal.proposer).into();
-        document["proposer_name"] = self.name(&proposal.proposer).into();
-        document["approvals"] = self.count(proposal).into();
-        document["approvals_needed"] = self.need.into();
-        document["approvers"] = proposal.approvals.iter().map(approver).collect();
-        document["not_approved"] = self.missing(proposal).iter().map(person).collect();
-        document["stuck"] = self.is_stuck(proposal).into();
-        document["until"] = time(proposal.until.0).into();
-        document["until_ms"] = proposal.until.0.into();
-        document
+        ProposalEntry { summary, ..ProposalEntry::default() }
     }
 }
 

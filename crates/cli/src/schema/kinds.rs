@@ -11,10 +11,9 @@ const SHARED: &[(&str, &str)] = &[
     ("integers", "[integer]"),
     ("strings", "[string]"),
     ("named-key", "{name: any, key: string}"),
-    ("lease", "{fence: string, about: bytes, sender: string, expires: time}"),
+    ("lease", "LeaseDocument"),
     ("seat", "{name: string, vote: string, transport?: string, store?: any, peer: string, api: string}"),
-    ("grant", "{verb: any, application: string, range: any, read: boolean, write: boolean, text: string}"),
-    ("role", "{name: string, budget: integer|null, grants: [grant]}"),
+    ("role", "{name: string, budget: integer|null, grants: [GrantDocument]}"),
     (
         "output",
         "{done?: {existed: boolean}, value?: bytes|null, revision?: string, appended?: {index: integer},
@@ -29,27 +28,6 @@ const SHARED: &[(&str, &str)] = &[
          | {release: {name: bytes, holder: string}} | {guard: {name: bytes, fence: string}}
          | {holds: {name: bytes}}
          | {revision: string, made_revision: any, puts: [{key: bytes, value: bytes|null}], text: string}",
-    ),
-    (
-        "proposal",
-        "{id: hash, kind: string, change: string, proposer: string, proposer_name: any, approvals: integer,
-          approvals_needed: integer, approvers: [approver], not_approved: [named-key], stuck: boolean,
-          until: time, until_ms: integer, needs_your_approval?: any, changes?: strings, remove?: any,
-          add?: any, faults?: integer, joiner?: seat|null}",
-    ),
-    ("approver", "{name: any, key: string, counts: boolean}"),
-    (
-        "change",
-        "{action: string, text: string, before?: setting, after?: setting, name?: bytes|null, key?: string,
-          spare_of?: any, operators_afterwards?: integer, application?: string, summary?: any, remove?: any,
-          joiner?: seat|null, leaver?: seat|null, faults?: integer, role?: string, grant?: grant,
-          contract?: string, hash?: hash, bytes?: integer, replaces?: any, undoes?: strings,
-          warnings?: strings}",
-    ),
-    (
-        "setting",
-        "null | integer | string | lease | {faults: integer, arithmetic: string, members?: strings}
-         | {view_timeout_ms: integer, view_timeout_max_ms: integer} | {peer: any, api: any}",
     ),
 ];
 

@@ -55,6 +55,15 @@ fn standalone(schema: &Value, parts: &Structs) -> Value {
     if let Some((_, name)) = schema["$ref"].as_str().and_then(|path| path.rsplit_once('/')) {
         return standalone(&parts[name], parts);
     }
+    // A struct with a flattened field is still one object.
+    if let Some(all) = schema["allOf"].as_array() {
+        let (mut properties, mut required) = (Map::new(), Vec::new());
+        for part in all.iter().map(|part| standalone(part, parts)) {
+            properties.extend(part["properties"].as_object().cloned().unwrap_or_default());
+            required.extend(part["required"].as_array().cloned().unwrap_or_default());
+        }
+        return json!({ "type": "object", "properties": properties, "required": required });
+    }
     match schema {
         Value::Array(items) => items.iter().map(|item| standalone(item, parts)).collect(),
         Value::Object(fields) => fields

@@ -426,7 +426,7 @@ const CHANGE: Fields = &[
 ];
 
 pub(super) const DOCUMENTS: &[Document] = &[
-    ("member.approve", CHANGE, &[("kind?", "string"), ("changes?", "[change]")]),
+    ("member.approve", CHANGE, &[("kind?", "string"), ("changes?", "[ChangeDocument]")]),
     (
         "member.list",
         &[
@@ -438,7 +438,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("members", "[seat]"),
             ("epoch_ends_after", "any"),
             ("evidence?", "string"),
-            ("proposals", "[proposal]"),
+            ("proposals", "[ProposalEntry]"),
             ("other_proposals?", "strings"),
         ],
         &[],

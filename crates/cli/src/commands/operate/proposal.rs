@@ -7,13 +7,14 @@ use super::member;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
+use crate::governance::documents::Withdrawn;
 use crate::governance::overrides::Overrides;
 use crate::governance::proposal::{Matter, Prefix, Proposal, look};
 use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
 use crate::governance::wait::Wait;
 use crate::governance::{as_operator, contracts, details, fate, outdated};
-use crate::schema::{Document, Fields};
+use crate::schema::{Document, Typed};
 use clap::Subcommand;
 use quorate_client::Client;
 use quorate_client::governance::Raises;
@@ -163,12 +164,11 @@ pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Resul
         Matter::Members(_) | Matter::Access(_) => member::withdraw(context, &client, proposal.id).await,
     };
     let height = withdrawn.map_err(|failure| with_way_out(failure, &proposal, &voters))?;
-    let schema = match group {
-        Group::Proposal => "quorate.proposal.withdraw.v1",
-        Group::MemberOrOperator => "quorate.member.withdraw.v1",
-    };
     let (id, words) = (proposal.id.to_string(), voters.words(&proposal));
-    let document = json!({ "schema": schema, "proposal": id, "height": height, "change": words });
+    let mut document = Withdrawn { proposal: id.clone(), height, change: words.clone() }.document();
+    if group == Group::MemberOrOperator {
+        document["schema"] = "quorate.member.withdraw.v1".into();
+    }
     context.output.data(&document, || format!("withdrawn {id}: {words}"));
     Ok(())
 }
@@ -209,54 +209,17 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
     }
 }
 
-/// The fields that `proposal show` has in common with each entry of `proposal list`.
-const PROPOSAL: Fields = &[
-    ("id", "hash"),
-    ("kind", "string"),
-    ("change", "string"),
-    ("proposer", "string"),
-    ("proposer_name", "any"),
-    ("approvals", "integer"),
-    ("approvals_needed", "integer"),
-    ("approvers", "[approver]"),
-    ("not_approved", "[named-key]"),
-    ("needs_your_approval", "any"),
-    ("stuck", "boolean"),
-    ("until", "time"),
-    ("until_ms", "integer"),
-];
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "proposal.approve",
-        &[
-            ("proposal", "hash"),
-            ("kind", "string"),
-            ("height", "integer"),
-            ("change", "string"),
-            ("changes", "[change]"),
-            ("approvals", "any"),
-            ("approvals_needed", "integer"),
-            ("effective_from", "any"),
-        ],
-        &[("arithmetic?", "string"), ("joiner?", "seat|null"), ("warnings?", "strings")],
-    ),
-    (
-        "proposal.list",
-        &[("height", "integer"), ("approvals_needed", "integer"), ("proposals", "[proposal]")],
-        &[],
-    ),
-    (
-        "proposal.show",
-        PROPOSAL,
-        &[
-            ("state", "string"),
-            ("height", "integer"),
-            ("changes", "[change]"),
-            ("obstacles", "strings"),
-            ("in_force", "boolean"),
-            ("effective_from", "any"),
-        ],
-    ),
-    ("proposal.withdraw", &[("proposal", "hash"), ("height", "integer"), ("change", "string")], &[]),
-];
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "proposal.approve",
+    &[
+        ("proposal", "hash"),
+        ("kind", "string"),
+        ("height", "integer"),
+        ("change", "string"),
+        ("changes", "[ChangeDocument]"),
+        ("approvals", "any"),
+        ("approvals_needed", "integer"),
+        ("effective_from", "any"),
+    ],
+    &[("arithmetic?", "string"), ("joiner?", "seat|null"), ("warnings?", "strings")],
+)];

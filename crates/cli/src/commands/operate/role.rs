@@ -222,7 +222,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
     ("role.list", &[("height", "integer"), ("registry", "string"), ("roles", "[role]")], &[]),
     (
         "role.show",
-        &[("name", "string"), ("budget", "any"), ("grants", "[grant]")],
+        &[("name", "string"), ("budget", "any"), ("grants", "[GrantDocument]")],
         &[
             ("height", "integer"),
             ("registry", "string"),

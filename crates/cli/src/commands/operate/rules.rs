@@ -9,7 +9,7 @@ use crate::governance::raising::reports::option_for;
 use crate::governance::raising::standing::summary;
 use crate::governance::wait::Wait;
 use crate::names::words;
-use crate::schema::{Document, Fields};
+use crate::schema::{ALL_UNPROVEN, Document, Fields};
 use clap::Subcommand;
 use files::Raising;
 use quorate_client::governance::{RulesReport, known_by_all, reports, statuses};
@@ -103,7 +103,7 @@ async fn show(context: &Context) -> Result {
     };
     let document = json!({
         "schema": "quorate.rules.show.v1", "ledger": client.trust().ledger().to_string(),
-        "rules": found.iter().map(document).collect::<Vec<Value>>(),
+        "rules": found.iter().map(document).collect::<Vec<Value>>(), "unproven": ALL_UNPROVEN,
     });
     context.output.data(&document, || {
         let lines = found.iter().map(|(application, report)| in_words(application, report, members));

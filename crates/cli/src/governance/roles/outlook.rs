@@ -7,15 +7,14 @@ use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::governance::contracts;
 use crate::governance::details::Detail;
+use crate::governance::documents::{ChangeDocument, Setting};
 use crate::governance::proposal::prove;
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
 use quorate_client::{AccessSettings, Client};
-use quorate_crypto::public_key_to_text;
 use quorate_types::contracts::{ContractChange, ContractRecord};
 use quorate_types::roles::{Budget, DEFAULT, Grant, Rights, Role, RoleKey, RoleNames, Verb};
 use quorate_types::{AccessChange, PublicKey, RegistryMode, Seq, StateKey, rules};
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many leaves one proof covers.
@@ -309,24 +308,30 @@ impl Outlook {
         is_before: bool,
     ) -> Detail {
         let mut lines = Vec::new();
-        let of_client = |action: &str, role: &str, key: &PublicKey| json!({ "action": action, "role": role, "name": names.get(key), "key": public_key_to_text(key) });
+        let of = |action, role: &str| ChangeDocument {
+            role: Some(role.to_owned()),
+            ..ChangeDocument::new(action)
+        };
         let mut document = match step {
-            Step::Access(_) => json!({}),
-            Step::AddApplication(name) => json!({ "action": "add-application", "application": name }),
+            Step::Access(_) => ChangeDocument::default(),
+            Step::AddApplication(name) => ChangeDocument {
+                application: Some((*name).to_owned()),
+                ..ChangeDocument::new("add-application")
+            },
             Step::Contract(change) => contracts::document(change),
-            Step::Allow(role, right) => json!({ "action": "allow", "role": role, "grant": right.document() }),
+            Step::Allow(role, right) => ChangeDocument { grant: Some(right.document()), ..of("allow", role) },
             Step::Revoke(role, right) => {
-                json!({ "action": "revoke", "role": role, "grant": right.document() })
+                ChangeDocument { grant: Some(right.document()), ..of("revoke", role) }
             }
-            Step::Give(role, key) => of_client("give-role", role, key),
-            Step::Take(role, key) => of_client("take-role", role, key),
+            Step::Give(role, key) => of("give-role", role).about(names.get(key), key),
+            Step::Take(role, key) => of("take-role", role).about(names.get(key), key),
             Step::SetBudget(role, new) => {
-                json!({ "action": "set-budget", "role": role, "after": new.limit() })
+                ChangeDocument { after: Some(new.limit().map(Setting::Number)), ..of("set-budget", role) }
             }
         };
         match step {
             Step::SetBudget(role, _) if is_before => {
-                document["before"] = self.role(role).budget.limit().into();
+                document.before = Some(self.role(role).budget.limit().map(Setting::Number));
                 lines.push(format!("now: {}", budget::per_day(self.role(role).budget)));
             }
             Step::Give(role, _) if is_before => {
@@ -341,7 +346,7 @@ impl Outlook {
         }
         if is_before {
             lines.extend(finding.warnings.iter().map(|warning| format!("warning: {warning}")));
-            document["warnings"] = finding.warnings.into();
+            document.warnings = Some(finding.warnings);
         }
         let text = lines.iter().map(|line| format!("\n  {line}")).collect();
         Detail { text, document, holds: self.holds(step), obstacle: finding.obstacle }

@@ -1,5 +1,6 @@
 use super::*;
 use quorate_types::{AccessChange, LedgerTime, TransactionId};
+use serde_json::json;
 
 const ID: TransactionId = TransactionId([7; 32]);
 
@@ -31,7 +32,7 @@ fn a_person_counts_once_and_a_removed_key_never() {
     assert_eq!(voters.missing(&proposal), [key(3)]);
     let approved = [2, 3, 9].map(|number| voters.has_approved(&key(number), &proposal));
     assert_eq!(approved, [Some(true), Some(false), None]);
-    let document = voters.describe(&proposal, json!({}));
+    let document = json!(voters.describe(&proposal));
     assert_eq!((&document["approvals"], &document["approvers"][2]["counts"]), (&json!(2), &json!(false)));
     assert!(voters.entry(&proposal, None).contains("approved by 2 of 3 needed (ann, bob-spare);"));
 }

@@ -6,6 +6,7 @@ use crate::commands::operate::role;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::has_roles;
+use crate::governance::documents::{COMPLETENESS, ProposalEntry};
 use crate::governance::proposal::{Matter, Proposal, pending};
 use crate::governance::roles::steps;
 use crate::governance::voters::Voters;
@@ -14,6 +15,7 @@ use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
 use crate::output::time;
+use crate::schema::ALL_UNPROVEN;
 use quorate_client::governance::Seating;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
@@ -28,6 +30,11 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let settings = access.settings().await?;
     let (mut clients, heights) = access.client_listing(former).await?;
     clients.sort_by_cached_key(|client| look(&client.name));
+    let mut unproven = &["completeness", "snapshot", "first_height", "last_height"][..];
+    if clients.iter().any(|client| !client.unproven().is_empty()) {
+        context.output.note("note: this list is not proven; to have it confirmed, name more gateways");
+        unproven = ALL_UNPROVEN;
+    }
     let now = LedgerTime(wall_ms());
     let entry = |client: &ClientKey| {
         let record = client.record.as_ref();
@@ -42,7 +49,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let (mut document, mut rows) = (Value::Null, Vec::new());
     if context.output.is_json() {
         document = json!({
-            "schema": "quorate.client.list.v1", "height": settings.height,
+            "schema": "quorate.client.list.v1", "height": settings.height, "unproven": unproven,
             "registry": settings.registry.name(), "clients": clients.iter().map(entry).collect::<Vec<_>>(),
         });
     } else {
@@ -111,7 +118,10 @@ pub(super) async fn operators(context: &Context) -> Result {
         Some(access) => KeyNames::proven(&client.trust(), access, keys).await?,
         None => KeyNames::of(&client, keys).await,
     };
-    let voters = Voters::new(settings.approvals, operators, names);
+    let mut voters = Voters::new(settings.approvals, operators, names);
+    if let Some(access) = proven {
+        voters = voters.with_approvers(access, &proposals).await?;
+    }
     let timeouts = settings.view_timeouts;
     let document = json!({
         "schema": "quorate.operator.list.v1", "height": settings.height,
@@ -119,7 +129,8 @@ pub(super) async fn operators(context: &Context) -> Result {
         "view_timeout_ms": timeouts.first_ms, "view_timeout_max_ms": timeouts.longest_ms,
         "operators": voters.operators.iter().map(|one| operator_document(one, &voters.names)).collect::<Vec<_>>(),
         "proposals": own.iter().map(|one| proposal_document(one, &voters)).collect::<Vec<_>>(),
-        "other_proposals": others.iter().map(|one| voters.describe(one, json!({}))).collect::<Vec<_>>(),
+        "other_proposals": others.iter().map(|one| voters.describe(one)).collect::<Vec<_>>(),
+        "unproven": if proven.is_some() { COMPLETENESS } else { ALL_UNPROVEN },
     });
     let members = known.as_ref().map(|known| Seating::new(&client, known.newest()));
     context.output.data(&document, || text(&settings, &voters, &proposals, members));
@@ -135,10 +146,10 @@ fn operator_document(operator: &OperatorKey, names: &KeyNames) -> Value {
     })
 }
 
-fn proposal_document(proposal: &Proposal, voters: &Voters) -> Value {
+fn proposal_document(proposal: &Proposal, voters: &Voters) -> ProposalEntry {
     let all = if let Matter::Access(all) = &proposal.matter { &all[..] } else { &[] };
     let change = |one: &_| words::one_of(one, all, &voters.names, &voters.operators);
-    voters.describe(proposal, json!({ "changes": steps(all).iter().map(change).collect::<Vec<_>>() }))
+    ProposalEntry { changes: Some(steps(all).iter().map(change).collect()), ..voters.describe(proposal) }
 }
 
 fn text(

@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::failure::Result;
+use crate::governance::documents::ProposalEntry;
 use crate::governance::proposal::{Matter, Proposal, pending};
 use crate::governance::seats::SeatingWords;
 use crate::governance::voters::Voters;
@@ -35,21 +36,23 @@ pub(super) async fn run(context: &Context) -> Result {
     let proposals: Vec<Proposal> = known.proposals.iter().map(as_proposal).collect();
     let (voters, others) =
         tokio::join!(voters(&client, &known, &proposals), others(context, &client, &known));
-    let entry = |((_, Pending { change, .. }), proposal): (&(_, Pending), &Proposal)| {
-        let own = json!({
-            "remove": change.remove, "add": change.add.as_ref().map(|joiner| &joiner.name),
-            "faults": change.faults, "joiner": seats::joiner_document(change),
-        });
-        voters.describe(proposal, own)
+    let voters = voters?;
+    let entry = |((_, Pending { change, .. }), proposal): (&(_, Pending), &Proposal)| ProposalEntry {
+        remove: Some(change.remove.clone()),
+        add: Some(change.add.as_ref().map(|joiner| joiner.name.clone())),
+        faults: Some(change.faults),
+        joiner: Some(seats::joiner_document(change)),
+        ..voters.describe(proposal)
     };
     let arithmetic = Seating::new(&client, &known.set).arithmetic();
     let document = json!({
         "schema": "quorate.member.list.v1", "epoch": known.epoch, "height": known.height.get(),
         "faults": known.set.faults, "arithmetic": arithmetic, "approvals_needed": known.approvals,
-        "members": known.set.seats.iter().map(seats::document).collect::<Value>(),
+        "members": known.set.seats.iter().map(seats::document).collect::<Vec<_>>(),
         "epoch_ends_after": known.next.as_ref().map(|next| next.after.get()),
-        "proposals": known.proposals.iter().zip(&proposals).map(entry).collect::<Value>(),
+        "proposals": known.proposals.iter().zip(&proposals).map(entry).collect::<Vec<_>>(),
         "other_proposals": others.iter().map(TransactionId::to_string).collect::<Value>(), "evidence": evidence,
+        "unproven": known.unproven(),
     });
     context.output.data(&document, || {
         let mut lines = members(&known, &arithmetic);
@@ -70,15 +73,12 @@ pub(super) async fn run(context: &Context) -> Result {
 
 /// Reads the operators, if there is a proposal to count. A stranger on a private ledger cannot, and
 /// knows only the names in the genesis.
-async fn voters(client: &Client, known: &Membership, proposals: &[Proposal]) -> Voters {
-    if !proposals.is_empty()
-        && known.evidence == Evidence::Proof
-        && let Ok(voters) = Voters::proven(client, client.access().since(known.height.get()), proposals).await
-    {
-        return voters;
+async fn voters(client: &Client, known: &Membership, proposals: &[Proposal]) -> Result<Voters> {
+    if !proposals.is_empty() && known.evidence == Evidence::Proof {
+        return Voters::proven(client, client.access().since(known.height.get()), proposals).await;
     }
     let names = KeyNames::in_genesis(&client.trust(), proposals.iter().flat_map(Proposal::keys));
-    Voters::new(known.approvals, Vec::new(), names)
+    Ok(Voters::new(known.approvals, Vec::new(), names))
 }
 
 /// The pending proposals that change no member, as far as the user may read them.

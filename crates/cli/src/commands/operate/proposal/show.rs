@@ -3,16 +3,20 @@
 use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::details::{self, Detail};
+use crate::governance::documents::{
+    COMPLETENESS, ChangeDocument, ProposalEntry, ProposalList, ProposalShown,
+};
 use crate::governance::fate::{self, Ended, Fate};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look, pending};
 use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
 use crate::governance::{as_operator, wait};
 use crate::output::time;
+use crate::schema::Typed;
 use quorate_client::governance::Raises;
 use quorate_client::{Client, Membership};
 use quorate_types::{PublicKey, TransactionId};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// `list` cuts the description of a proposal after this many characters.
 const MAX_LINE: usize = 300;
@@ -29,11 +33,12 @@ pub(super) async fn list(context: &Context) -> Result {
     let access = client.access().since(height);
     let proposals = pending(context, &client, access).await?;
     let (voters, known) = (Voters::proven(&client, access, &proposals).await?, access.membership().await?);
-    let entry = |one| voters.describe(one, json!({ "needs_your_approval": needs(own, one, &voters) }));
-    let document = json!({
-        "schema": "quorate.proposal.list.v1", "height": height, "approvals_needed": voters.need,
-        "proposals": proposals.iter().map(entry).collect::<Vec<_>>(),
-    });
+    let entry =
+        |one| ProposalEntry { needs_your_approval: Some(needs(own, one, &voters)), ..voters.describe(one) };
+    let entries = proposals.iter().map(entry).collect();
+    let document =
+        ProposalList { height, approvals_needed: voters.need, proposals: entries, unproven: COMPLETENESS }
+            .document();
     let row = |one: &Proposal| {
         let yours = match needs(own, one, &voters) {
             Some(true) => "needs your approval",
@@ -148,26 +153,30 @@ impl Shown {
         })
     }
 
-    fn obstacles(&self) -> Vec<&str> {
+    fn obstacles(&self) -> Vec<String> {
         let pending = self.details.iter().filter(|_| self.ended.is_none());
-        pending.filter_map(|detail| detail.obstacle.as_deref()).collect()
+        pending.filter_map(|detail| detail.obstacle.clone()).collect()
     }
 
     fn document(&self) -> Value {
         let is_made = self.ended.as_ref().and_then(Ended::made_by).is_some();
-        let document = json!({
-            "schema": "quorate.proposal.show.v1", "height": self.height,
-            "state": self.ended.as_ref().map_or("pending", Ended::state),
-            "changes": documents(&self.details), "obstacles": self.obstacles(),
-            "needs_your_approval": needs(self.own, &self.proposal, &self.voters).map(|needs| needs && self.ended.is_none()),
-            "in_force": is_made && self.effective_from.is_none_or(|from| from <= self.height + 1),
-            "effective_from": self.effective_from,
-        });
-        let mut document = self.voters.describe(&self.proposal, document);
+        let mut summary = self.voters.describe(&self.proposal).summary;
         if self.ended.is_some() {
-            (document["stuck"], document["not_approved"]) = (false.into(), json!([]));
+            (summary.stuck, summary.not_approved) = (false, Vec::new());
         }
-        document
+        let shown = ProposalShown {
+            summary,
+            height: self.height,
+            state: self.ended.as_ref().map_or("pending", Ended::state),
+            changes: documents(&self.details),
+            obstacles: self.obstacles(),
+            needs_your_approval: needs(self.own, &self.proposal, &self.voters)
+                .map(|needs| needs && self.ended.is_none()),
+            in_force: is_made && self.effective_from.is_none_or(|from| from <= self.height + 1),
+            effective_from: self.effective_from,
+            unproven: COMPLETENESS,
+        };
+        shown.document()
     }
 
     fn text(&self) -> String {
@@ -213,6 +222,6 @@ pub(super) fn changes(details: &[Detail]) -> String {
     lines.map(|line| format!("  {line}")).collect::<Vec<_>>().join("\n")
 }
 
-pub(super) fn documents(details: &[Detail]) -> Vec<&Value> {
-    details.iter().map(|detail| &detail.document).collect()
+pub(super) fn documents(details: &[Detail]) -> Vec<ChangeDocument> {
+    details.iter().map(|detail| detail.document.clone()).collect()
 }

@@ -3,6 +3,7 @@
 use crate::budget;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::documents::COMPLETENESS;
 use crate::governance::roles::Right;
 use crate::governance::roles::outlook::{NOT_PRIVATE, OPEN};
 use crate::lookalikes::look;
@@ -36,7 +37,7 @@ pub(super) async fn list(context: &Context) -> Result {
     let (settings, roles) = tokio::try_join!(access.settings(), access.roles())?;
     let document = json!({
         "schema": "quorate.role.list.v1", "height": settings.height, "registry": settings.registry.name(),
-        "roles": roles.iter().map(document).collect::<Vec<_>>(),
+        "roles": roles.iter().map(document).collect::<Vec<_>>(), "unproven": COMPLETENESS,
     });
     let row = |role: &Role| vec![word(&role.name), budget::per_day(role.budget), rights(role).join(", ")];
     context.output.table(&document, &["ROLE", "BUDGET", "MAY"], &roles.iter().map(row).collect::<Vec<_>>());
@@ -83,6 +84,7 @@ pub(super) async fn one(context: &Context, name: &str) -> Result {
         |holder| json!({ "key": key(holder), "name": holder.name, "first": public_key_to_text(&holder.key) });
     let mut document = document(&role);
     document["schema"] = "quorate.role.show.v1".into();
+    document["unproven"] = COMPLETENESS.into();
     (document["height"], document["registry"]) = (settings.height.into(), settings.registry.name().into());
     document["holders"] = (!is_default).then(|| holders.iter().map(entry).collect::<Vec<_>>()).into();
     context.output.data(&document, || {
