@@ -191,7 +191,8 @@ impl Access<'_> {
     /// The list includes every change that was acknowledged before this call, if a quorum of
     /// members answers within 2 seconds. This list can be very long, so the client proves only the
     /// entries that fewer than f + 1 gateways report. If fewer gateways answer, it proves a list of up to
-    /// 1,024 clients: see [`ClientKey::unproven`]. The lists of one name, of operators and of proposals are proven entry by
+    /// 1,024 clients: see [`ClientKey::unproven`].
+    /// The lists of one name, of operators and of proposals are proven entry by
     /// entry. While the ledger can prove no state, the report of f + 1 gateways stands in for a
     /// proof.
     ///

@@ -113,6 +113,7 @@ pub(super) fn from_text(text: &str) -> Result<Ready> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_types::{PublicKey, Seq, Signature, StoreId};
 
     #[test]
     fn a_ready_reads_as_people_paste_it() {

@@ -14,7 +14,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// access token, since the node may be a stranger's.
 #[derive(Debug)]
 #[non_exhaustive]
-#[allow(clippy::large_enum_variant, reason = "a change has only one")]
 pub enum ReadyFrom {
     /// The client API that the change names. This is the default.
     Joiner(Builder),
