@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use clap::ValueEnum;
 use quorate_types::ErrorCode;
 use serde_json::{Value, json};
-use std::io::{IsTerminal, Write};
+use std::io::{BufRead, IsTerminal, Read, Write};
 
 pub(crate) use list::List;
 
@@ -245,6 +245,26 @@ pub(crate) fn end_with(message: &clap::Error, color: Color) -> ! {
 /// running, because it may be holding a lock.
 pub(crate) fn to_stderr(text: impl std::fmt::Display) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
+}
+
+/// Asks a question on the terminal. Returns `None` without one, or without a clear answer.
+pub(crate) fn ask(question: &str) -> Option<bool> {
+    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        return None;
+    }
+    to_stderr(format!("{} Type yes or no.", harmless(question)));
+    answer()
+}
+
+/// Reads yes or no from stdin.
+pub(crate) fn answer() -> Option<bool> {
+    let mut answer = String::new();
+    std::io::stdin().lock().take(64).read_line(&mut answer).ok()?;
+    match answer.trim().to_lowercase().as_str() {
+        "yes" | "y" => Some(true),
+        "no" | "n" => Some(false),
+        _ => None,
+    }
 }
 
 /// Converts `bytes` to JSON. Valid UTF-8 becomes a string, and anything else becomes an object that

@@ -98,6 +98,7 @@ fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
     let (summary, error) = stopped(&place, start(&net, "--timeout 60s kv import keys.csv"), 1);
     assert_eq!([&dry["what"], &error["what"]], ["line 3002 of keys.csv cannot be used"; 2]);
     assert_eq!([&summary["count"], &summary["resume_from"]], [3_000, 3_002]);
+    assert_eq!(summary["repeated"], 1_500);
     let last: Vec<_> = (1_500..3_000).map(|row| json!(row.to_string())).collect();
     assert_eq!(column(&net, &["kv", "list", "--prefix", "n/"], "value"), last);
     net.fail(&["kv", "get", "z"], 3);
@@ -157,6 +158,7 @@ fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
     write(&net, "keys.csv", bad);
     let (summary, error) = stopped(&place, start(&net, "--timeout 60s kv import keys.csv"), 1);
     assert_eq!([&summary["count"], &summary["resume_from"]], [4_000, 4_002]);
+    assert_eq!(summary["repeated"], 2_000);
     assert_eq!(error["what"], "line 4002 of keys.csv cannot be used");
     assert!(has_last_values("b/"));
 

@@ -2,15 +2,18 @@
 //! transaction.
 
 mod csv;
+mod entry;
 mod feed;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
+mod guesses;
 mod input;
 mod json;
 mod layout;
 mod listed;
 mod reader;
 mod record;
+mod repeats;
 mod report;
 mod source;
 mod spool;
@@ -79,6 +82,9 @@ pub(crate) struct Lines {
     /// With --lines, check the input and write nothing
     #[arg(long, requires = "lines")]
     dry_run: bool,
+    /// With --lines, append the lines even if they look like parts of one document
+    #[arg(long, requires = "lines")]
+    verbatim: bool,
 }
 
 pub(super) async fn import(context: &Context, asked: Import) -> Result {
@@ -107,7 +113,7 @@ pub(super) async fn append(
     if size > most {
         return Err(quorate_client::ClientError::TooLarge { what, size, most }.into());
     }
-    let content = Content::Lines { topic, from: asked.from_line.unwrap_or(1) };
+    let content = Content::Lines { topic, from: asked.from_line.unwrap_or(1), is_verbatim: asked.verbatim };
     let job = Job { source: Source::open(file)?, content, ttl: None, order: Order::OfInput };
     run(context, job, (!asked.dry_run).then_some(valid_for)).await
 }

@@ -70,6 +70,16 @@ impl Row {
         }
     }
 
+    /// The cell in `column`, which is empty if the row ends before it.
+    pub(super) fn text(&self, column: usize) -> &str {
+        self.cells.get(column).and_then(|cell| std::str::from_utf8(cell).ok()).unwrap_or_default()
+    }
+
+    /// Whether other formats would take the row for a comment. CSV has none.
+    pub(super) fn is_comment(&self) -> bool {
+        self.cells[0].starts_with(b"# ") || self.cells[0].starts_with(b"// ")
+    }
+
     /// The number of cells up to the last one that is not empty.
     pub(super) fn width(&self) -> usize {
         self.cells.iter().rposition(|cell| !is_blank(cell)).map_or(0, |last| last + 1)

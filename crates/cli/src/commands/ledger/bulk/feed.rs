@@ -43,7 +43,11 @@ impl<'a> Listener<'a> {
         match event {
             Event::Write { span, write, bytes_read } => return Some((span, write, bytes_read)),
             Event::Begun(unit) => self.report.unit = unit,
-            Event::Note(text) => self.note(&text),
+            Event::Note(text) => {
+                self.note(&text);
+                self.report.notes.push(text);
+            }
+            Event::Repeated(key) => self.report.repeat(key),
             Event::Expired => self.report.expired += 1,
             Event::Sorting(bytes_read) => self.draw(bytes_read, true),
             Event::PartsBegin { from, is_whole } => {
@@ -120,6 +124,7 @@ async fn hand_over(rules: Rules, job: Job, writer: Writer, events: mpsc::Sender<
             Event::Begun(unit) => Event::Begun(unit),
             Event::Note(text) => Event::Note(text),
             Event::Expired => Event::Expired,
+            Event::Repeated(key) => Event::Repeated(key),
             Event::Sorting(bytes_read) => Event::Sorting(bytes_read),
             Event::PartsBegin { from, is_whole } => Event::PartsBegin { from, is_whole },
             Event::PartsEnd(last) => Event::PartsEnd(last),

@@ -19,7 +19,7 @@ pub(super) fn keys(options: &str) -> Content {
 }
 
 pub(super) fn lines(from: u64) -> Content {
-    Content::Lines { topic: b"t".to_vec(), from }
+    Content::Lines { topic: b"t".to_vec(), from, is_verbatim: false }
 }
 
 /// Gives one byte at a time.

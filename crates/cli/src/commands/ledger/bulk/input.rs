@@ -1,5 +1,6 @@
 //! Chooses the reader for an input, and returns its records.
 
+use super::entry::Base64;
 use super::json::{self, Entries};
 use super::layout::{self, Choices, Table};
 use super::listed;
@@ -33,6 +34,9 @@ pub(super) struct Reading {
     /// In JSON, skip the entries before entry N; the first entry is 1
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), conflicts_with = "from_line")]
     from_entry: Option<u64>,
+    /// What the JSON has in base64. By default nothing, but the export of another store raises a question
+    #[arg(long, value_enum, value_name = "WHAT")]
+    base64: Option<Base64>,
     #[command(flatten)]
     csv: Choices,
 }
@@ -44,6 +48,7 @@ pub(super) enum Content {
     Lines {
         topic: Vec<u8>,
         from: u64,
+        is_verbatim: bool,
     },
 }
 
@@ -77,9 +82,12 @@ impl Input {
         let from = content.from();
         let reader = match content {
             Content::Keys(reading) => reader_of_keys(&mut source, &reading, from)?,
-            Content::Lines { topic, .. } => {
+            Content::Lines { topic, is_verbatim, .. } => {
                 // Lines then have the numbers that `wc`, `sed` and `tail` give them.
                 source.ends_at_return = false;
+                if from == 1 && !is_verbatim {
+                    settle_lines(&mut source).map_err(|fault| source.bad(fault))?;
+                }
                 Reader::Lines(topic)
             }
         };
@@ -114,12 +122,24 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
         Some(Format::Json | Format::List) if has_choices => {
             return misuse("an option does not fit --format", "it describes CSV", "leave it out");
         }
+        None if has_choices
+            && reading.csv.separator.is_none()
+            && json::begins(source)
+            && !has_cells(source) =>
+        {
+            return misuse(
+                "the input is JSON, but an option describes CSV",
+                "JSON has no columns to choose: each entry needs the fields `key` and `value`",
+                "leave the option out, and name the fields so, as in: jq '.[] | {key: .id | tostring, value: tojson}'; \
+                 if the file is CSV, pass --format csv",
+            );
+        }
         None if has_choices => Some(Format::Csv),
         None => json::begins(source).then_some(Format::Json),
         given => given,
     };
     let table = match (format, reading.from_line, reading.from_entry) {
-        (Some(Format::Json), None, _) => return Ok(Reader::Json(Entries::default())),
+        (Some(Format::Json), None, _) => return Ok(Reader::Json(Entries::new(reading.base64))),
         (Some(Format::Json), ..) => {
             return misuse(
                 "--from-line does not apply to JSON",
@@ -129,6 +149,9 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
         }
         (.., Some(_)) => {
             return misuse("--from-entry applies only to JSON", "the input is not JSON", "pass --from-line");
+        }
+        _ if reading.base64.is_some() => {
+            return misuse("--base64 applies only to JSON", "the input is not JSON", "leave it out");
         }
         (Some(Format::List), ..) => Some(Table::Listed),
         _ => layout::find(source, &reading.csv, format.is_some(), from)?,
@@ -143,6 +166,32 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
     Ok(table.map_or(Reader::Empty, Reader::Table))
 }
 
+/// Whether the JSON with which the input begins is only the first cell of a row.
+fn has_cells(source: &mut Source) -> bool {
+    let Ok(Some(line)) = source.line_at(0) else { return false };
+    source.rest()[..line.end].windows(2).any(|pair| matches!(pair, [b'}' | b']', b'\t' | b';' | b'|']))
+}
+
+/// Asks the user if the first line suggests that the lines are not the entries.
+fn settle_lines(source: &mut Source) -> Result<(), Fault> {
+    let Some(line) = source.line_at(0)? else { return Ok(()) };
+    let first = String::from_utf8_lossy(&source.rest()[..line.end]);
+    let (why, way) = if ["{", "[", "[{"].contains(&first.trim()) {
+        ("begins a JSON document of several lines", "put each record on one line, as jq -c does")
+    } else if first.starts_with("INDEX\tBLOCK\t") || first.contains(r#""schema":"quorate.topic.read.v1""#) {
+        (
+            "is from topic read, which prints more than the entries",
+            "take them from its JSON: jq -r '.entries[].entry'",
+        )
+    } else {
+        return Ok(());
+    };
+    if (source.ask)(&format!("Line 1 {why}. Append each line as an entry all the same?")) == Some(true) {
+        return Ok(());
+    }
+    Err(Fault::new(format!("it {why}"), format!("{way}; or, to append each line as it is, pass --verbatim")))
+}
+
 /// Reads the next line as an entry of `topic`. It may be empty, and need not be text.
 fn line(source: &mut Source, topic: &[u8]) -> Result<Option<Record>, Fault> {
     let Some(line) = source.line_at(0)? else { return Ok(None) };
@@ -150,6 +199,11 @@ fn line(source: &mut Source, topic: &[u8]) -> Result<Option<Record>, Fault> {
     if source.line == 1 && line.end == line.next && value.contains(&b'\r') {
         let why = "the input has carriage returns but no line feed, so all of it would be one entry";
         return Err(Fault::new(why, r"pipe it through: tr '\r' '\n'"));
+    }
+    let quotes = memchr::memchr_iter(b'"', &value);
+    let opens_cell = quotes.clone().next_back().is_some_and(|at| matches!(value[..at], [.., b',' | b';']));
+    if opens_cell && quotes.count() % 2 == 1 && !matches!(value[..], [b'{' | b'[', ..]) {
+        source.warn("a line ends within quotes; a row of CSV with several lines becomes several entries");
     }
     source.consume(line.next, 1);
     Ok(Some(Record { span, key: topic.to_vec(), value, expires_ms: None }))

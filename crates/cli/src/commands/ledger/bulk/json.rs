@@ -2,12 +2,30 @@
 //! `kv list`, from arrays, or one after another. This module follows the outer brackets, and
 //! `serde_json` reads everything within them.
 
-use super::record::{Record, Span};
+use super::entry::{self, Base64};
+use super::record::Record;
 use super::source::{Fault, Source, not_utf8};
 use crate::failure::Result;
 use serde_json::{Deserializer, Map, Value};
 
-const FORM: &str = r#"write each entry as kv list does: {"key": "colour", "value": "blue"}"#;
+/// The fields in which a list describes itself: those of `kv list`, of the HTTP API, and of etcd.
+const LIST_FIELDS: [&str; 13] = [
+    "schema",
+    "height",
+    "first_height",
+    "last_height",
+    "consistency",
+    "current",
+    "unproven",
+    "snapshot",
+    "more",
+    "next",
+    "moved",
+    "header",
+    "count",
+];
+/// How many unknown fields of the outermost object are kept.
+const MAX_FIELDS: usize = 100;
 /// How far [`begins`] looks.
 const FIRST_BYTES: usize = 4_096;
 
@@ -35,24 +53,30 @@ pub(super) struct Entries {
     object: Option<Object>,
     /// While an array of entries is open: whether one of them has been read.
     array: Option<bool>,
+    base64: Option<Base64>,
 }
 
 /// A list or a single entry. Only its fields tell which.
 #[derive(Default)]
 struct Object {
-    /// Those of its fields that matter.
     fields: Map<String, Value>,
     has_fields: bool,
     is_list: bool,
 }
 
 impl Entries {
+    pub(super) fn new(base64: Option<Base64>) -> Self {
+        Self { base64, ..Self::default() }
+    }
+
     /// Reads the next entry whose number is at least `from`.
     pub(super) fn next(&mut self, source: &mut Source, from: u64) -> Result<Option<Record>> {
         loop {
             let number = self.count + 1;
             let found = self.entry(source).and_then(|entry| match entry {
-                Some(entry) if number >= from => record(number, entry).map(|record| Some(Some(record))),
+                Some(entry) if number >= from => {
+                    entry::record(source, number, entry, &mut self.base64).map(|record| Some(Some(record)))
+                }
                 other => Ok(other.map(|_| None)),
             });
             let place = || format!("entry {number} of {} (near line {})", source.name, source.line);
@@ -105,13 +129,17 @@ impl Entries {
             return Err(not_json("expected the name of a field"));
         };
         expect(source, b':')?;
-        if name == "entries" {
+        if name == "entries" || (name == "kvs" && object.fields.contains_key("header")) {
             (object.is_list, self.array) = (true, Some(false));
             return expect(source, b'[');
         }
         let value = value(source)?;
-        if ["key", "value", "expires", "more", "snapshot"].contains(&name.as_str()) {
+        if entry::FIELDS.contains(&name.as_str()) {
             object.fields.insert(name, value);
+        } else if object.fields.len() < MAX_FIELDS {
+            // Of a value that may be large, it only matters that there is one.
+            let is_large = value.is_array() || value.is_object() || (value.is_string() && value != "base64");
+            object.fields.insert(name, if is_large { Value::from("") } else { value });
         }
         Ok(())
     }
@@ -119,14 +147,16 @@ impl Entries {
 
 /// Passes on what a list says about its own gaps.
 fn warn(source: &mut Source, list: &Map<String, Value>) {
-    for (field, bad, text) in [
-        ("more", true, "warning: a list in the input was cut short by --limit"),
-        ("snapshot", false, "warning: a list in the input mixes the states of several blocks"),
-    ] {
-        if list.get(field) == Some(&Value::Bool(bad)) && !source.notes.iter().any(|note| note == text) {
-            source.notes.push(text.to_owned());
-        }
+    let field = |name: &str| list.get(name).unwrap_or(&Value::Null);
+    if field("more") == true || !field("next").is_null() {
+        source.warn(
+            "a list in the input was cut short, so keys are missing unless you import its next page too",
+        );
     }
+    if field("snapshot") == false || field("moved") == true {
+        source.warn("a list in the input mixes the states of several blocks");
+    }
+    entry::leave_out(source, list, &LIST_FIELDS);
 }
 
 fn not_json(why: &str) -> Fault {
@@ -202,30 +232,4 @@ fn value(source: &mut Source) -> Result<Value, Fault> {
             return Err(cut_off());
         }
     }
-}
-
-fn record(number: u64, entry: Value) -> Result<Record, Fault> {
-    let Value::Object(mut fields) = entry else { return Err(Fault::new("it is not an object", FORM)) };
-    let mut bytes = |name: &str| match fields.remove(name) {
-        Some(Value::String(text)) => Ok(text.into_bytes()),
-        Some(other) => other["hex"].as_str().and_then(|digits| hex::decode(digits).ok()).ok_or_else(|| {
-            let fix = r#"write text, also a number, between quotes, and other bytes as {"hex": "ff00"}"#;
-            Fault::new(format!("its {name} is neither a string nor bytes in hex"), fix)
-        }),
-        None if name == "value" => {
-            Err(Fault::new("it has no value", format!("list without --keys-only, or {FORM}")))
-        }
-        None => Err(Fault::new("it has no field `key`", FORM)),
-    };
-    let (key, value) = (bytes("key")?, bytes("value")?);
-    let expires_ms = fields.get("expires").filter(|time| !time.is_null()).map(|time| {
-        let time = time.as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok());
-        time.map(jiff::Timestamp::as_millisecond).ok_or_else(|| {
-            Fault::new(
-                "its field `expires` is not a time",
-                r#"write a time such as "2030-01-31T12:00:00Z", or null"#,
-            )
-        })
-    });
-    Ok(Record { span: Span::of(number), key, value, expires_ms: expires_ms.transpose()? })
 }

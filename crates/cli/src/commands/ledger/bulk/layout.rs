@@ -2,10 +2,10 @@
 //! which columns hold keys and values. Asks for an option where that is in doubt.
 
 use super::csv::{Row, is_blank};
-use super::listed;
 use super::record::{Record, Span};
-use super::source::{Fault, Source};
-use crate::escape::quoted;
+use super::source::{Fault, Source, excerpt};
+use super::{guesses, listed};
+use crate::escape::{quoted, shell_word};
 use crate::failure::Result;
 use clap::Args;
 
@@ -13,9 +13,6 @@ use clap::Args;
 const SEPARATORS: [u8; 4] = *b"\t,;|";
 /// In how many rows the heading is looked for.
 const FIRST_ROWS: usize = 20;
-/// A first row of nothing but these words is hardly data.
-const HEADING_WORDS: &str =
-    "id name code setting property parameter field item label val data content text description amount price";
 const CHOOSE: &str = "choose two columns by heading or number: --key-column COLUMN --value-column COLUMN";
 
 /// What the user says about a CSV file.
@@ -29,13 +26,16 @@ pub(super) struct Choices {
     value_column: Option<Column>,
     /// Character between the cells of CSV, or `tab`. By default it is detected
     #[arg(long, visible_alias = "delimiter", value_name = "CHARACTER", value_parser = separator)]
-    separator: Option<u8>,
+    pub(super) separator: Option<u8>,
     /// The first row of CSV is a heading, whatever it says, and all other rows are data
     #[arg(long, alias = "header")]
     heading: bool,
     /// All rows of CSV are data
     #[arg(long, alias = "no-header", conflicts_with = "heading")]
     no_heading: bool,
+    /// Rows of CSV may lack their last cells, or end with further empty ones
+    #[arg(long)]
+    uneven_rows: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,8 +91,11 @@ pub(super) struct Layout {
     separator: u8,
     key: usize,
     value: usize,
-    /// The number of columns. A longer row probably has a separator within its value.
+    /// The number of columns in use. A longer row probably has a separator within a cell.
     width: usize,
+    /// The number of cells that each row must have. With two columns, none can take another's place,
+    /// so there may be further empty ones.
+    cells: Option<usize>,
     /// The cells in the columns of keys and values that would make a later row a heading.
     heading: Option<[Vec<u8>; 2]>,
     /// Whether a spreadsheet may have made this file from the text of `kv list`.
@@ -118,14 +121,14 @@ pub(super) fn find(source: &mut Source, choices: &Choices, is_csv: bool, from: u
         {
             source.notes.push("warning: the heading has spaces around its names; such spaces in other rows become part of keys and values".to_owned());
         }
-        source.consume(row.next, row.lines);
+        layout.pass_heading(source, &row);
         let may_have_escapes = !is_csv && row.names().iter().any(|name| name == "revision");
         return Ok(Some(Table::Csv(Layout { may_have_escapes, ..layout })));
     }
-    let mut found = by_first_row(source, choices, &separators);
+    let mut found = by_first_row(source, choices, &separators, from);
     if found.is_err() && source.line < from && !choices.heading {
         source.skip_to(from)?;
-        found = by_first_row(source, choices, &separators);
+        found = by_first_row(source, choices, &separators, from);
     }
     Ok(found.map_err(|fault| source.bad(fault))?.map(Table::Csv))
 }
@@ -195,7 +198,12 @@ fn heading(source: &mut Source, choices: &Choices, separators: &[u8], from: u64)
 }
 
 /// The layout of a table in which no row has the names of a heading.
-fn by_first_row(source: &mut Source, choices: &Choices, separators: &[u8]) -> Result<Option<Layout>, Fault> {
+fn by_first_row(
+    source: &mut Source,
+    choices: &Choices,
+    separators: &[u8],
+    from: u64,
+) -> Result<Option<Layout>, Fault> {
     let mut rows = loop {
         let rows = readings(source, 0, separators)?;
         match rows.iter().find(|row| row.width() == 0) {
@@ -238,20 +246,70 @@ fn by_first_row(source: &mut Source, choices: &Choices, separators: &[u8]) -> Re
     }
     let layout = Layout::of(row, choices.heading, choices)?;
     if choices.heading {
-        source.consume(row.next, row.lines);
-    } else if !choices.no_heading {
-        let names = row.names();
-        let is_word = |name: &String| name.is_empty() || HEADING_WORDS.split(' ').any(|word| word == name);
-        if names.iter().all(is_word) || names.iter().any(|name| name == "key" || name == "value") {
-            let why = "it may be a heading, but does not name both columns, `key` and `value`";
-            return Err(Fault::new(why, "pass --heading if it is a heading, or --no-heading if it is data"));
-        }
-        source.notes.push(format!("line {} counts as data; if it is a heading, pass --heading", source.line));
+        layout.pass_heading(source, row);
+        return Ok(Some(layout));
     }
-    Ok(Some(layout))
+    if row.is_comment() && !choices.no_heading {
+        let fix =
+            format!("to skip it, pass --from-line {}; if it is data, --no-heading", source.line + row.lines);
+        return Err(Fault::new("it looks like a comment", fix));
+    }
+    let later = later_rows(source, row);
+    let [key, value] = [layout.key, layout.value].map(|column| excerpt(row.text(column)));
+    let (line, effect) = (source.line, format!("would set the key {key} to {value}"));
+    let is_guess = separators.len() > 1 && !source.rest().starts_with(b"\"");
+    if let Some(why) = guesses::other_format(row, &later).filter(|_| is_guess)
+        && (source.ask)(&format!("Line {line} {effect}, but {why}. Read the file in this way?")) != Some(true)
+    {
+        let own = if row.separator == b'\t' { "tab".to_owned() } else { shell_word(&[row.separator]) };
+        let fix = format!(
+            "if that is right, pass --separator {own}; otherwise name the true separator, or convert the file to CSV"
+        );
+        return Err(Fault::new(format!("it {effect}, but {why}"), fix));
+    }
+    if choices.no_heading || from > 1 {
+        return Ok(Some(layout));
+    }
+    if !guesses::may_be_heading(row, &later, layout.key, layout.value) {
+        source.notes.push(format!("line {line} counts as data; if it is a heading, pass --heading"));
+        return Ok(Some(layout));
+    }
+    let heading =
+        (source.ask)(&format!("Line {line} has {key} and {value}. Is it a heading?")).ok_or_else(|| {
+            let fix = "pass --heading if it is a heading, or --no-heading if it is data";
+            Fault::new(format!("it may be a heading; as data, it {effect}"), fix)
+        })?;
+    by_first_row(
+        source,
+        &Choices { heading, no_heading: !heading, ..choices.clone() },
+        &[row.separator],
+        from,
+    )
+}
+
+/// Some rows after the `first`, as far as they have arrived.
+fn later_rows(source: &mut Source, first: &Row) -> Vec<Row> {
+    let (mut rows, mut offset) = (Vec::new(), first.next);
+    while rows.len() < FIRST_ROWS
+        && source.has_line_at(offset)
+        && let Ok(Some(row)) = Row::at(source, offset, first.separator)
+    {
+        offset = row.next;
+        rows.push(row);
+    }
+    rows.retain(|row| row.width() > 0);
+    rows
 }
 
 impl Layout {
+    /// Consumes the `heading`, and names the columns that are not imported.
+    fn pass_heading(&self, source: &mut Source, heading: &Row) {
+        let others = (0..heading.width()).filter(|column| ![self.key, self.value].contains(column));
+        source
+            .leave_out("columns", others.map(|column| heading.text(column)).filter(|name| !name.is_empty()));
+        source.consume(heading.next, heading.lines);
+    }
+
     fn of(row: &Row, is_heading: bool, choices: &Choices) -> Result<Self, Fault> {
         let names = row.names();
         if names == ["key", "revision"] && choices.value_column.is_none() {
@@ -279,7 +337,7 @@ impl Layout {
                     "none of its {} columns has the heading {}; it reads {}",
                     row.width(),
                     quoted(wanted.as_bytes()),
-                    quoted(names.join(", ").chars().take(200).collect::<String>().as_bytes())
+                    excerpt(&names.join(", "))
                 ),
                 _ => format!("several columns have the heading {}", quoted(wanted.as_bytes())),
             };
@@ -295,8 +353,29 @@ impl Layout {
         };
         let is_chosen = choices.key_column.is_some() || choices.value_column.is_some();
         let width = if is_chosen { row.cells.len() } else { row.width().max(2) };
+        let cells = (width > 2 && !choices.uneven_rows).then_some(row.cells.len());
         let heading = Some(heading).filter(|_| !choices.heading && !choices.no_heading);
-        Ok(Self { separator: row.separator, key, value, width, heading, may_have_escapes: false })
+        Ok(Self { separator: row.separator, key, value, width, cells, heading, may_have_escapes: false })
+    }
+
+    /// Refuses a row whose cells may stand in the wrong columns.
+    fn check_cells(&self, row: &Row) -> Result<(), Fault> {
+        let has = row.cells.len();
+        let fits = has > self.key.max(self.value) && row.width() <= self.width;
+        let width = match self.cells.filter(|cells| *cells != has) {
+            None if fits => return Ok(()),
+            cells => cells.unwrap_or(self.width),
+        };
+        let separator = quoted(&[self.separator]);
+        let mut fix = match has < width {
+            true => format!("put {separator} between the cells, also before an empty one"),
+            false => format!("put a cell that contains {separator} between quotes"),
+        };
+        if fits {
+            fix += &format!("; if its value is {}, pass --uneven-rows", excerpt(row.text(self.value)));
+        }
+        let cells = if has == 1 { "cell" } else { "cells" };
+        Err(Fault::new(format!("it has {has} {cells}, but the table has {width} columns"), fix))
     }
 
     /// Reads the next row that is not blank.
@@ -308,15 +387,12 @@ impl Layout {
                 None => return Ok(None),
             }
         };
-        let (has, width) = (row.cells.len(), self.width);
-        if has <= self.key.max(self.value) || (has > width && row.width() > width) {
-            let separator = quoted(&[self.separator]);
-            let fix = match has < width {
-                true => format!("put {separator} between the cells, also before an empty value"),
-                false => format!("put a cell that contains {separator} between quotes"),
-            };
-            let cells = if has == 1 { "cell" } else { "cells" };
-            return Err(Fault::new(format!("it has {has} {cells}, but the table has {width} columns"), fix));
+        self.check_cells(&row)?;
+        if guesses::is_rounded(&row.cells[self.key]) {
+            source.warn("a key looks like a number that a spreadsheet has rounded; save that column as text");
+        }
+        if row.is_comment() {
+            source.warn("a row begins like a comment, but counts as data");
         }
         let (key, value) = (row.cells[self.key].clone(), std::mem::take(&mut row.cells[self.value]));
         let is = |cell: &[u8], name| {

@@ -2,6 +2,7 @@
 
 use super::input::{Content, Input};
 use super::record::{Record, Span, Unit};
+use super::repeats::{MAX_KEYS, Repeats};
 use super::source::{Fault, Source};
 use super::spool::{Spool, part_of, place_of};
 use crate::clock::wall_ms;
@@ -43,6 +44,8 @@ pub(super) enum Event<W> {
     },
     /// A key was left out, because its time has passed.
     Expired,
+    /// The last write has this key, and so had an earlier one.
+    Repeated(Vec<u8>),
     /// Sorting has come to this position in the input.
     Sorting(u64),
     /// The records follow by parts, and their spans count parts. `is_whole` says whether they are
@@ -118,6 +121,23 @@ impl Rules {
 
     /// Reads the input, and tells each event until `tell` returns false.
     pub(super) async fn read(&self, job: Job, mut tell: impl AsyncFnMut(Event<Checked>) -> bool) {
+        let (mut repeats, is_sorted) = (Repeats::default(), matches!(job.order, Order::Parts { .. }));
+        let mut tell = async |event: Event<Checked>| {
+            let remark = match &event {
+                Event::Write { span, write: Checked { record, .. }, .. } if !self.is_topic => repeats
+                    .has_seen(&record.key, is_sorted.then_some(span.first))
+                    .then(|| Event::Repeated(record.key.clone())),
+                Event::Ended(_) if repeats.has_overflowed => {
+                    Some(Event::Note(format!("only repeats of the first {MAX_KEYS} keys are counted")))
+                }
+                _ => None,
+            };
+            let goes_on = tell(event).await;
+            match remark {
+                Some(remark) if goes_on => tell(remark).await,
+                _ => goes_on,
+            }
+        };
         let Order::Parts { from } = job.order else { return self.read_in_order(job, tell).await };
         if let Err(error) = self.read_by_parts(job, from, &mut tell).await {
             let instead = if from > 1 { " in place of --from-part" } else { "" };

@@ -4,7 +4,7 @@ use super::input::Content;
 use super::record::{Span, Unit};
 use super::source::Source;
 use crate::context::Context;
-use crate::escape::shell_word;
+use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::outcome::{committed, with_sender};
 use crate::output::bytes;
@@ -74,6 +74,10 @@ pub(super) struct Report {
     /// How many records are written; in a dry run, checked.
     pub(super) written: u64,
     pub(super) expired: u64,
+    /// How many of the written records have the key of an earlier one, and the first such key.
+    repeated: u64,
+    first_repeated: Option<Vec<u8>>,
+    pub(super) notes: Vec<String>,
     /// Whether the input was read to its end.
     pub(super) is_read: bool,
     topic: Option<Vec<u8>>,
@@ -100,6 +104,9 @@ impl Report {
             unit: Unit::Line,
             written: 0,
             expired: 0,
+            repeated: 0,
+            first_repeated: None,
+            notes: Vec::new(),
             is_read: false,
             topic: match content {
                 Content::Lines { topic, .. } => Some(topic.clone()),
@@ -137,6 +144,13 @@ impl Report {
             // The part may have further keys.
             Some(Parts { is_whole: true, .. }) => self.next = span.first,
             Some(_) => {}
+        }
+    }
+
+    pub(super) fn repeat(&mut self, key: Vec<u8>) {
+        if !self.has_gap {
+            self.repeated += 1;
+            self.first_repeated.get_or_insert(key);
         }
     }
 
@@ -193,6 +207,12 @@ impl Report {
         let output = context.output;
         if self.expired > 0 {
             output.note(format!("left out {} whose time has passed", self.counted(self.expired)));
+        }
+        if let Some(key) = self.first_repeated.as_deref().map(quoted) {
+            let (repeated, all) = (self.repeated, self.written);
+            output.note(format!(
+                "warning: {repeated} of {all} records repeated an earlier key, such as {key}; the last value stays"
+            ));
         }
         let is_complete = self.is_read && !self.has_gap;
         // If the first record is at fault, the same command would only fail again.
@@ -252,7 +272,7 @@ impl Report {
     }
 
     fn summary(&self) -> String {
-        let count = self.counted(self.written);
+        let count = self.counted(self.written - self.repeated);
         if self.is_dry {
             return format!("checked  {count}  nothing is written");
         }
@@ -265,7 +285,7 @@ impl Report {
 
     /// What is written, after an early stop.
     fn progress(&self) -> String {
-        let mut text = match self.written - self.after_gap {
+        let mut text = match self.written - self.repeated - self.after_gap {
             0 => "written: nothing".to_owned(),
             count if self.parts.is_some() => {
                 format!("written: {}, from all over the input", self.counted(count))
@@ -331,7 +351,8 @@ impl Report {
         let doubt = |Doubt { span, id }: &Doubt| json!({ "first": span.first, "last": span.last, "txid": id.map(|id| id.to_string()) });
         let mut document = json!({
             "schema": "quorate.kv.import.v1", "complete": is_complete, "dry_run": self.is_dry,
-            "count": self.written, "unit": self.unit.name(),
+            "count": self.written,
+            "notes": self.notes, "unit": self.unit.name(),
             "resume_from": (!is_complete && !self.is_dry).then_some(self.next),
             "in_doubt": self.doubts.iter().map(doubt).collect::<Vec<_>>(),
             "first_height": self.heights.map(|heights| heights.first),
@@ -345,7 +366,7 @@ impl Report {
                 document["first_index"] = json!(self.indices.map(|indices| indices.first));
                 document["last_index"] = json!(self.indices.map(|indices| indices.last));
             }
-            None => document["expired"] = json!(self.expired),
+            None => (document["expired"], document["repeated"]) = (json!(self.expired), json!(self.repeated)),
         }
         document
     }
@@ -388,13 +409,14 @@ pub(super) fn resuming(arguments: &[OsString], unit: Unit, next: u64, was_sorted
     words.join(" ")
 }
 
-/// `count` is the number of keys or lines that were written, or checked in a dry run. If the command
+/// `count` is the number of records that were written, or checked in a dry run. If the command
 /// has stopped early, `resume_from` is the first line, entry or part that is not known to be
 /// written. `unit` says which.
 const BULK: Fields = &[
     ("complete", "boolean"),
     ("dry_run", "boolean"),
     ("count", "integer"),
+    ("notes?", "strings"),
     ("unit", "string"),
     ("resume_from", "any"),
     ("in_doubt", "[{first: integer, last: integer, txid: hash|null}]"),
@@ -404,7 +426,7 @@ const BULK: Fields = &[
 ];
 
 pub(crate) const DOCUMENTS: &[Document] = &[
-    ("kv.import", BULK, &[("expired", "integer")]),
+    ("kv.import", BULK, &[("expired", "integer"), ("repeated?", "integer")]),
     ("topic.append-lines", BULK, &[("topic", "bytes"), ("first_index", "any"), ("last_index", "any")]),
 ];
 
@@ -415,7 +437,8 @@ mod tests {
     #[test]
     fn many_transactions_in_doubt_get_one_piece_of_advice() {
         let source = Source::new("keys.csv".to_owned(), Some(0), Box::new(std::io::empty()));
-        let mut report = Report::new(&source, &Content::Lines { topic: Vec::new(), from: 1 }, false);
+        let mut report =
+            Report::new(&source, &Content::Lines { topic: Vec::new(), from: 1, is_verbatim: false }, false);
         report.topic = None;
         for number in 1..=20 {
             let id = format!("{number:064}").parse().unwrap();

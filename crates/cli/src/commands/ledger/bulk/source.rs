@@ -1,6 +1,7 @@
 //! Reads a file or a pipe piece by piece. Holds only the record that is being read, and never waits
 //! for more input than that record needs.
 
+use crate::escape::quoted;
 use crate::failure::{Failure, Result};
 use memchr::{memchr, memchr2};
 use quorate_types::limits;
@@ -16,6 +17,9 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// Ctrl-C also ends the program that fills a pipe, perhaps in the middle of a line. So the end of a
 /// pipe counts only after this time, in which the command notices the signal.
 const SIGNAL_DELAY: Duration = Duration::from_millis(50);
+/// How many columns or fields the warnings name, and how many characters a message quotes.
+const MAX_NAMED: usize = 64;
+const MAX_QUOTED: usize = 200;
 const SAVE_AS_UTF8: &str = "save the file with the encoding UTF-8; a spreadsheet calls that \"CSV UTF-8\"";
 
 /// What is wrong with a record.
@@ -48,6 +52,14 @@ pub(super) fn not_utf8(byte: u8) -> Fault {
     Fault::new(format!("it is not UTF-8 (byte 0x{byte:02x}), but perhaps Windows-1252"), SAVE_AS_UTF8)
 }
 
+/// Quotes a piece of the input in a message.
+pub(super) fn excerpt(text: &str) -> String {
+    match text.char_indices().nth(MAX_QUOTED) {
+        Some((end, _)) => format!("{} and so on", quoted(&text.as_bytes()[..end])),
+        None => quoted(text.as_bytes()),
+    }
+}
+
 /// Where a line ends in [`Source::rest`].
 #[derive(Clone, Copy)]
 pub(super) struct Line {
@@ -71,6 +83,10 @@ pub(super) struct Source {
     pub(super) ends_at_return: bool,
     /// What the user should know about how the input is read.
     pub(super) notes: Vec<String>,
+    /// Asks the user whether a guess is right. Returns `None` if nobody answers.
+    pub(super) ask: fn(&str) -> Option<bool>,
+    /// The columns or fields that a note has named.
+    left_out: Vec<String>,
     reader: Box<dyn Read + Send>,
     piece: Vec<u8>,
     buffer: Vec<u8>,
@@ -96,7 +112,8 @@ impl Source {
             return Err(failed(ErrorKind::IsADirectory.into()));
         }
         let size = about.is_file().then_some(about.len());
-        Ok(Self { is_stdin, ..Self::new(name.display().to_string(), size, Box::new(file)) })
+        let ask: fn(&str) -> _ = if is_stdin { |_| None } else { crate::output::ask };
+        Ok(Self { is_stdin, ask, ..Self::new(name.display().to_string(), size, Box::new(file)) })
     }
 
     pub(super) fn new(name: String, size: Option<u64>, reader: Box<dyn Read + Send>) -> Self {
@@ -108,12 +125,38 @@ impl Source {
             line: 1,
             ends_at_return: true,
             notes: Vec::new(),
+            ask: |_| None,
+            left_out: Vec::new(),
             reader,
             piece: vec![0; PIECE_BYTES],
             buffer: Vec::new(),
             start: 0,
             has_ended: false,
             utf16: None,
+        }
+    }
+
+    /// Adds a warning to the notes, unless they have it.
+    pub(super) fn warn(&mut self, text: &str) {
+        if !self.notes.iter().any(|note| note.ends_with(text)) {
+            self.notes.push(format!("warning: {text}"));
+        }
+    }
+
+    /// Warns once of each of `names`, which are `what` the import does not write.
+    pub(super) fn leave_out<'a>(&mut self, what: &str, names: impl Iterator<Item = &'a str>) {
+        let told = self.left_out.len();
+        for name in names.map(excerpt) {
+            if self.left_out.len() <= MAX_NAMED && !self.left_out.contains(&name) {
+                self.left_out.push(if self.left_out.len() < MAX_NAMED {
+                    name
+                } else {
+                    "and others".to_owned()
+                });
+            }
+        }
+        if self.left_out.len() > told {
+            self.warn(&format!("these {what} are not imported: {}", self.left_out[told..].join(", ")));
         }
     }
 

@@ -42,6 +42,14 @@ fn csv_is_read_as_people_save_it() {
         ("bad\na,1\n", "--from-line 2", "2:a=1"),
         ("a,1\nb,2", "--from-line 3", ""),
         ("\n\n", "", ""),
+        ("colour,blue\nsize,10\n", "", "1:colour=blue | 2:size=10"),
+        ("DE,Germany\nFR,France\n", "", "1:DE=Germany | 2:FR=France"),
+        ("Ann,Sales\nBob,Sales\n", "", "1:Ann=Sales | 2:Bob=Sales"),
+        ("a=b,1\nc,2,\n", "", "1:a=b=1 | 2:c=2"),
+        ("k|Bolt, Inc.\n", "--separator |", "1:k=Bolt, Inc."),
+        ("Shipment,Status\nOslo,Late\n", "--from-line 2", "2:Oslo=Late"),
+        ("key,value,note\na,1\nb,2,,\n", "--uneven-rows", "2:a=1 | 3:b=2"),
+        ("{\"x\":1}\ta\n", "--key-column 2 --value-column 1", r#"1:a={"x":1}"#),
     ] {
         assert_eq!(read(input, || keys(options)), expected, "{input:?}");
     }
@@ -87,10 +95,75 @@ fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
         (br#"{"entries":[{"key":"a"}]}"#, "", "entry 1 ", "no value"),
         (br#"{"key":"a","value":"","expires":"soon"}"#, "", "entry 1 ", "not a time"),
         (br#"{"colour":"blue"}"#, "", "entry 1 ", "no field `key`"),
+        (b"key,company,value,note\nk,Bolt, Inc.,loaded,\n", "", "line 2 ", "5 cells, but the table has 4"),
+        (b"key,port,value,weight\nk,loaded,20\n", "", "line 2 ", "3 cells, but the table has 4"),
+        (b"Land,Hauptstadt\nPeru,Lima\n", "", "line 1 ", "may be a heading"),
+        (b"sendung,zustand\ns1,geladen\n", "", "line 1 ", "may be a heading"),
+        (b"obst,menge\napfel,1\nbirne,2\n", "", "line 1 ", "may be a heading"),
+        (b"k1|Bolt, Inc.\n", "", "line 1 ", "may end at \"|\""),
+        (b"HOSTS=a,b\n", "--no-heading", "line 1 ", "may end at \"=\""),
+        (b"app/hosts:a,b\napp/port:1\n", "", "line 1 ", "may end at \":\""),
+        (b"# hosts, ports\nA=1\n", "", "line 1 ", "comment"),
+        (b"SET hosts a,b\n", "", "line 1 ", "Redis"),
+        (br#"["a",1]"#, "", "line 1 ", "brackets"),
+        (br#"{"key":"a","value":{"name":"red","hex":"ff0000"}}"#, "", "entry 1 ", "neither a string"),
+        (br#"{"key":"a","value":"","expires_ms":5000}"#, "", "entry 1 ", "not a time"),
+        (br#"[{"id":"a","value":"1"}]"#, "--key-column id", "the input is JSON", "no columns"),
         (b"[]", "--from-line 2", "--from-line does not apply", "entries"),
     ] {
         let told = read(input, || keys(options));
         assert!(told.starts_with(start) && told.contains(why), "{}: {told}", shown(input));
+    }
+}
+
+const CONSUL: &str = r#"[{"key":"a","flags":0,"value":"MQ=="}]"#;
+
+#[test]
+fn base64_is_decoded_only_if_the_user_says_so() {
+    let etcd = r#"{"header":{},"kvs":[{"key":"YQ==","mod_revision":2,"value":"MQ=="}],"count":1}"#;
+    for (input, option) in [(CONSUL, "--base64 values"), (etcd, "--base64 all")] {
+        let (found, failure) = records(Cursor::new(input), keys(""));
+        assert!(found.is_empty() && failure.unwrap().text(false).contains(option));
+        assert_eq!(read(input, || keys(option)), "1:a=1");
+    }
+    assert_eq!(read(CONSUL, || keys("--base64 none")), "1:a=MQ==");
+}
+
+fn file(text: &'static str) -> Source {
+    Source::new("f".to_owned(), Some(0), Box::new(Cursor::new(text)))
+}
+
+#[test]
+fn an_answer_settles_a_guess() {
+    let first_value = |text, ask: fn(&str) -> Option<bool>| {
+        let mut source = file(text);
+        source.ask = ask;
+        Input::begin(source, keys("")).ok().map(|mut input| shown(&input.next().unwrap().unwrap().value))
+    };
+    for (text, yes, no) in [
+        ("Shipment,Status\nS1,late\n", "late", Some("Status")),
+        ("A=a,b\n", "b", None),
+        (CONSUL, "1", Some("MQ==")),
+    ] {
+        assert_eq!(first_value(text, |_| Some(true)).as_deref(), Some(yes));
+        assert_eq!(first_value(text, |_| Some(false)).as_deref(), no);
+    }
+}
+
+#[test]
+fn what_is_not_imported_is_named_once() {
+    let page =
+        r#"{"entries":[{"key":"a","value":"","revision":"1.0","expires_ms":2000000000000}],"next":"/v1"}"#;
+    assert_eq!(records(Cursor::new(page), keys("")).0[0].expires_ms, Some(2_000_000_000_000));
+    for (text, note) in [
+        (page, "next page"),
+        ("key,ttl,value\na,5,1\n", r#"columns are not imported: "ttl""#),
+        (r#"{"key":"a","value":"","ttl":5}[{"key":"b","value":"","ttl":5}]"#, r#"not imported: "ttl""#),
+        ("key,value\n4.00638E+12,a\n4.00638E+12,b\n", "rounded"),
+    ] {
+        let mut input = Input::begin(file(text), keys("")).unwrap();
+        while input.next().unwrap().is_some() {}
+        assert!(matches!(&input.source.notes[..], [only] if only.contains(note)), "{:?}", input.source.notes);
     }
 }
 
@@ -136,6 +209,7 @@ fn every_line_is_an_entry() {
     assert_eq!(read(input, || lines(1)), r#"1:t= a  | 2:t= | 3:t=0xff | 4:t="b\rc" | 5:t=last"#);
     assert_eq!(read(input, || lines(5)), "5:t=last");
     assert!(read("a\rb\r", || lines(1)).contains("carriage returns"));
+    assert!(read("[\n1\n]\n", || lines(1)).contains("JSON document of several lines"));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use quorate_types::text_file::{self, TextFileError, is_control};
 use quorate_types::{NamedKey, PublicKey, limits};
 use records::{KEY_BEGINS, Record, SEPARATORS, comment, key_in, may_be_comment, mentions_key, unpadded};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// How many line numbers a note names for each reason.
@@ -56,6 +56,8 @@ pub(super) struct List {
     /// The line of each key, if the clients come from a file.
     lines: BTreeMap<PublicKey, usize>,
     skipped: Vec<(usize, Skipped)>,
+    /// The headings of columns that have no effect, such as "role" or "expires".
+    unused: BTreeSet<String>,
 }
 
 impl List {
@@ -81,7 +83,9 @@ impl List {
             let noun = if lines.len() == 1 { "line" } else { "lines" };
             format!("skipped {}: {noun} {}", why.text(), some_of(lines.iter().map(usize::to_string)))
         };
-        by_reason.into_iter().map(note).collect()
+        let unused = Vec::from_iter(self.unused.iter().cloned()).join(", ");
+        let unused = (!unused.is_empty()).then(|| format!("these columns have no effect: {unused}"));
+        by_reason.into_iter().map(note).chain(unused).collect()
     }
 
     /// Everything that was skipped, for a JSON document.
@@ -287,6 +291,7 @@ impl Reader {
         }
         if let Some(headings) = &self.headings {
             headings.check_state(row, [name, key])?;
+            self.list.unused.extend(headings.unused(row, [name, key]));
         }
         if row.cells.len() > 2 {
             let (line, columns) = *self.first_wide.get_or_insert((self.line, (name, key)));
@@ -341,7 +346,7 @@ fn listed(line: &str) -> Option<Record> {
     let is_state = state == "active" || BARRED.iter().any(|start| state.starts_with(start));
     let name = if word(name) == name { name.to_owned() } else { serde_json::from_str(name).ok()? };
     let cells = vec![name, key_in(key)?.to_owned(), state.to_owned()];
-    is_state.then_some(Record { separator: '\t', cells, bytes: line.len() })
+    is_state.then_some(Record { separator: '\t', width: cells.len(), cells, bytes: line.len() })
 }
 
 /// Checks the name of a new client or operator. The ledger checks names too, but it would refuse

@@ -25,7 +25,6 @@ use quorate_proof::genesis_file;
 use quorate_types::{ErrorCode, GenesisMember};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
 
 const PLAN: &str = "plan.toml";
@@ -302,10 +301,7 @@ fn ask(context: &Context, report: &Report<'_>, stores: &[PathBuf]) -> Result {
     if !context.output.quiet || std::io::IsTerminal::is_terminal(&std::io::stdin()) {
         to_stderr(format!("{question} Type yes or no."));
     }
-    let mut answer = String::new();
-    // Whatever cannot be read is no yes.
-    let _ = std::io::stdin().lock().take(64).read_line(&mut answer);
-    if ["yes", "y"].contains(&answer.trim().to_lowercase().as_str()) {
+    if crate::output::answer() == Some(true) {
         return Ok(());
     }
     Err(Failure::input("nothing was sealed or created", "the answer was not yes")

@@ -164,7 +164,7 @@ impl Headings {
             "" => (column + 1).to_string(),
             heading => word(heading),
         };
-        columns.iter().take(4).map(shown).collect::<Vec<_>>().join(" and ")
+        columns.iter().map(shown).collect::<Vec<_>>().join(" and ")
     }
 
     /// Returns the columns of the name and the key in `row`.
@@ -192,13 +192,39 @@ impl Headings {
             }
         }
         match names[..] {
-            [name] => Ok((name, key)),
+            [name] => self.check_width(row, name, key).map(|()| (name, key)),
             [] => Err("no column has the names; give it the heading \"name\"".to_owned()),
             _ => Err(format!(
                 "the columns {} could each hold the name; give only one the heading \"name\"",
                 self.listed(&names)
             )),
         }
+    }
+
+    fn is_state(&self, column: usize) -> bool {
+        doubt(self.record.cell(column), self.meanings[column], "?").is_some()
+    }
+
+    /// Refuses `row` if a cell too many or too few may have moved its name or its state. The cells
+    /// up to the key are in place, since the key is.
+    fn check_width(&self, row: &Record, name: usize, key: usize) -> Result<(), String> {
+        let (has, width) = (row.width, self.record.width);
+        let may_move =
+            || (key + 2..self.meanings.len()).any(|column| column == name || self.is_state(column));
+        if (has > width && name > key) || (has != width && may_move()) {
+            return Err(format!(
+                "it has {has} cells, but there are {width} headings; write empty cells too, and put a cell \
+                 that contains the separator in quotes"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The headings of the filled cells of `row` that are neither `used`, nor a state, nor a remark.
+    pub(super) fn unused(&self, row: &Record, used: [usize; 2]) -> Vec<String> {
+        let others = row.filled().filter(|column| *column < self.meanings.len() && !used.contains(column));
+        let unused = others.filter(|column| !self.is(*column, Meaning::Remark) && !self.is_state(*column));
+        unused.map(|column| self.listed(&[column])).collect()
     }
 
     /// Refuses `row` if a column of states does not say that its client is active. `used` are the

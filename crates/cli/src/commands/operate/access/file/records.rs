@@ -14,6 +14,8 @@ pub(super) struct Record {
     pub(super) separator: char,
     /// The cells, without quotes and surrounding spaces. The last one is not empty.
     pub(super) cells: Vec<String>,
+    /// The number of cells, with the empty ones at the end.
+    pub(super) width: usize,
     /// The length of the record's text, without its final line end.
     pub(super) bytes: usize,
 }
@@ -50,8 +52,9 @@ impl Record {
             cell.push_str(unquoted);
             cells.push(cell.trim_matches(is_blank).to_owned());
             let Some(next) = after.strip_prefix(separator) else {
+                let width = cells.len();
                 cells.truncate(cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1));
-                return Some(Self { separator, cells, bytes: text.len() - after.len() });
+                return Some(Self { separator, cells, width, bytes: text.len() - after.len() });
             };
             rest = next;
         }

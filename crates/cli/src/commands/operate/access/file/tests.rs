@@ -152,6 +152,7 @@ fn titles_headings_and_remarks_are_passed_over() {
         adds_shop_and_till("Clients\nname,key\n# ours\nshop,K1\ntill,K2"),
         "skipped a title or headings: lines 1, 2; skipped a comment: line 3"
     );
+    assert!(adds_shop_and_till("name,key,role,note\nshop,K1,reader,x\ntill,K2").ends_with("no effect: role"));
 }
 
 #[test]
@@ -227,6 +228,10 @@ fn a_row_in_doubt_is_refused() {
         ("name,key,Removed on\nformer,K3,2026-01-01", 2, "empty that cell"),
         ("name,key,access\nshop,K1,yes\nformer,K3,no", 3, "access says no"),
         ("name,key,active\nshop,K1,yes\nformer,K3,", 3, "active is empty"),
+        ("key,name\nK1,Bolt, Inc.", 2, "3 cells, but there are 2"),
+        ("key,company,name,note\nK1,Bolt, Inc.,shop,", 2, "5 cells"),
+        ("key,port,name,note\nK1,shop,ours", 2, "3 cells"),
+        ("name,key,note,revoked\nformer,K3,yes", 2, "3 cells"),
         ("> former,K3", 1, "comment"),
         ("shop,K1,\"open\n\"till\",K2", 1, "quote is not closed"),
     ] {
