@@ -63,6 +63,7 @@ mod panics;
 mod parent;
 mod progress;
 mod runtime;
+mod safe_files;
 mod schema;
 mod text_files;
 mod transaction_file;

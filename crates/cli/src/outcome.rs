@@ -9,6 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::options::{duration, fence};
 use crate::output::{bytes, time, to_stderr};
+use crate::safe_files;
 use clap::Args;
 use quorate_client::{
     Client, ClientError, ErrorCode, Lease, Operation, OperationOutput, Operations, Outcome, ProvenOutcome,
@@ -133,7 +134,7 @@ pub(crate) fn save_proof(path: Option<&Path>, outcome: &Outcome) -> Result {
             format!("it took the number, and this command saves its receipt: quorate tx status {id} --receipt FILE"),
         ));
     }
-    std::fs::write(path, text).map_err(|error| match outcome {
+    safe_files::write(path, text).map_err(|error| match outcome {
         Outcome::Committed(done) => {
             let id = done.verified.id;
             Failure::new(ErrorCode::Io)

@@ -9,6 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::revision;
 use crate::output::{Format, bytes, time};
+use crate::safe_files;
 use crate::schema::Document;
 use clap::Args;
 use quorate_client::{Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, TopicHistory};
@@ -285,7 +286,7 @@ async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> R
         other => return Err(missing(other)),
     };
     let path = directory.join(format!("{}.json", revision(done.verified.height.get(), done.verified.index)));
-    std::fs::write(&path, done.receipt.to_json()).map_err(|error| Failure::io(&path, &error))?;
+    safe_files::write(&path, done.receipt.to_json()).map_err(|error| Failure::io(&path, &error))?;
     Ok(path.display().to_string())
 }
 

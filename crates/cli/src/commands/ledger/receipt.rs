@@ -9,6 +9,7 @@ use crate::key_names::KeyNames;
 use crate::names::{word, words};
 use crate::outcome::{document, lease_document};
 use crate::output::{bytes, time};
+use crate::safe_files;
 use crate::schema::{Document, Fields, RIGHTS, WRITTEN};
 use crate::text_files;
 use clap::Subcommand;
@@ -133,7 +134,7 @@ fn has_other_result(text: &str) -> bool {
 pub(crate) fn write_proof(client: &Client, key: &StateKey<'_>, read: &ProvenRead, path: &Path) -> Result {
     let handovers = client.trust().handovers_to(read.state.certificate.epoch);
     let proof = StateProof { key: key.to_bytes(), state: read.state.clone(), handovers };
-    std::fs::write(path, proof.to_json()).map_err(|error| Failure::io(path, &error))
+    safe_files::write(path, proof.to_json()).map_err(|error| Failure::io(path, &error))
 }
 
 fn unreadable(path: &Path, why: &str) -> Failure {

@@ -12,6 +12,7 @@ use crate::governance::raising::standing::BY_MEMBERS;
 use crate::lookalikes;
 use crate::names::{check_new, word};
 use crate::options::NewLedger;
+use crate::safe_files;
 use crate::schema::{Document, Fields};
 use crate::text_files;
 use clap::{Args, Subcommand};
@@ -259,7 +260,7 @@ fn create(context: &Context, genesis: Genesis, out: &Path) -> Result {
             .why(error.to_string())
             .fix("correct the options")
     })?;
-    std::fs::write(out, printed).map_err(|error| Failure::io(out, &error))?;
+    safe_files::write(out, printed).map_err(|error| Failure::io(out, &error))?;
     let mut document = document(&trust);
     document["schema"] = json!("quorate.genesis.new.v1");
     document["file"] = json!(out.display().to_string());

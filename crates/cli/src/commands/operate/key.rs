@@ -6,6 +6,7 @@ use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::names::check_new;
 use crate::options::duration;
+use crate::safe_files;
 use crate::schema::Document;
 use clap::Subcommand;
 use quorate_crypto::{Ed25519Signer, KeyError, Signer, public_key_to_text};
@@ -78,7 +79,7 @@ impl MemberFile {
         member.vote_proof = vote.sign(&member.signed_bytes()).to_string();
         member.transport_proof = transport.sign(&member.signed_bytes()).to_string();
         let text = toml::to_string(&member).expect("a member must have a TOML form");
-        std::fs::write(path, text).map_err(|error| Failure::io(path, &error))?;
+        safe_files::write(path, text).map_err(|error| Failure::io(path, &error))?;
         Ok(member)
     }
 
@@ -94,12 +95,22 @@ impl MemberFile {
     }
 }
 
+/// Writes a new key file. With a `passphrase`, the key is encrypted.
+fn write_key(key: &Ed25519Signer, path: &Path, passphrase: Option<&str>) -> Result<(), KeyError> {
+    let pem = passphrase.map_or_else(|| key.to_pem(), |passphrase| key.to_encrypted_pem(passphrase));
+    let name = path.display().to_string();
+    safe_files::create(path, pem.as_bytes(), safe_files::SECRET).map_err(|error| match error.kind() {
+        std::io::ErrorKind::AlreadyExists => KeyError::Exists(name),
+        _ => KeyError::Io(name, error),
+    })
+}
+
 fn new_key(context: &Context, path: &Path) -> Result<Ed25519Signer> {
     let (key, passphrase) = (Ed25519Signer::generate(), context.passphrase()?);
     if passphrase.as_ref().is_some_and(|passphrase| passphrase.is_empty()) {
         return Err(KeyError::EmptyPassphrase(path.display().to_string()).into());
     }
-    key.write_file(path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?;
+    write_key(&key, path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?;
     Ok(key)
 }
 

@@ -3,6 +3,7 @@
 use crate::clock::{millis, wall_ms};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::safe_files;
 use crate::schema::Document;
 use clap::{Args, Subcommand};
 use quorate_crypto::KeyError;
@@ -11,9 +12,7 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, SerialNumber,
 };
 use serde_json::json;
-use std::io::Write;
 use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -244,16 +243,12 @@ fn read(path: &Path) -> Result<String> {
 
 /// Writes a new file that only its owner may read.
 fn write_secret(path: &Path, text: &str) -> Result {
-    let opened = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-    let written = opened.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-    written.map_err(|error| Failure::io(path, &error))
+    safe_files::create(path, text.as_bytes(), safe_files::SECRET).map_err(|error| Failure::io(path, &error))
 }
 
 /// Replaces a file atomically, so that a running node never reads a half-written file.
 fn replace(path: &Path, text: &str) -> Result {
-    let new = path.with_extension("pem.new");
-    let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, path));
-    written.map_err(|error| Failure::io(path, &error))
+    safe_files::replace(path, text.as_bytes(), safe_files::PUBLIC).map_err(|error| Failure::io(path, &error))
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[

@@ -9,6 +9,7 @@ use crate::governance::setup::ready_with_coord;
 use crate::guarded::{Rest, code, find_program, guarded};
 use crate::options::{Global, KeyUse, application};
 use crate::output::to_stderr;
+use crate::safe_files;
 use clap::Args;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proxy::{Address, Options};
@@ -215,7 +216,7 @@ async fn session(
     context.output.note(format!("\nready in {:.1} s", start.elapsed().as_secs_f64()));
     if let Some(path) = &options.ready_file {
         let text = format!("{}\n", dir.display());
-        std::fs::write(path, text).map_err(|error| Failure::io(path, &error))?;
+        safe_files::write(path, text).map_err(|error| Failure::io(path, &error))?;
     }
     let Some(program) = options.command.first() else {
         let Some(proxy) = proxy else { return std::future::pending().await };

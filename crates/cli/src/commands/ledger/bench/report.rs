@@ -4,6 +4,7 @@ use super::Bench;
 use super::floor::Floor;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::safe_files;
 use hdrhistogram::Histogram;
 use quorate_client::v1;
 use quorate_load::Measured;
@@ -139,7 +140,7 @@ fn write_distribution(path: &Path, latencies: &Histogram<u64>) -> Result {
         .iter_quantiles(5)
         .map(|step| format!("{:.5} {:.3}\n", step.percentile(), step.value_iterated_to() as f64 / 1_000.0))
         .collect();
-    std::fs::write(path, lines).map_err(|error| Failure::io(path, &error))
+    safe_files::write(path, lines).map_err(|error| Failure::io(path, &error))
 }
 
 fn text(document: &Value) -> String {

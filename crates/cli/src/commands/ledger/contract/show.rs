@@ -3,9 +3,9 @@
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{existing, refused};
+use crate::safe_files;
 use quorate_types::contracts::ContractRecord;
 use serde_json::{Value, json};
-use std::io::Write;
 use std::path::Path;
 
 fn document(name: &str, ContractRecord { paused, deployed, module }: &ContractRecord) -> Value {
@@ -46,9 +46,7 @@ pub(super) async fn one(context: &Context, name: &str, save: Option<&Path>) -> R
     let record = existing(access, name).await?;
     if let Some(path) = save {
         let wasm = access.module(&record.module).await?.map_err(refused)?;
-        std::fs::File::create_new(path)
-            .and_then(|mut file| file.write_all(&wasm))
-            .map_err(|error| Failure::io(path, &error))?;
+        safe_files::create(path, &wasm, safe_files::PUBLIC).map_err(|error| Failure::io(path, &error))?;
     }
     let (mut document, ContractRecord { deployed, module, .. }) = (document(name, &record), &record);
     document["schema"] = "quorate.contract.show.v1".into();

@@ -15,6 +15,7 @@ use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
 use crate::output::time;
+use crate::safe_files;
 use crate::schema::ALL_UNPROVEN;
 use quorate_client::governance::Seating;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
@@ -83,7 +84,7 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
         .verify(&client.trust())
         .map_err(|error| Failure::new(ErrorCode::AnswerInvalid).why(error.to_string()))?;
     if let Some(path) = receipt {
-        std::fs::write(path, proof.to_json()).map_err(|error| Failure::io(path, &error))?;
+        safe_files::write(path, proof.to_json()).map_err(|error| Failure::io(path, &error))?;
     }
     let mut document = rights_document("quorate.client.show.v1", &rights);
     document["signers"] = signers.iter().map(|signer| signer.get()).collect();

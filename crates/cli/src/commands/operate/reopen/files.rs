@@ -1,11 +1,12 @@
-//! Writes small files so that a kill or a power cut leaves either the whole file or none.
+//! The operations on files and folders that a reopening needs, with errors that name the path.
 
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
+use crate::safe_files;
 use quorate_storage::directory::sync_parent;
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// `path` as one word of a shell command.
@@ -33,24 +34,19 @@ pub(super) fn remove<'a>(folder: &Path, names: impl IntoIterator<Item = &'a str>
         .try_for_each(|path| at(&path, std::fs::remove_file(&path)))
 }
 
-/// Lets `fill` create a draft beside `path`, which then takes the place of `path`.
-pub(super) fn through_draft(path: &Path, fill: impl FnOnce(&Path) -> Result) -> Result {
-    let mut draft = path.as_os_str().to_owned();
-    draft.push(".draft");
-    let draft = PathBuf::from(draft);
-    if draft.symlink_metadata().is_ok() {
-        at(&draft, std::fs::remove_file(&draft))?;
-    }
-    fill(&draft)?;
-    at(&draft, File::open(&draft).and_then(|file| file.sync_all()))?;
-    rename(&draft, path)
-}
-
 /// Creates or replaces the file at `path`.
 pub(crate) fn write(path: &Path, text: &str) -> Result {
-    through_draft(path, |draft| {
-        at(path, File::create_new(draft).and_then(|mut file| file.write_all(text.as_bytes())))
-    })
+    at(path, safe_files::replace(path, text.as_bytes(), safe_files::PUBLIC))
+}
+
+/// Copies a small file. The copy of a secret is a secret too.
+pub(super) fn copy(from: &Path, to: &Path) -> Result {
+    let (bytes, about) = (at(from, std::fs::read(from))?, at(from, from.metadata())?);
+    at(
+        to,
+        safe_files::replace(to, &bytes, about.mode())
+            .and_then(|()| std::fs::set_permissions(to, about.permissions())),
+    )
 }
 
 /// Where `path` leads once links are followed. Its last parts need not exist.

@@ -1,7 +1,7 @@
 //! Writes the quorate.toml of a new member. It takes over the settings of an old node, so that the new
 //! one keeps as many blocks, and protects its client API as well.
 
-use super::files::{self, at, typed};
+use super::files::{self, typed};
 use super::places::{CONFIG, Model};
 use crate::failure::Result;
 use crate::names::word;
@@ -98,9 +98,7 @@ fn taken_over(Model { place, is_same }: Model<'_>, dir: &Path) -> Result<Table> 
         } else if let Some(name) = file.file_name().filter(|_| file.is_relative()) {
             let (from, name) = (place.named.join(file), name.to_string_lossy().into_owned());
             if from.exists() {
-                files::through_draft(&dir.join(&name), |draft| {
-                    at(&from, std::fs::copy(&from, draft)).map(drop)
-                })?;
+                files::copy(&from, &dir.join(&name))?;
             }
             section.insert(key.to_owned(), name.into());
         }

@@ -213,9 +213,7 @@ impl Whole<'_> {
             for (name, key) in KEYS.iter().zip(keys) {
                 key.write_file(&dir.join(name), words)?;
             }
-            let describe =
-                |draft: &Path| MemberFile::write(draft, &member.name, &keys[0], &keys[1]).map(drop);
-            files::through_draft(&dir.join("member.toml"), describe)?;
+            MemberFile::write(&dir.join("member.toml"), &member.name, &keys[0], &keys[1])?;
             let genesis = if self.is_testnet { "../genesis.toml" } else { GENESIS };
             // The settings of the original name its certificates and logs, which a clone must not use.
             let model = old.model_for(member, &last).filter(|_| choices.clone.is_none() || self.is_testnet);
@@ -245,8 +243,8 @@ impl Whole<'_> {
     /// The old ledger has accepted any name, but not every name suits a directory.
     fn directory_of(&self, member: &GenesisMember) -> Result<PathBuf> {
         let name = member.name.as_str();
-        let is_reserved = ["", ".", "..", UNFINISHED, "lost+found"].contains(&name)
-            || [PLAN, GENESIS].contains(&name.trim_end_matches(".draft"));
+        let is_reserved =
+            ["", ".", "..", UNFINISHED, "lost+found"].contains(&name) || [PLAN, GENESIS].contains(&name);
         if is_reserved || name.contains(['/', '\0']) {
             return Err(Failure::input(
                 format!("{} cannot be the name of a directory", word(name)),
