@@ -326,6 +326,28 @@ fn documents_match_their_schemas() {
 }
 
 #[test]
+fn a_view_shows_all_of_a_transaction() {
+    let place = Place::beside_others(471);
+    let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
+    let text = |line: &str| String::from_utf8(net.run(&Vec::from_iter(line.split(' '))).stdout).unwrap();
+    let record = json!({ "lines": vec!["bolt"; 500], "state": "CANCELLED" }).to_string();
+    let mut operations = vec![json!({ "put": { "key": "a", "value": "PAID" } }); 1_022];
+    operations.extend([json!({ "put": { "key": "a", "value": record } }), json!({ "get": { "key": "a" } })]);
+    std::fs::write(net.dir().join("all.json"), json!({ "operations": operations }).to_string()).unwrap();
+    let done = net.json(&["tx", "submit", "--file", "all.json", "--receipt", "receipt.json"]);
+    let block = format!("block show {}", done["height"]);
+    for view in [&block, &format!("tx show {}", done["txid"].as_str().unwrap()), "receipt show receipt.json"]
+    {
+        let shown = text(view);
+        assert_eq!([shown.matches("PAID").count(), shown.matches(&record).count()], [1_022, 2], "{view}");
+        assert_eq!(text(&format!("-o json {view}")).matches(r#""put""#).count(), 1_023, "{view}");
+    }
+    net.fail(&["kv", "put", "a", "PAID", "--if-absent", "--receipt", "receipt.json"], 4);
+    let shown = text("receipt show receipt.json");
+    assert!(shown.contains("outcome  failed") && shown.contains("failed here: put-if-absent"), "{shown}");
+}
+
+#[test]
 fn every_refusal_has_its_own_error_code() {
     let place = Place::beside_others(32);
     let net = place.testnet(&[]);

@@ -117,7 +117,7 @@ impl Voters {
         names.sort();
         if names.len() > MAX_NAMED {
             let more = names.split_off(MAX_NAMED - 1).len();
-            names.push(format!("{more} more"));
+            names.push(format!("{more} more (see proposal show)"));
         }
         names.join(", ")
     }

@@ -2,17 +2,16 @@
 //! trust.
 
 use crate::archive::{note_way, or_way};
-use crate::commands::ledger::tx::operation_texts;
+use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::outcome::{fail_text, void_text};
 use crate::output::{short, time};
 use crate::pages::tell_rest;
 use crate::schema::{Document, Fields};
 use crate::watch::{Watch, blocks, senders};
 use clap::Subcommand;
-use quorate_client::{Client, TransactionResult, VerifiedBlock};
+use quorate_client::{Client, VerifiedBlock};
 use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Subcommand)]
@@ -50,6 +49,9 @@ pub(crate) async fn run(context: &Context, command: Block) -> Result {
             let names = KeyNames::of(&client, senders(&block)).await;
             let mut document = document(&client, &block, &names);
             document["schema"] = json!("quorate.block.show.v1");
+            for (at, (_, signed, result)) in block.transactions.iter().enumerate() {
+                add_contents(&mut document["transactions"][at], &signed.transaction, result);
+            }
             context.output.data(&document, || text(&client, &block, &names));
             Ok(())
         }
@@ -150,14 +152,6 @@ fn signers(client: &Client, block: &VerifiedBlock) -> Vec<String> {
     signers.iter().filter_map(|signer| members.get(*signer)).map(|member| member.name.clone()).collect()
 }
 
-fn result_text(result: &TransactionResult) -> String {
-    match result {
-        TransactionResult::Committed { .. } => "committed".to_owned(),
-        TransactionResult::Failed { reason, .. } => format!("failed: {}", fail_text(*reason)),
-        TransactionResult::Void { reason } => format!("void: {}", void_text(*reason)),
-    }
-}
-
 fn document(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> Value {
     let header = &block.header;
     let transactions: Vec<Value> = block
@@ -202,7 +196,7 @@ fn text(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> String {
     for (id, signed, result) in &block.transactions {
         lines.push(format!("  {id}  {}", result_text(result)));
         lines.push(format!("    by {}", names.beside(&signed.transaction.sender)));
-        lines.extend(operation_texts(&signed.transaction, result).take(4).map(|text| format!("    {text}")));
+        lines.extend(operation_texts(&signed.transaction, result).map(|text| format!("    {text}")));
     }
     lines.join("\n")
 }
@@ -219,7 +213,11 @@ const BLOCK: Fields = &[
     ("epoch", "integer"),
     ("signers", "strings"),
     ("certified", "boolean"),
-    ("transactions", "[{txid: hash, result: string, sender: string, sender_name: any}]"),
+    (
+        "transactions",
+        "[{txid: hash, result: string, sender: string, sender_name: any,
+          app?: string, operations?: [operation]|null, payload?: bytes}]",
+    ),
 ];
 
 pub(super) const DOCUMENTS: &[Document] = &[

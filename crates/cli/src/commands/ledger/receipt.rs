@@ -1,6 +1,6 @@
 //! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
 
-use crate::commands::ledger::tx::{executed_document, operation_texts};
+use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::{Failure, Result};
@@ -422,7 +422,7 @@ fn show(context: &Context, path: &Path) -> Result {
     found["ledger"] = json!(receipt.header.ledger.to_string());
     found["links"] = json!(receipt.links.len());
     found["certificate_height"] = json!(receipt.certificate.height.get());
-    found["operations"] = executed_document(transaction, &receipt.result);
+    add_contents(&mut found, transaction, &receipt.result);
     // The sender's name comes from the genesis. If no genesis is available, omit the name.
     let names = context.trust().map(|trust| KeyNames::in_genesis(&trust, [transaction.sender]));
     let names = names.unwrap_or_default();
@@ -430,6 +430,7 @@ fn show(context: &Context, path: &Path) -> Result {
     context.output.data(&found, || {
         let mut lines = vec![
             format!("tx       {}", done.verified.id),
+            format!("outcome  {}", result_text(&receipt.result)),
             format!(
                 "block    {} index {}  {}",
                 done.verified.height,
@@ -481,6 +482,8 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("verified", "boolean"),
             ("ledger", "hash"),
             ("links", "integer"),
+            ("app?", "string"),
+            ("payload?", "bytes"),
             ("certificate_height", "integer"),
             ("operations", "[operation]|null"),
             ("sender", "string"),

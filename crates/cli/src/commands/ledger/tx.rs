@@ -5,12 +5,12 @@ use crate::bundles;
 use crate::checks::has_keys;
 use crate::commands::ledger::bench::{self, Bench};
 use crate::context::Context;
-use crate::escape::shown;
+use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::{
     Committed, Write, committed, document, fail_text, line, save_proof, settled, submit_signed, to_hex, txid,
-    with_progress, with_sender,
+    void_text, with_progress, with_sender,
 };
 use crate::output::{bytes, time};
 use crate::schema::{Document, SENDER, WRITTEN};
@@ -170,14 +170,21 @@ fn returned(done: &ProvenOutcome) -> Vec<u8> {
 /// Formats the result of each `get` operation as one line.
 fn values_read(done: &ProvenOutcome) -> Vec<String> {
     let operations = done.receipt.transaction.transaction.operations().unwrap_or_default().0;
-    let lines = operations.iter().zip(done.outputs()).filter_map(|(operation, output)| match output {
+    operations
+        .iter()
+        .zip(done.outputs())
+        .filter_map(|(operation, output)| value_read(operation, &output))
+        .collect()
+}
+
+fn value_read(operation: &Operation, output: &OperationOutput) -> Option<String> {
+    match output {
         OperationOutput::Value(Some(found)) => {
             Some(format!("{} = {}", operation_text(operation), shown(&found.value)))
         }
         OperationOutput::Value(None) => Some(format!("{}: not set", operation_text(operation))),
         _ => None,
-    });
-    lines.collect()
+    }
 }
 
 /// Reads a signed transaction from its hex digits, or from standard input if `text` is `-`.
@@ -280,8 +287,7 @@ async fn show(context: &Context, id: &str) -> Result {
     shown_document["session"] = json!(transaction.session.get().to_string());
     shown_document["number"] = json!(transaction.number.get());
     shown_document["valid_until"] = json!(time(transaction.valid_until.0));
-    shown_document["app"] = json!(transaction.app);
-    shown_document["operations"] = executed_document(transaction, &done.verified.result);
+    add_contents(&mut shown_document, transaction, &done.verified.result);
     context.output.data(&shown_document, || text(done, &names));
     Ok(())
 }
@@ -294,27 +300,66 @@ pub(crate) fn is_pruned(outcome: &Outcome) -> bool {
     }
 }
 
-pub(crate) fn operations_document(transaction: &Transaction) -> serde_json::Value {
-    let Some(operations) = transaction.operations() else { return json!(null) };
-    operations.0.iter().map(operation_document).collect()
-}
-
-/// Like [`operations_document`], but also describes the requests of a bundle.
-pub(crate) fn executed_document(transaction: &Transaction, result: &TransactionResult) -> serde_json::Value {
-    match &bundles::requests(transaction, result)[..] {
-        [] => operations_document(transaction),
-        requests => requests.iter().map(bundles::Described::document).collect(),
-    }
-}
-
-/// One line for each operation of `kv`, or for each request of a bundle.
-pub(crate) fn operation_texts(
+/// Adds to `document` what `transaction` asks for: the operations of `kv`, or else the payload, and
+/// the requests in it if it is a bundle.
+pub(super) fn add_contents(
+    document: &mut serde_json::Value,
     transaction: &Transaction,
     result: &TransactionResult,
-) -> impl Iterator<Item = String> + use<> {
-    let operations = transaction.operations().unwrap_or_default().0.into_iter();
-    let requests = bundles::requests(transaction, result).into_iter();
-    operations.map(|operation| operation_text(&operation)).chain(requests.map(|request| request.text()))
+) {
+    document["app"] = json!(transaction.app);
+    if let Some(operations) = transaction.operations() {
+        document["operations"] = operations.0.iter().map(operation_document).collect();
+        return;
+    }
+    let requests =
+        Vec::from_iter(bundles::requests(transaction, result).iter().map(bundles::Described::document));
+    document["operations"] = (!requests.is_empty()).then_some(requests).into();
+    document["payload"] = bytes(&transaction.payload);
+}
+
+/// One line for each operation of `kv`, for each request of a bundle, or for any other call.
+pub(super) fn operation_texts(
+    transaction: &Transaction,
+    result: &TransactionResult,
+) -> std::vec::IntoIter<String> {
+    let (output, failed) = match result {
+        TransactionResult::Committed { output } => (&output[..], None),
+        TransactionResult::Failed { output, operation, .. } => (&output[..], Some(*operation)),
+        TransactionResult::Void { .. } => (&[][..], None),
+    };
+    let mut texts =
+        Vec::from_iter(bundles::requests(transaction, result).iter().map(bundles::Described::text));
+    if let Some(operations) = transaction.operations() {
+        let outputs = OperationOutput::list_from_bytes(output).ok().filter(|_| failed.is_none());
+        let mut outputs = outputs.into_iter().flatten();
+        for (at, operation) in (0..).zip(&operations.0) {
+            let read = outputs.next().and_then(|output| value_read(operation, &output));
+            let text = read.unwrap_or_else(|| operation_text(operation));
+            texts.push(if failed == Some(at) { format!("failed here: {text}") } else { text });
+        }
+    } else if texts.is_empty() {
+        let told = |data: &[u8]| match std::str::from_utf8(data) {
+            Ok(text) if !text.contains('\0') => quoted(data),
+            _ => format!("{} bytes (see -o json of tx show or receipt show)", data.len()),
+        };
+        let returned =
+            if output.is_empty() { String::new() } else { format!(", which returned {}", told(output)) };
+        texts.push(format!(
+            "call {} with {}{returned}",
+            quoted(transaction.app.as_bytes()),
+            told(&transaction.payload)
+        ));
+    }
+    texts.into_iter()
+}
+
+pub(super) fn result_text(result: &TransactionResult) -> String {
+    match result {
+        TransactionResult::Committed { .. } => "committed".to_owned(),
+        TransactionResult::Failed { reason, .. } => format!("failed: {}", fail_text(*reason)),
+        TransactionResult::Void { reason } => format!("void: {}", void_text(*reason)),
+    }
 }
 
 fn operation_document(operation: &Operation) -> serde_json::Value {
@@ -350,9 +395,7 @@ fn operation_document(operation: &Operation) -> serde_json::Value {
 fn text(done: &ProvenOutcome, names: &KeyNames) -> String {
     let transaction = &done.receipt.transaction.transaction;
     let verified = &done.verified;
-    let outcome = done
-        .failure()
-        .map_or_else(|| "committed".to_owned(), |(why, _)| format!("failed: {}", fail_text(why)));
+    let outcome = result_text(&verified.result);
     let mut lines = vec![
         format!("txid         {}", verified.id),
         format!("outcome      {outcome}"),
@@ -448,6 +491,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("number", "integer"),
             ("valid_until", "time"),
             ("app", "string"),
+            ("payload?", "bytes"),
             ("operations", "[operation]|null"),
             ("sender_name", "any"),
         ],

@@ -388,9 +388,6 @@ fn overlapping(role: &Role, right: &Right) -> Vec<Right> {
     rights_where(&role.grants, |held| essence(right).any(|wanted| meets(held, wanted)))
 }
 
-/// Lists a few of `rights`, and counts the others.
 pub(crate) fn listed(rights: &[Right]) -> String {
-    const MOST: usize = 8;
-    let more = (rights.len() > MOST).then(|| format!("and {} more", rights.len() - MOST));
-    rights.iter().take(MOST).map(Right::text).chain(more).collect::<Vec<_>>().join(", ")
+    rights.iter().map(Right::text).collect::<Vec<_>>().join(", ")
 }

@@ -94,7 +94,7 @@ fn compare(call: &Repeated, expected: &[u8], ending: Ending) -> Result {
     }
     let told = |ok, output| format!("{} with {}", word(ok), shown(output));
     Err(Failure::input(
-        format!("in {}, the sandbox gives another result for {}", call.test, request(call)),
+        format!("in {}, the sandbox gives another result for {}", call.test, shown(&call.payload)),
         format!("the test's call {}, but there it {}", told(call.ok, expected), told(ok, &output)),
     )
     .fix(format!("a call has {} units of fuel, a stack of 64 KiB, a usize of 32 bits, and neither clock nor randomness", RULES.max_fuel)))
@@ -108,6 +108,9 @@ fn report(output: Output, calls: &[Repeated]) {
     let document =
         json!({ "schema": "quorate.contract.test.v1", "calls": Vec::from_iter(calls.iter().map(entry)) });
     output.table(&document, &["TEST", "REQUEST", "OUTCOME", "FUEL"], &Vec::from_iter(calls.iter().map(row)));
+    if !output.is_json() && calls.iter().any(|call| request(call) != shown(&call.payload)) {
+        output.note("the table cuts long requests; -o json shows them in full");
+    }
     let guaranteed = RULES.guaranteed_fuel.into();
     output.note(match calls.iter().map(|call| call.fuel).max() {
         None => "warning: no test has called the contract through a TestLedger".to_owned(),

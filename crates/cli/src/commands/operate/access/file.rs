@@ -98,7 +98,7 @@ impl List {
 pub(super) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
     let more = items.len().saturating_sub(MAX_TOLD);
     let told = items.take(MAX_TOLD).collect::<Vec<_>>().join(", ");
-    if more == 0 { told } else { format!("{told} and {more} more") }
+    if more == 0 { told } else { format!("{told} and {more} more, which -o json lists") }
 }
 
 /// Reads a file that lists one client per row. `docs/operate/access.md` describes its forms.

@@ -129,7 +129,7 @@ fn none(what: &str, name: &str) -> Failure {
 }
 
 fn several(what: &str, name: &str, keys: impl Iterator<Item = PublicKey>) -> Failure {
-    let keys: Vec<String> = keys.take(4).map(|key| public_key_to_text(&key)).collect();
+    let keys: Vec<String> = keys.map(|key| public_key_to_text(&key)).collect();
     Failure::input(
         format!("several {what}s are called {}", word(name)),
         format!("their keys are {}", keys.join(", ")),

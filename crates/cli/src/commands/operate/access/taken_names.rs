@@ -1,7 +1,7 @@
 //! Keeps a new client or operator from getting a name that is in use. The ledger allows that, but
 //! people and commands could then not tell the two apart.
 
-use super::file::{List, some_of};
+use super::file::List;
 use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
@@ -159,7 +159,7 @@ pub(super) fn warn_of_shared<'n>(
     if !shared.is_empty() {
         context.output.note(format!(
             "warning: a client and an operator have the same name, so histories show it for both: {}",
-            some_of(shared.into_iter())
+            shared.join(", ")
         ));
     }
 }

@@ -10,6 +10,7 @@ use crate::governance::fate::{self, Ended, Fate};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look, pending};
 use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
+use crate::governance::words::is_abbreviated;
 use crate::governance::{as_operator, wait};
 use crate::output::time;
 use crate::schema::Typed;
@@ -69,6 +70,7 @@ fn line(proposal: &Proposal, voters: &Voters, known: &Membership) -> String {
             format!("{text}, and f goes from {faults} to {}", change.faults)
         }
         (_, Some((end, _))) => format!("{}... and more: see proposal show", &text[..end]),
+        (Matter::Access(all), _) if is_abbreviated(all) => format!("{text}: see proposal show"),
         _ => text,
     }
 }
