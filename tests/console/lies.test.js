@@ -90,7 +90,7 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
       await shows(page, ".notice", "This may be out of date");
       assert.doesNotMatch(await page.locator(".page").innerText(), /quorum confirmed|^Now$/m);
     } else {
-      await shows(page, ".page", /Cannot show|No outcome is known/);
+      await shows(page, ".page", "Cannot show");
       assert.equal(await green(page).count(), 0);
       assert.doesNotMatch(await page.locator(".page").innerText(), /fake|Committed/);
     }

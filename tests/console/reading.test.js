@@ -103,6 +103,7 @@ test("the longest keys and values can be read to their ends, and saved", async (
   for (const [value, end] of [
     [JSON.stringify(many(12_000, (id) => ({ id }))), '"id": 11999\n  }\n]'],
     [`${"a\tb\r\n".repeat(20_000)}\\the end`, "a\\tb\\r\n\\\\the end"],
+    [JSON.stringify(Array(500).fill("שם")), `[\n${'  "שם",\n'.repeat(499)}  "שם"\n]`],
     [new Uint8Array(250_000).fill(200).with(-1, 1), "c801"],
   ]) {
     await open([op.put(key, value)]);

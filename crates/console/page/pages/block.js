@@ -168,6 +168,6 @@ export function blockPage({ live, subject, query, signal }) {
   return {
     title: height ? `Block ${number(height)}` : "Block",
     section: "Blocks",
-    view: () => task.show("this block", view),
+    view: () => [Boolean(task.error) && heading("Block", null), task.show("this block", view)],
   };
 }

@@ -52,6 +52,6 @@ export function transactionPage({ live, subject, query, signal }) {
   return {
     title: `Transaction ${subject.slice(0, 6)}`,
     section: "Blocks",
-    view: () => task.show("this transaction", view),
+    view: () => [Boolean(task.error) && heading("Transaction", null), task.show("this transaction", view)],
   };
 }

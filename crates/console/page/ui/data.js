@@ -21,6 +21,8 @@ export const MAX_KEY_BYTES = 1024;
 const LINE = 48;
 /** Text with more hidden characters is styled as one escape, which needs no element for each. */
 const MAX_ESCAPES = 1000;
+/** The time to lay a block of text out grows with the square of its isolated strings. */
+const PARTS_OF_BLOCK = 100;
 const HIDDEN_IN_LINES = new RegExp(`(?!\\n)${HIDDEN.source}`, "gu");
 export const RIGHT_TO_LEFT = /[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u;
 
@@ -46,13 +48,19 @@ export const beginning = (text) => cut(text, LONG).split("\n", FOLDED_LINES).joi
 function isolated(json, view) {
   /** @type {Child[]} */
   const parts = [];
+  const blocks = [];
   let done = 0;
   for (const { 0: string, index } of json.matchAll(STRING)) {
     if (!RIGHT_TO_LEFT.test(string)) continue;
+    const lineStart = done + json.slice(done, index).lastIndexOf("\n") + 1;
+    if (parts.length >= (lineStart > done ? 1 : 2) * PARTS_OF_BLOCK) {
+      blocks.push(h("div", null, parts.splice(0), view(json.slice(done, lineStart))));
+      done = lineStart;
+    }
     parts.push(view(json.slice(done, index)), h("bdi", { dir: "ltr" }, view(string)));
     done = index + string.length;
   }
-  return [parts, view(json.slice(done))];
+  return [blocks, parts, view(json.slice(done))];
 }
 
 /** @param {string} text @param {Form} form @returns {Child} */
