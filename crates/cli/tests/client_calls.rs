@@ -1,9 +1,11 @@
 //! Tests the Rust client's API against four replicas.
 
+use crate::timing::within;
+use futures_util::future::{join_all, try_join_all};
 use quorate::DevLedger;
 use quorate_client::{
     AccessChange, Change, Client, ClientError, Ed25519Signer, ErrorCode, Operation, Operations, RegistryMode,
-    Session,
+    Session, TransactionResult,
 };
 use std::time::{Duration, Instant};
 
@@ -12,6 +14,45 @@ const LONG: Duration = Duration::from_secs(20);
 
 async fn execute(client: &Client, operations: impl Iterator<Item = Operation>) {
     client.execute(&Operations(operations.collect())).await.unwrap().committed().unwrap();
+}
+
+/// Concurrent appends fill blocks, which the client then reads in place of receipts.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_in_crowded_blocks_agree_with_their_receipts() {
+    let ledger = DevLedger::start("kv", Vec::new()).unwrap();
+    let client = ledger.client().await.unwrap();
+    let topic = client.topic("log");
+    let outcomes = try_join_all((0..200_u8).map(|entry| topic.append([entry]))).await.unwrap();
+    let entries = topic.read_from(3).await.unwrap();
+    assert!(entries.iter().map(|found| found.index).eq(3..200));
+    for found in &entries {
+        let verified = &outcomes[usize::from(found.entry[0])].done().unwrap().verified;
+        assert_eq!((found.id, found.height), (verified.id, verified.height.get()));
+        assert!(found.sender == client.public_key() && found.unproven().is_empty());
+    }
+    let quick = topic.without_authors().read().await.unwrap();
+    assert!(quick[3..].iter().map(|found| &found.entry).eq(entries.iter().map(|found| &found.entry)));
+    assert_eq!(quick[0].unproven(), ["id", "height", "sender"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiters_of_one_client_take_a_lock_in_turn_and_none_tries_in_vain() {
+    let ledger = DevLedger::start("kv", Vec::new()).unwrap();
+    let (client, start) = (&ledger.client().await.unwrap(), Instant::now());
+    let hold = |_| async move {
+        let lock = client.lock("job", 30 * LONG, "").await.unwrap();
+        execute(client, [lock.guard()].into_iter()).await;
+        lock.give_back().await.unwrap();
+    };
+    join_all((0..6).map(hold)).await;
+    assert!(start.elapsed() < 5 * Duration::from_secs(5), "each waiter has slept until its next poll");
+    within(Duration::from_secs(4), start.elapsed(), "six turns");
+    let mut blocks = client.blocks(1);
+    for _ in 0..client.block(0).await.unwrap().header.height.get() {
+        for (.., result) in blocks.next().await.unwrap().transactions {
+            assert!(!matches!(result, TransactionResult::Failed { .. }), "{result:?}");
+        }
+    }
 }
 
 /// A gateway returns at most 1,000 entries per answer. Checks that the client reads a longer list

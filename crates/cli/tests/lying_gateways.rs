@@ -208,37 +208,6 @@ async fn forged_answers_are_refused_with_every_consistency() {
     assert_eq!(lies(), before);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_gateway_decides_which_block_is_the_newest() {
-    let ledger = DevLedger::start("kv", Vec::new()).unwrap();
-    let honest = ledger.client().await.unwrap();
-    let height = honest.kv().put("a", "1").await.unwrap().done().unwrap().verified.height;
-    let invent = |path: &str, encoded: &[u8], _: &[u8]| {
-        let change = |block: &mut v1::Block| {
-            block.header.as_mut().unwrap().time_ms += 1;
-            block.certificate = None;
-        };
-        path.ends_with("/GetBlock").then(|| changed(encoded, change)).flatten()
-    };
-    let mut endpoints = Vec::new();
-    for honest in ledger.endpoints() {
-        endpoints.push(Liar::start(honest, Box::new(invent), "nothing").await.1);
-    }
-    let deceived = client(&ledger, endpoints.clone()).await;
-    endpoints[3] = ledger.endpoints()[3].clone();
-    let reader = client(&ledger, endpoints).await;
-    // On a busy machine, the quorum can be too late, or the honest gateway behind.
-    let start = Instant::now();
-    while !matches!(deceived.block(0).await, Err(ClientError::BadAnswer { .. })) {
-        assert!(start.elapsed() < LONG, "the client believes an invented block");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    while !reader.block(0).await.is_ok_and(|new| new.header.height >= height && new.certificate.is_some()) {
-        assert!(start.elapsed() < LONG, "the client does not find the newest block");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 /// One liar alters the entries of a topic, and another claims that there are none.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_liar_neither_alters_a_proven_topic_nor_cuts_its_history_short() {

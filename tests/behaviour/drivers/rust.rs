@@ -3,7 +3,7 @@
 use futures_util::future::try_join_all;
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
-    Client, Error, ErrorCode, Freshness, Guarantee, LedgerId, Outcome, PastWrite, Signature,
+    Client, Error, ErrorCode, Freshness, Guarantee, LedgerId, Outcome, PastWrite, Reason, Signature,
     SignedTransaction, StateKey, Transaction, TransactionId, Unproven, public_key_from_text,
 };
 use serde_json::{Value, json};
@@ -41,8 +41,13 @@ fn main() {
 }
 
 fn failed(error: &Error) -> Value {
-    let first_kept = if let Error::Client(error) = error { error.first_kept() } else { None };
-    json!({ "error": error.code().text().code, "text": error.to_string(), "first_kept": first_kept })
+    let (mut text, mut first_kept) = (error.to_string(), None);
+    if let Error::Client(error) = error {
+        first_kept = error.first_kept();
+        let denial = error.because(Reason::MissingRight);
+        text.extend(denial.and_then(|cause| Some(format!("; right to {}", cause.figure("right")?))));
+    }
+    json!({ "error": error.code().text().code, "text": text, "first_kept": first_kept })
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -2,6 +2,7 @@
 
 use super::block::VerifiedBlock;
 use crate::gateways::{Gateway, Meter, Pool, needs_token};
+use crate::link::NO_ANSWER;
 use quorate_api::v1;
 use quorate_types::Digest;
 use std::sync::Arc;
@@ -169,7 +170,7 @@ async fn read(
 ) -> Result<(), Status> {
     let request = v1::SubscribeRequest { from_height: from.height, ..Default::default() };
     let opened = tokio::time::timeout(OPEN_TIMEOUT, gateway.stream_api(meter).subscribe(request)).await;
-    let mut stream = opened.map_err(|_| Status::unavailable("no answer"))??.into_inner();
+    let mut stream = opened.map_err(|_| Status::unavailable(NO_ANSWER))??.into_inner();
     let mut chain = Chain::new(from);
     while let Some(wire) = stream.message().await? {
         if !pool.trust.learn(&mut gateway.api(), wire.header.as_ref().map_or(0, |header| header.epoch)).await
