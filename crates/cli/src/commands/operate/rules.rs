@@ -172,7 +172,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("ledger", "hash"),
             (
                 "rules",
-                "[{application: string, active: integer, known: any, can_be_raised: boolean, next: any}]",
+                "[{application: string, active: integer, known: {*: any}, can_be_raised: boolean, next: any}]",
             ),
         ],
         &[],

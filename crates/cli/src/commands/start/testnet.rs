@@ -410,7 +410,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
     (
         "testnet.reopen",
         crate::commands::operate::reopen::REOPENED,
-        &[("dir", "string"), ("archive", "string")],
+        &[("dir", "string"), ("archive", "string"), ("sealed?", "strings")],
     ),
     (
         "testnet.status",
