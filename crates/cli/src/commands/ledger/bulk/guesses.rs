@@ -65,6 +65,12 @@ pub(super) fn may_be_heading(first: &Row, later: &[Row], key: usize, value: usiz
         || (later.len() > 1 && stands_out(value, of_value))
 }
 
+/// Whether the `first` row may be a comment, or a title that a spreadsheet has padded with empty cells.
+pub(super) fn may_be_title(first: &Row, later: &[Row]) -> bool {
+    let is_prose = style(first.text(0)) == Some(Style::Capitalised) || first.text(0).contains(' ');
+    first.is_comment() || (is_prose && first.width() == 1 && later.iter().any(|row| row.width() > 1))
+}
+
 /// Says why the separator of the `first` row may be a part of a value in some other format.
 pub(super) fn other_format(first: &Row, later: &[Row]) -> Option<String> {
     let start = first.text(0);

@@ -5,7 +5,7 @@ use super::csv::{Row, is_blank};
 use super::record::{Record, Span};
 use super::source::{Fault, Source, excerpt};
 use super::{guesses, listed};
-use crate::escape::{quoted, shell_word};
+use crate::escape::quoted;
 use crate::failure::Result;
 use clap::Args;
 
@@ -249,25 +249,32 @@ fn by_first_row(
         layout.pass_heading(source, row);
         return Ok(Some(layout));
     }
-    if row.is_comment() && !choices.no_heading {
+    let later = later_rows(source, row);
+    if guesses::may_be_title(row, &later) && !choices.no_heading {
         let fix =
             format!("to skip it, pass --from-line {}; if it is data, --no-heading", source.line + row.lines);
-        return Err(Fault::new("it looks like a comment", fix));
+        return Err(Fault::new("it looks like a title or a comment", fix));
     }
-    let later = later_rows(source, row);
     let [key, value] = [layout.key, layout.value].map(|column| excerpt(row.text(column)));
     let (line, effect) = (source.line, format!("would set the key {key} to {value}"));
     let is_guess = separators.len() > 1 && !source.rest().starts_with(b"\"");
     if let Some(why) = guesses::other_format(row, &later).filter(|_| is_guess)
         && (source.ask)(&format!("Line {line} {effect}, but {why}. Read the file in this way?")) != Some(true)
     {
-        let own = if row.separator == b'\t' { "tab".to_owned() } else { shell_word(&[row.separator]) };
+        let own = if row.separator == b'\t' {
+            "tab".to_owned()
+        } else {
+            format!("'{}'", char::from(row.separator))
+        };
         let fix = format!(
             "if that is right, pass --separator {own}; otherwise name the true separator, or convert the file to CSV"
         );
         return Err(Fault::new(format!("it {effect}, but {why}"), fix));
     }
-    if choices.no_heading || from > 1 {
+    if later.iter().chain([row]).all(|row| row.text(layout.value).starts_with(' ')) {
+        source.warn("the space after a separator becomes part of the value");
+    }
+    if choices.no_heading || line < from {
         return Ok(Some(layout));
     }
     if !guesses::may_be_heading(row, &later, layout.key, layout.value) {
@@ -276,7 +283,9 @@ fn by_first_row(
     }
     let heading =
         (source.ask)(&format!("Line {line} has {key} and {value}. Is it a heading?")).ok_or_else(|| {
-            let fix = "pass --heading if it is a heading, or --no-heading if it is data";
+            let skip =
+                if from > 1 { format!("--from-line {}", line + row.lines) } else { "--heading".to_owned() };
+            let fix = format!("pass {skip} if it is a heading, or --no-heading if it is data");
             Fault::new(format!("it may be a heading; as data, it {effect}"), fix)
         })?;
     by_first_row(

@@ -104,6 +104,8 @@ fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
         (b"HOSTS=a,b\n", "--no-heading", "line 1 ", "may end at \"=\""),
         (b"app/hosts:a,b\napp/port:1\n", "", "line 1 ", "may end at \":\""),
         (b"# hosts, ports\nA=1\n", "", "line 1 ", "comment"),
+        (b"May report,\nShipment,Status\n", "", "line 1 ", "title"),
+        (b"May report,\nShipment,Status\n", "--from-line 2", "line 2 ", "may be a heading"),
         (b"SET hosts a,b\n", "", "line 1 ", "Redis"),
         (br#"["a",1]"#, "", "line 1 ", "brackets"),
         (br#"{"key":"a","value":{"name":"red","hex":"ff0000"}}"#, "", "entry 1 ", "neither a string"),
