@@ -11,6 +11,7 @@ import { PATIENCE_MS } from "./gateway.js";
  * @property {number} [hedgeMs] After this time without an answer, the next gateway is asked too.
  * @property {number} [waitMs] For how long the question lets a gateway wait for a block.
  * @property {Gateway} [prefer] The gateway to ask first, unless it has lied more often than another.
+ * @property {() => number} [due] The `performance.now()` from which progress no longer keeps rivals away.
  */
 
 const HEDGE_MS = 300;
@@ -49,7 +50,7 @@ export async function firstValid(known, ask, signal, hedging) {
  * @param {Hedging} [hedging]
  * @returns {Promise<{ gateway: Gateway, found: T } | { failures: Failure[] }>}
  */
-export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_MS, waitMs = 0, prefer } = {}) {
+export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_MS, waitMs = 0, prefer, due } = {}) {
   const [others, scope] = [honestFirst(gateways, prefer), new Scope(signal)];
   /** @type {Inbox<{ gateway: Gateway, found: T } | { gateway: Gateway, error: unknown }>} */
   const inbox = new Inbox();
@@ -61,7 +62,7 @@ export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_
   // A rival needs time too before the call ends.
   const capped = (/** @type {number} */ ms) => Math.min(ms, stepLimitMs(signal) / 2);
   const onStep = () => {
-    patientUntil = performance.now() + capped(DELIVERING_HEDGE_MS);
+    patientUntil = Math.min(performance.now() + capped(DELIVERING_HEDGE_MS), due?.() ?? Infinity);
     progress(signal);
   };
   onProgress(scope.signal, onStep, stepLimitMs(signal));

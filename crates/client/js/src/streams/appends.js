@@ -54,22 +54,23 @@ export async function listedPage(core, gateway, { topic, from, end, height }, si
     // The entry exists, so the gateway has pruned its block or has joined after it.
     throw hasStatus(error, "NOT_FOUND") ? Object.assign(error, { reason: "ENTRY_PRUNED" }) : error;
   });
-  progress(signal);
   return page;
 }
 
 /** Reads runs of one topic, and fits its requests to how the topic was written. */
 export class Appends {
   #core;
+  #pace;
   #limit = MAX_ITEMS;
   /** @type {Set<Gateway>} Those that refuse blocks to the key, which may still read receipts. */
   #withoutBlocks = new Set();
   /** @type {WeakSet<Error>} */
   #unprovable = new WeakSet();
 
-  /** @param {Core} core */
-  constructor(core) {
+  /** @param {Core} core @param {import("./pace.js").Pace} pace */
+  constructor(core, pace) {
     this.#core = core;
+    this.#pace = pace;
   }
 
   /**
@@ -88,6 +89,7 @@ export class Appends {
    */
   async read(gateway, span, signal) {
     const page = await listedPage(this.#core, gateway, span, signal, this.#limit);
+    progress(signal);
     const sources = sourcesOf(page.topicEntries, !this.#withoutBlocks.has(gateway)).slice(0, MAX_PROOFS);
     /** @type {Append[]} */
     const found = [];
@@ -97,6 +99,7 @@ export class Appends {
         for (const append of appends) {
           if (append.place !== next || next === span.end) continue;
           found.push(append);
+          this.#pace.note(append.value);
           next++;
           bytes += append.value.length;
         }

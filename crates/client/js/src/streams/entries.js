@@ -10,10 +10,11 @@ import { decodeTopic, topicAfter } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
 import { withJson } from "../json-form.js";
 import { conclusion, isAgreed, saysReadDenied, saysRemoved } from "../ledger/failures.js";
-import { DELIVERING_HEDGE_MS, race } from "../ledger/hedging.js";
-import { LIST_HEDGE_MS, MAX_ITEMS, collected } from "../ledger/lists.js";
+import { MAX_ITEMS, collected } from "../ledger/lists.js";
 import { provenTopic } from "../ledger/values.js";
+import { progress } from "../wire/waiting.js";
 import { Appends, RUN_BYTES, listedPage } from "./appends.js";
+import { Pace } from "./pace.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Topic } from "../format/leaves.js" */
@@ -65,8 +66,7 @@ class Reading {
   #leaf;
   #options;
   #appends;
-  /** @type {Gateway | undefined} The one that has delivered last. */
-  #gateway;
+  #pace;
 
   /** @param {Core} core @param {Uint8Array} topic @param {Topic & { height: bigint }} leaf @param {CallOptions} options */
   constructor(core, topic, leaf, options) {
@@ -74,7 +74,8 @@ class Reading {
     this.#topic = topic;
     this.#leaf = leaf;
     this.#options = options;
-    this.#appends = new Appends(core);
+    this.#pace = new Pace(core);
+    this.#appends = new Appends(core, this.#pace);
   }
 
   /** @param {bigint} from @param {boolean} authors */
@@ -98,12 +99,17 @@ class Reading {
     return { topic: this.#topic, from, end, height: this.#leaf.height };
   }
 
+  /** @param {Gateway} gateway @param {bigint} from @param {bigint} end @param {AbortSignal} signal */
+  async #page(gateway, from, end, signal) {
+    const page = await listedPage(this.#core, gateway, this.#span(from, end), signal);
+    for (const { entry } of page.topicEntries) this.#pace.note(entry);
+    progress(signal);
+    return page;
+  }
+
   /** @template T @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask */
-  async #race(ask) {
-    const hedging = { prefer: this.#gateway, hedgeMs: this.#gateway ? DELIVERING_HEDGE_MS : LIST_HEDGE_MS };
-    const result = await this.#core.within(this.#options, (signal) => race(this.#core, ask, signal, hedging));
-    if ("found" in result) this.#gateway = result.gateway;
-    return result;
+  #race(ask) {
+    return this.#core.within(this.#options, (signal) => this.#pace.step(ask, signal));
   }
 
   /** @template T @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask */
@@ -150,10 +156,7 @@ class Reading {
   /** @param {bigint} from @param {bigint} end */
   async *#listed(from, end) {
     while (from < end) {
-      const span = this.#span(from, end);
-      const { topicEntries } = await this.#firstValid((gateway, signal) =>
-        listedPage(this.#core, gateway, span, signal),
-      );
+      const { topicEntries } = await this.#firstValid((gateway, signal) => this.#page(gateway, from, end, signal));
       yield topicEntries.map((one) => entryOf(one.index, one.entry, one, AUTHOR_AND_ENTRY));
       from += BigInt(topicEntries.length);
     }
@@ -199,7 +202,7 @@ class Reading {
    */
   async #hash(gateway, { before, after, bytes }, signal, visit) {
     for (let sofar = before; sofar.length < after.length;) {
-      const page = await listedPage(this.#core, gateway, this.#span(sofar.length, after.length), signal);
+      const page = await this.#page(gateway, sofar.length, after.length, signal);
       for (const one of page.topicEntries) {
         sofar = topicAfter(sofar, one.entry);
         bytes -= one.entry.length;

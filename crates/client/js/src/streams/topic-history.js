@@ -4,11 +4,11 @@ import { ClientError, RemovedError } from "../errors.js";
 import { asU64 } from "../format/bytes.js";
 import { decodeTopic, topicKey } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
-import { saysRemoved } from "../ledger/failures.js";
-import { LIST_HEDGE_MS } from "../ledger/lists.js";
+import { conclusion, saysRemoved } from "../ledger/failures.js";
 import { Appends } from "./appends.js";
 import { DOWNLOAD_LIMIT_MS, newestLeaf } from "./history.js";
 import { Loops } from "./loop.js";
+import { Pace } from "./pace.js";
 import { agreedPredecessor } from "./predecessor.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -49,6 +49,7 @@ export class TopicHistory {
   #before;
   #loops;
   #appends;
+  #pace;
   #height = 0n;
   /** Whether a gateway says that the page begins with an entry from before a reopening. */
   #isInherited = false;
@@ -62,7 +63,8 @@ export class TopicHistory {
    */
   constructor(core, topic, { before, signal }) {
     this.#core = core;
-    this.#appends = new Appends(core);
+    this.#pace = new Pace(core);
+    this.#appends = new Appends(core, this.#pace);
     this.#topic = topicBytes(topic);
     this.#before = before === undefined ? null : asU64(before, "before");
     this.#loops = new Loops(signal, core.closed);
@@ -129,7 +131,9 @@ export class TopicHistory {
       });
     try {
       const options = { signal, timeoutMs: DOWNLOAD_LIMIT_MS };
-      return await core.within(options, (signal) => core.firstValid(ask, signal, { hedgeMs: LIST_HEDGE_MS }));
+      const result = await core.within(options, (signal) => this.#pace.step(ask, signal));
+      if ("found" in result) return result.found;
+      throw conclusion(result.failures, core.gateways.length, core.faults);
     } catch (cause) {
       throw isLacking ? new PartlyRemovedError("a gateway lacks the entry", { cause }) : cause;
     }
