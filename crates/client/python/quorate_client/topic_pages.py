@@ -20,6 +20,8 @@ PAGE = 1_000
 PATIENCE_S, _MAX_PATIENCE_S = 2.0, 30.0
 # If a gateway needs longer than this for each entry, the next step goes to one that may be faster.
 _SLOW_S = 0.005
+# Gateways that have failed or were slow get another chance after this time, and whenever the read's time has doubled.
+_SECOND_CHANCE_S = 10.0
 _Item = TypeVar("_Item")
 
 
@@ -35,7 +37,7 @@ class TopicPages:
         self.reading, self.topic, self.height = reading, topic, height
         # The seconds for each entry in the last step of each gateway. Infinite if it did not finish that step.
         self._paces: dict[str, float] = {}
-        self._patience = PATIENCE_S
+        self._patience, self._spent, self._chance_at = PATIENCE_S, 0.0, _SECOND_CHANCE_S
 
     async def page(self, gateway: Gateway, start: int, end: int) -> list[Any]:
         """The first of the entries from `start` to `end - 1`: at least one."""
@@ -59,6 +61,10 @@ class TopicPages:
             begun, self._paces[gateway.address] = time.monotonic(), math.inf
             found = await ask(gateway)
             took = time.monotonic() - begun
+            self._spent += took
+            if self._spent > self._chance_at:
+                self._paces = {one.address: _SLOW_S for one in gateways}
+                self._chance_at = 2 * self._spent
             self._paces[gateway.address] = took / len(found)
             self._patience = min(max(2 * took, PATIENCE_S), _MAX_PATIENCE_S)
             return found

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from .authors import Authors, NoProofError
 from .blocks import Entry
-from .failures import conclusion
+from .failures import conclusion, is_agreed, says_removed
 from .layout import Reader
 from .topic_hashes import HashedPages
 from .topic_pages import TopicPages, topic_key
@@ -34,7 +34,9 @@ class _Topic:
         if start >= self._authors_from:
             if proven := await self._authors.read(start, self.length, errors):
                 return [Entry(topic, place, entry, by.txid, by.header.height, by.sender) for place, entry, by in proven]
-            if not (ends := [error.until for error in errors if isinstance(error, NoProofError)]):
+            ends = [error.until for error in errors if isinstance(error, NoProofError)]
+            may_have = sum(isinstance(error, NoProofError) or not says_removed(error) for error in errors)
+            if not is_agreed(len(ends), may_have, self._pages.reading.trust.members.faults):
                 raise conclusion(self._pages.reading, f"no gateway proves entry {start} of the topic", errors)
             self._authors_from, errors = min(ends), []
         if self._hashed is not None:
