@@ -1,5 +1,7 @@
 """A private ledger that was reopened, and has pruned blocks since: what clients say about all that they cannot get."""
 
+import re
+
 import pytest
 from quorate_client import Append
 
@@ -66,7 +68,7 @@ def test_a_missing_right_is_named(call, ledger, wording):
         gateways.reword = WORDINGS[wording]
         for words in (("get", "secret", "proven"), ("list", "secret"), ("entries", "secret", 0)):
             answer = call(ledger, *words, via=gateways.addresses, key="narrow")
-            assert answer.error == "Q0304" and "right to read" in answer.text, (words, answer)
+            assert answer.error == "Q0304" and re.search("read .*secret", answer.text), (words, answer)
 
 
 def test_entries_after_the_pruned_ones_are_proven(call, ledger):

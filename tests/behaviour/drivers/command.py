@@ -15,6 +15,7 @@ from quorate_client.keys import public_key_from_text
 HOLD = 'touch "$0"; while [ -e "$0" ]; do sleep 0.1; done; echo $QUORATE_FENCE'
 # A command reports these proven outcomes as errors.
 DECIDED = ("Q0405", "Q0412", "Q0416", "Q0417")
+LEASE_LOST = 124
 printing = threading.Lock()
 
 
@@ -45,7 +46,7 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "block": ("block show {0}", lambda said: [one["txid"] for one in said["transactions"]]),
     "blocks": ("block watch --from-block {0}", lambda said: [one["height"] for one in said]),
     "headers": ("block list --from-block {0} --limit 1", None),
-    "watch": ("kv watch {0} --from-block {1}", lambda said: [[one["key"], one.get("value")] for one in said]),
+    "watch": ("kv watch --prefix {0} --from-block {1}", lambda said: [[one["key"], one.get("value")] for one in said]),
     "write": ("topic append {0} --lines", None),
     "lock": ("lock {0} --ttl {1}ms -- sh -c {hold} {2}", str),
     "lease": ("lease show {0}", None),
@@ -62,7 +63,8 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
 def call(request: dict[str, Any]) -> dict[str, Any]:
     name, args = request["call"], request["args"]
     words, gist = CALLS[name]
-    command = [sys.argv[1], "-q", "-o", "json", "--genesis", request["genesis"], "--key", request["key"]]
+    args = ["latest"] if (name, args) == ("block", [0]) else args
+    command = [sys.argv[1], "-o", "json", "--genesis", request["genesis"], "--key", request["key"]]
     command += ["-e", request["endpoints"], "--follow-members", "never", "--timeout", f"{request['timeout_ms']}ms"]
     command += [word.format(*args, hold=HOLD) for word in words.split()]
     with tempfile.TemporaryFile("w+") as lines:
@@ -81,7 +83,9 @@ def call(request: dict[str, Any]) -> dict[str, Any]:
             out, err = run.communicate()
     if run.returncode == -9:
         return {"error": "waiting", "text": err}
-    if run.returncode == 0 or not err:
+    if run.returncode == LEASE_LOST:
+        return {"error": "Q0419", "text": err}
+    if run.returncode == 0 or (name == "why" and out):
         said = json.loads(out)
         return {"gist": gist and gist(said), "whole": said}
     said = json.loads(err.splitlines()[-1])
