@@ -21,8 +21,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct KeyNames {
     names: BTreeMap<PublicKey, String>,
-    /// The keys that have no name, each with the time of its last lookup.
-    unnamed: BTreeMap<PublicKey, Instant>,
+    /// The keys that have no name, each with its last lookup.
+    unnamed: BTreeMap<PublicKey, Lookup>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Lookup {
+    at: Instant,
+    /// No gateway has sent a valid proof, so the key may have a name after all.
+    has_failed: bool,
 }
 
 impl FromIterator<(PublicKey, String)> for KeyNames {
@@ -64,18 +71,17 @@ impl KeyNames {
     /// keys stay unnamed.
     pub(crate) async fn add(&mut self, client: &Client, keys: impl IntoIterator<Item = PublicKey>) {
         let was_asked =
-            |key: &PublicKey| self.unnamed.get(key).is_some_and(|asked| asked.elapsed() < RETRY_INTERVAL);
+            |key: &PublicKey| self.unnamed.get(key).is_some_and(|asked| asked.at.elapsed() < RETRY_INTERVAL);
         let keys = keys.into_iter().filter(|key| !self.names.contains_key(key) && !was_asked(key));
         let keys: Vec<PublicKey> = keys.collect();
         if keys.is_empty() {
             return;
         }
-        if let Ok(found) = client.with_timeout(LIMIT).names(keys.iter().copied()).await {
-            self.names.extend(found);
-        }
-        let now = Instant::now();
+        let found = client.with_timeout(LIMIT).names(keys.iter().copied()).await;
+        let lookup = Lookup { at: Instant::now(), has_failed: found.is_err() };
+        self.names.extend(found.unwrap_or_default());
         self.unnamed
-            .extend(keys.into_iter().filter(|key| !self.names.contains_key(key)).map(|key| (key, now)));
+            .extend(keys.into_iter().filter(|key| !self.names.contains_key(key)).map(|key| (key, lookup)));
     }
 
     pub(crate) fn get(&self, key: &PublicKey) -> Option<&str> {
@@ -107,6 +113,9 @@ impl KeyNames {
     pub(crate) fn add_sender(&self, document: &mut Value, sender: &PublicKey) {
         document["sender"] = json!(public_key_to_text(sender));
         document["sender_name"] = json!(self.get(sender));
+        if self.get(sender).is_none() && self.unnamed.get(sender).is_some_and(|lookup| lookup.has_failed) {
+            document["unproven"] = json!(["sender_name"]);
+        }
     }
 }
 

@@ -52,7 +52,7 @@ from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
 from .grants import Grant, KeyRange, Permission
 from .history import KeyHistory, PastWrite, TopicHistory
-from .keys import Key, KeyFileError
+from .keys import Key, KeyFileError, public_key_from_text, public_key_to_text
 from .layout import LayoutError
 from .lease import Held, LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError
 from .modules import ContractRecord, Module
@@ -247,5 +247,7 @@ __all__ = [
     "Written",
     "__version__",
     "allow",
+    "public_key_from_text",
+    "public_key_to_text",
     "revoke",
 ]

@@ -215,7 +215,7 @@ const BLOCK: Fields = &[
     ("certified", "boolean"),
     (
         "transactions",
-        "[{txid: hash, result: string, sender: string, sender_name: any,
+        "[{txid: hash, result: string, sender: string, sender_name: any, unproven?: strings,
           app?: string, operations?: [operation]|null, payload?: bytes}]",
     ),
 ];

@@ -310,7 +310,8 @@ pub(super) const DOCUMENTS: &[Document] = &[(
         (
             "writes",
             "[{how: string, value: bytes|null, height: integer, index: any, time: time,
-              txid: hash, entry?: integer, receipt?: any, sender?: string, sender_name?: any}]",
+              txid: hash, entry?: integer, receipt?: any, sender?: string, sender_name?: any,
+              unproven?: strings}]",
         ),
         ("complete_from", "integer"),
         ("next", "any"),

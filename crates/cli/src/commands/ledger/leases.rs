@@ -101,6 +101,6 @@ pub(super) const DOCUMENTS: &[Document] = &[(
     &[(
         "leases",
         "[{name: bytes, fence: string, about: bytes, expires: time, sender?: string,
-              sender_name?: any}]",
+              sender_name?: any, unproven?: strings}]",
     )],
 )];

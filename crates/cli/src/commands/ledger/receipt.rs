@@ -293,7 +293,7 @@ fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let rights = KeyRights::read(proof.key, &proof.state, registry);
     let rights = rights.map_err(|error| unreadable(path, &error.to_string()))?;
     let mut found = rights_document("quorate.rights.show.v1", &rights);
-    found["verified"] = json!(false);
+    mark_unverified(&mut found);
     found["ledger"] = json!(proof.state.header.ledger.to_string());
     context.output.data(&found, || rights_text(&rights));
     Ok(())
@@ -381,9 +381,14 @@ fn expiry_document(schema: &str, expiry: &Expiry) -> Value {
     })
 }
 
+fn mark_unverified(document: &mut serde_json::Value) {
+    document["verified"] = json!(false);
+    document["unproven"] = json!(["*"]);
+}
+
 fn show_expiry(context: &Context, expiry: &Expiry) {
     let mut found = expiry_document("quorate.expiry.show.v1", expiry);
-    found["verified"] = json!(false);
+    mark_unverified(&mut found);
     context.output.data(&found, || {
         ["txid", "outcome", "valid_until", "height", "block_time", "ledger"]
             .map(|field| format!("{field:<12} {}", found[field].to_string().trim_matches('"')))
@@ -401,7 +406,7 @@ fn show(context: &Context, path: &Path) -> Result {
         }
         Proof::State(state) => {
             let mut found = state_document("quorate.state.show.v1", &state);
-            found["verified"] = json!(false);
+            mark_unverified(&mut found);
             context.output.data(&found, || state_text(&state));
             return Ok(());
         }
@@ -418,7 +423,7 @@ fn show(context: &Context, path: &Path) -> Result {
     };
     let done = ProvenOutcome { receipt: receipt.clone(), verified: claimed };
     let mut found = document("quorate.receipt.show.v1", &done);
-    found["verified"] = json!(false);
+    mark_unverified(&mut found);
     found["ledger"] = json!(receipt.header.ledger.to_string());
     found["links"] = json!(receipt.links.len());
     found["certificate_height"] = json!(receipt.certificate.height.get());
