@@ -75,7 +75,10 @@ class Driver:
         return answer
 
     def __call__(self, ledger: Ledger, call: str, *args: Any, **options: Any) -> Answer:
-        return self.start(ledger, call, *args, **options).result(2 * PATIENCE_S)
+        try:
+            return self.start(ledger, call, *args, **options).result(PATIENCE_S + options.get("timeout", PATIENCE_S))
+        except TimeoutError:
+            return Answer(crash="the call does not end")
 
     def peak_mib(self) -> float:
         return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self._process.pid}/status").read_text())[0]) / 1024

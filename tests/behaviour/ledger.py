@@ -30,7 +30,7 @@ class Ledger:
 
     @property
     def nodes(self) -> list[str]:
-        return [node["api"] for node in tomllib.loads((self.folder / "testnet.toml").read_text())["node"]]
+        return [node["api"] for node in tomllib.loads((self.folder / "testnet.toml").read_text())["node"][:4]]
 
     def key(self, name: str) -> Path:
         return self.folder / f"keys/{name}.pem"
@@ -43,7 +43,8 @@ class Ledger:
 
     def client(self, key: str = "client") -> Client:
         """A client that prepares a scenario, or looks at its effects."""
-        return Client(self.folder / "genesis.toml", key=self.key(key), timeout=PATIENCE_S, valid_for=3000)
+        genesis = self.folder / "genesis.toml"
+        return Client(genesis, key=self.key(key), endpoints=self.nodes, timeout=PATIENCE_S, valid_for=3000)
 
 
 @contextlib.contextmanager

@@ -23,6 +23,8 @@ from truth import differences, unproven_fields
 
 # Many lies end in a timeout, so several calls run at once.
 LANES = 10
+# All calls handle these answers in one place.
+GREETING = ("GetStatus", "GetMark", "GetHandovers")
 # The calls that only some clients offer.
 ONLY = {
     "topics": "python javascript command",
@@ -40,7 +42,9 @@ ONLY = {
 
 @pytest.fixture(scope="module")
 def ledger(tmp_path_factory):
-    with running(tmp_path_factory.mktemp("ledger"), "--checkpoint-every", "16") as ledger:
+    with running(tmp_path_factory.mktemp("ledger"), "-n", "5", "--checkpoint-every", "16") as ledger:
+        # So every proof needs a handover.
+        ledger.run("member", "remove", "node4", "--wait")
         yield ledger
 
 
@@ -53,11 +57,10 @@ def calls(ledger, other):
     ledger.run("role", "allow", "port", "write", "ship/*")
     ledger.run("role", "give", "port", "client")
     ledger.run("role", "budget", "unused", "1GiB")
-    ledger.run("member", "address", "node3", "--api", f"http://localhost:{ledger.nodes[3].split(':')[1]}", "--wait")
     ledger.run("operator", "add", "second", ledger.new_key("second"))
     ledger.run("operator", "approvals", "2")
     ledger.run("client", "add", "proposed", ledger.new_key("proposed"))
-    ledger.run("member", "address", "node3", "--api", f"http://{ledger.nodes[3]}")
+    ledger.run("member", "address", "node3", "--api", f"http://{ledger.nodes[3].replace('127.0.0.1', 'localhost')}")
     other.contract("counter").call("x").committed()
     other.put_for("ship/2", "BOOKED", 86_400).committed()
     other.execute([Acquire("crane", bytes(16), 3_600_000, b"")]).committed()
@@ -147,7 +150,7 @@ class Trial:
         # A result that is wholly a gateway's word may vary by itself, like the time since a gateway heard a quorum.
         may_differ |= isinstance(true, dict) and true.get("unproven") == ["*"]
         found = differences(true, result.whole)
-        return [place for place, is_marked in found if not (is_marked and (may_differ or ".silent" in place))]
+        return [place for place, mark in found if not (mark == "new" or (mark and (may_differ or ".silent" in place)))]
 
 
 @pytest.fixture(scope="module")
@@ -163,7 +166,7 @@ def walk(trial, client, *groupings):
     groups, listed, seed = defaultdict(list), unproven_fields(), os.environ.get("SEED", "")
     for call in trial.offered(client):
         for method, answers in sorted(trial.truth(client, call)[1].items()):
-            for lie in lies_about(method, answers[:1] if method in ("GetStatus", "GetMark") else answers):
+            for lie in lies_about(method, answers[:1] if method in GREETING else answers):
                 if os.environ.get("LIE", "") in f"{call} under {lie}":
                     for group in groupings:
                         groups[group(call, lie)].append((call, lie))
@@ -189,29 +192,41 @@ def test_a_lie_about_each_field_of_each_answer(trial, client):
 @pytest.mark.long
 @pytest.mark.parametrize("client", COMMANDS)
 def test_all_lies_and_each_field_in_each_call(trial, client):
-    walk(trial, client, lambda _, lie: str(lie), lambda call, lie: lie.method == "GetStatus" or (call, lie.field))
+    walk(trial, client, lambda _, lie: str(lie), lambda call, lie: lie.method in GREETING or (call, lie.field))
+
+
+# For each kind of answer, a call that cannot do without it, and its error. Without marks or a receipt, it can only wait.
+NEEDED_BY = {
+    "GetBlock": ("rust", "block", "Q0602"),
+    "ProveState": ("rust", "proven", "Q0602"),
+    "GetHandovers": ("rust", "proven", "Q0602"),
+    "GetState": ("rust", "state", "Q0602"),
+    "GetHeaders": ("javascript", "headers", "Q0602"),
+    "GetOutcome": ("javascript", "outcome", "Q0602"),
+    "GetGenesis": ("rust", "by id", "Q0602"),
+    "GetMark": ("rust", "current", "Q0510"),
+    "SubmitStream": ("rust", "superseded", "Q0504"),
+}
 
 
 def test_each_field_is_proven_or_listed(trial):
-    """A field is proven if a client refuses an answer in which only that field is false."""
+    """A field is proven if a client refuses an answer in which only that field, or a part of it, is false."""
     listed, candidates = unproven_fields(), defaultdict(list)
     assert not listed - all_fields(), "the table has fields that no answer has"
-    for client in COMMANDS:
-        for call in trial.offered(client):
-            for method, answers in trial.truth(client, call)[1].items():
-                for path in paths(SERVICE.methods_by_name[method].output_type):
-                    for lie in (Lie(method, path, "alter back"), Lie(method, path, "drop")):
-                        if any(lie.told(answer) != answer for answer in answers):
-                            candidates[lie.field].append((client, call, [lie]))
+    for method, (client, call, _) in NEEDED_BY.items():
+        for path in paths(SERVICE.methods_by_name[method].output_type):
+            lie = Lie(method, path, "alter back")
+            if any(lie.told(answer) != answer for answer in trial.truth(client, call)[1][method]):
+                for field in path:
+                    candidates[name_of(field)].append(lie)
+
+    def is_refused(lie):
+        client, call, error = NEEDED_BY[lie.method]
+        result = trial.tell(client, call, [lie], timeout=20 if error == "Q0602" else 4)
+        return result and result.error == error
 
     def is_proven(field):
-        # Without a valid mark or receipt, a client can only wait. Any other timeout shows nothing.
-        waits = {"GetMark": "Q0510", "SubmitStream": "Q0504", "SubmitAndWait": "Q0504", "GetGenesis": "Q0303"}
-        for client, call, [lie] in sorted(candidates[field], key=lambda one: one[2][0].method in waits):
-            result = trial.tell(client, call, [lie], timeout=5 if lie.method in waits else 20)
-            if result and result.error in ("Q0602", waits.get(lie.method, "")):
-                return True
-        return False
+        return any(map(is_refused, candidates[field]))
 
     fields = sorted(all_fields() - listed)
     with ThreadPoolExecutor(LANES) as pool:
@@ -242,10 +257,17 @@ def test_a_caught_lie_is_called_a_lie_and_one_liar_stops_no_call(trial, client):
         return fault and f"{call} with one liar about {field}: {fault}"
 
     cases = [(field, call) for field, calls in FORGED.items() for call in calls]
-    trial.drivers(client)
+    for _, call in cases:
+        trial.truth(client, call)
     with ThreadPoolExecutor(LANES) as pool:
         if faults := list(filter(None, pool.map(attempt, *zip(*cases, strict=True)))):
             pytest.fail("\n".join(faults), pytrace=False)
+
+
+@pytest.mark.parametrize("client", COMMANDS)
+def test_lowered_marks_make_no_read_current(trial, client):
+    """On an idle ledger, a client that believed them would still give the true result."""
+    assert trial.tell(client, "current", forgeries("Mark.executed", "")).error
 
 
 def test_fitting_leaves_a_true_answer_as_it_is(trial):

@@ -6,8 +6,8 @@ from typing import Any
 
 from ledger import ROOT
 
-# One truth has several proofs, and can come from any gateway.
-EVIDENCE = {"certificate", "links", "handovers", "endpoint", "node", "gateway"}
+# One truth has several proofs, and can come from any gateway. `current` says whether a quorum was heard in time.
+EVIDENCE = {"current", "certificate", "links", "handovers", "endpoint", "node", "gateway"}
 
 
 def unproven_fields() -> set[str]:
@@ -17,20 +17,23 @@ def unproven_fields() -> set[str]:
     return {f"{message}.{field}" for message, fields in rows for field in fields.split(", ")}
 
 
-def differences(true: Any, found: Any, place: str = "", marks: tuple[str, ...] = ()) -> Iterator[tuple[str, bool]]:
-    """Each place where `found` differs, and whether `found` itself calls that place unproven."""
+def differences(true: Any, found: Any, place: str = "", mark: str = "", may_lack: str = "") -> Iterator[tuple[str, str]]:
+    """Each place where `found` differs, with the mark by which `found` calls it unproven.
+
+    A mark is "usual" if the true result has it too, and "new" if the client says that it has lost a proof.
+    """
     if true == found:
         return
     if place.endswith(".signers") and isinstance(found, list) and sorted(found) == sorted({*found} & {*true}):
         return
     if isinstance(true, dict) and isinstance(found, dict):
-        own = tuple(found.get("unproven") or ())
+        marks = {name: "usual" if name in true.get("unproven", ()) else "new" for name in found.get("unproven", ())}
+        mark, may_lack = marks.get("*", mark), marks.get("completeness", may_lack)
         for name in sorted((true.keys() | found.keys()) - EVIDENCE - {"unproven"}):
-            inner = ("*",) if name in own or "*" in marks else own
-            yield from differences(true.get(name), found.get(name), f"{place}.{name}", inner)
+            yield from differences(true.get(name), found.get(name), f"{place}.{name}", marks.get(name, mark), may_lack)
     elif isinstance(true, list) and isinstance(found, list) and len(true) == len(found):
         for index, pair in enumerate(zip(true, found, strict=True)):
-            yield from differences(*pair, f"{place}[{index}]", marks)
+            yield from differences(*pair, f"{place}[{index}]", mark, may_lack)
     else:
         is_part = isinstance(true, list) and isinstance(found, list) and found == [one for one in true if one in found]
-        yield f"{place} is {found!r:.150}, not {true!r:.150}", "*" in marks or (is_part and "completeness" in marks)
+        yield f"{place} is {found!r:.150}, not {true!r:.150}", mark or (may_lack if is_part else "")
