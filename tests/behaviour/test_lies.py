@@ -1,11 +1,11 @@
 """Under a lying gateway, each call gives the true result or an error. The security model lists the exceptions."""
 
 import os
-import random
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import cache
+from hashlib import sha256
 from queue import SimpleQueue
 
 import pytest
@@ -170,7 +170,11 @@ def walk(trial, client, *groupings):
                 if os.environ.get("LIE", "") in f"{call} under {lie}":
                     for group in groupings:
                         groups[group(call, lie)].append((call, lie))
-    chosen = list(dict.fromkeys(random.Random(f"{seed}{name}").choice(some) for name, some in groups.items()))
+
+    def lot(case):
+        return sha256(f"{seed} {client} {case[0]} {case[1]}".encode()).digest()
+
+    chosen = list(dict.fromkeys(min(some, key=lot) for some in groups.values()))
 
     def attempt(call, lie):
         result = trial.tell(client, call, [lie])
@@ -203,7 +207,6 @@ NEEDED_BY = {
     "GetState": ("rust", "state", "Q0602"),
     "GetHeaders": ("javascript", "headers", "Q0602"),
     "GetOutcome": ("javascript", "outcome", "Q0602"),
-    "GetGenesis": ("rust", "by id", "Q0602"),
     "GetMark": ("rust", "current", "Q0510"),
     "SubmitStream": ("rust", "superseded", "Q0504"),
 }
@@ -243,6 +246,8 @@ def forgeries(field, cover):
 FORGED = {
     "Transaction.sender": ["block", "newest", "blocks", "watch", "history", "topic_history", "entries"],
     "ProvenLeaf.value": ["current", "proven", "entries", "topic_history", "history", "rights", "contracts"],
+    "Genesis.text": ["by id"],
+    "Handover.next_members": ["proven"],
 }
 
 
@@ -256,7 +261,7 @@ def test_a_caught_lie_is_called_a_lie_and_one_liar_stops_no_call(trial, client):
         fault = (result and result.text) or trial.faults(client, call, result, False)
         return fault and f"{call} with one liar about {field}: {fault}"
 
-    cases = [(field, call) for field, calls in FORGED.items() for call in calls]
+    cases = [(field, call) for field, calls in FORGED.items() for call in calls if call in trial.offered(client)]
     for _, call in cases:
         trial.truth(client, call)
     with ThreadPoolExecutor(LANES) as pool:

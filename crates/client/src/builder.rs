@@ -404,17 +404,18 @@ impl Builder {
         // Ask all gateways concurrently, so that an unresponsive one causes no delay.
         let mut asked: FuturesUnordered<_> =
             gateways.iter().map(|gateway| genesis_from(gateway, hash)).collect();
-        let mut whys = Vec::new();
+        let (mut whys, mut lie) = (Vec::new(), None);
         while let Some(answer) = asked.next().await {
             match answer {
                 Ok(trust) => return Ok(trust),
-                Err(why) => whys.push(why),
+                Err(ClientError::Unreachable(why)) => whys.push(why),
+                Err(error) => lie = Some(error),
             }
         }
         if whys.is_empty() {
             whys.push("no endpoint was given".to_owned());
         }
-        Err(ClientError::Unreachable(whys.join("; ")))
+        Err(lie.unwrap_or_else(|| ClientError::Unreachable(whys.join("; "))))
     }
 }
 
@@ -437,19 +438,24 @@ fn absolute(path: &Path) -> PathBuf {
 }
 
 /// Fetches the genesis from `gateway`, and checks it against `hash`.
-async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, String> {
-    let wrong = |why: String| format!("{}: {why}", gateway.url);
+async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, ClientError> {
+    let wrong = |why: String| ClientError::Unreachable(format!("{}: {why}", gateway.url));
     // Send a small request first, to detect an unresponsive gateway quickly. The request for the
     // genesis needs a much longer timeout, since a genesis that lists many clients is large.
     let greet = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
-    gateway.ask(HANDSHAKE_TIMEOUT, greet).await.map_err(wrong)?;
+    let claimed = gateway.ask(HANDSHAKE_TIMEOUT, greet).await.map_err(wrong)?.ledger_id;
     let ask = |mut api: Api| async move { api.get_genesis(v1::GetGenesisRequest {}).await };
     let text = gateway.ask(GENESIS_TIMEOUT, ask).await.map_err(wrong)?.text;
     let trust = genesis_file::parse(&text).ok().and_then(|genesis| TrustRoot::from_genesis(genesis).ok());
-    let trust = trust.ok_or_else(|| wrong("its genesis cannot be read".to_owned()))?;
-    if trust.ledger() == hash {
-        Ok(trust)
+    let why = match trust {
+        Some(trust) if trust.ledger() == hash => return Ok(trust),
+        Some(trust) => format!("its genesis has an unexpected hash: {}", trust.ledger()),
+        None => "its genesis cannot be read".to_owned(),
+    };
+    // A gateway that says that it serves another ledger has not lied.
+    Err(if claimed == hash.0 {
+        ClientError::BadAnswer { endpoint: gateway.url.clone(), why }
     } else {
-        Err(wrong(format!("its genesis has an unexpected hash: {}", trust.ledger())))
-    }
+        wrong(why)
+    })
 }
