@@ -22,6 +22,9 @@ _POOL = descriptor_pool.DescriptorPool()
 for _file in descriptor_pb2.FileDescriptorSet.FromString((files(__package__) / "ledger.binpb").read_bytes()).file:
     _POOL.Add(_file)
 SERVICE = _POOL.FindServiceByName("quorate.v1.Ledger")
+# Protobuf makes classes on demand, and lets unused ones be collected. If threads meet in that, the process can crash.
+_CLASSES = message_factory.GetMessageClassesForFiles([SERVICE.file.name], _POOL)
+_NESTED = [message_factory.GetMessageClass(inner) for outer in _CLASSES.values() for inner in outer.DESCRIPTOR.nested_types]
 _KINDS = {1: "attest", 2: "checkpoint"}
 # Size limits for the fields of a gateway's answer. An honest gateway never exceeds them.
 _MAX_APP_BYTES, _MAX_VOTES, _MAX_SIBLINGS, _MAX_LINKS = 32, 100, 32, 1_024

@@ -8,6 +8,10 @@ from grpc_tools import protoc
 
 ROOT = Path(__file__).parents[4]
 COMPILED = Path(__file__).parents[1] / "quorate_client" / "ledger.binpb"
+import gc
+import weakref
+
+from quorate_client.wire import message
 
 
 def test_the_compiled_messages_are_up_to_date(tmp_path: Path) -> None:
@@ -16,3 +20,9 @@ def test_the_compiled_messages_are_up_to_date(tmp_path: Path) -> None:
     assert protoc.main(["", f"-I{protos}", f"--descriptor_set_out={out}", "ledger.proto"]) == 0
     again = f"python -m grpc_tools.protoc -I {protos} --descriptor_set_out={COMPILED} ledger.proto"
     assert out.read_bytes() == COMPILED.read_bytes(), f"write it again: {again}"
+
+
+def test_the_classes_of_messages_are_never_collected() -> None:
+    classes = [weakref.ref(message(name)) for name in ("Side", "ReadLocalRequest.SessionQuery")]
+    gc.collect()
+    assert all(one() for one in classes)
