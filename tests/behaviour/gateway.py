@@ -71,12 +71,13 @@ class Gateways:
                 raise OutageError
             if method.client_streaming:
                 call = channel.stream_stream(path)(counted(), metadata=token)
-            else:
-                call = channel.unary_stream(path)(next(counted(), b""), metadata=token)
-            if not context.add_callback(call.cancel):
-                call.cancel()
-            if method.client_streaming:
                 context.send_initial_metadata(())
+            elif method.server_streaming:
+                call = channel.unary_stream(path)(next(counted(), b""), metadata=token)
+            else:
+                call = [channel.unary_unary(path)(next(counted(), b""), metadata=token)]
+            if method.server_streaming and not context.add_callback(call.cancel):
+                call.cancel()
             for data in call:
                 if index in self.down:
                     raise OutageError

@@ -17,7 +17,9 @@ def unproven_fields() -> set[str]:
     return {f"{message}.{field}" for message, fields in rows for field in fields.split(", ")}
 
 
-def differences(true: Any, found: Any, place: str = "", mark: str = "", may_lack: str = "") -> Iterator[tuple[str, str]]:
+def differences(
+    true: Any, found: Any, place: str = "", mark: str = "", may_lack: str = ""
+) -> Iterator[tuple[str, str]]:
     """Each place where `found` differs, with the mark by which `found` calls it unproven.
 
     A mark is "usual" if the true result has it too, and "new" if the client says that it has lost a proof.
