@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How many entries the client proves before it checks which gateways are still worth believing.
 const STEP: usize = 256;
-/// Up to this length, a list of all clients is proven even if too few gateways send it to outvote a liar.
+/// Up to this length, every entry of a list of clients is proven. In a longer one, f + 1 gateways may vouch for it.
 const SHORT: usize = 1_024;
 /// The client ignores the rest of a gateway's list once proofs have refuted more entries than this.
 /// An honest list can have false entries too, because one proposal can change 1,024 keys between the
@@ -310,7 +310,7 @@ impl Access<'_> {
             && floor.as_ref().map_or_else(|error| !is_lie(error), |_| claims.entries.len() > SHORT);
         let witnesses = match floor {
             _ if is_hearsay => claims.gateways,
-            Ok(_) if is_long || kind == Kind::Holders => weak,
+            Ok(_) if (is_long || kind == Kind::Holders) && claims.entries.len() > SHORT => weak,
             Ok(_) => usize::MAX,
             Err(error) if claims.gateways < weak => return Err(error),
             Err(_) => weak,
