@@ -150,7 +150,11 @@ class Trial:
         # A result that is wholly a gateway's word may vary by itself, like the time since a gateway heard a quorum.
         may_differ |= isinstance(true, dict) and true.get("unproven") == ["*"]
         found = differences(true, result.whole)
-        return [place for place, mark in found if not (mark == "new" or (mark and (may_differ or ".silent" in place)))]
+        return [
+            place
+            for place, mark in found
+            if not mark or (mark == "usual" and not may_differ and ".silent" not in place)
+        ]
 
 
 @pytest.fixture(scope="module")
@@ -199,7 +203,7 @@ def test_all_lies_and_each_field_in_each_call(trial, client):
     walk(trial, client, lambda _, lie: str(lie), lambda call, lie: lie.method in GREETING or (call, lie.field))
 
 
-# For each kind of answer, a call that cannot do without it, and its error. Without marks or a receipt, it can only wait.
+# For each kind of answer, a call that needs it, and its error. Without marks or a receipt, it can only wait.
 NEEDED_BY = {
     "GetBlock": ("rust", "block", "Q0602"),
     "ProveState": ("rust", "proven", "Q0602"),

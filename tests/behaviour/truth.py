@@ -23,6 +23,7 @@ def differences(
     """Each place where `found` differs, with the mark by which `found` calls it unproven.
 
     A mark is "usual" if the true result has it too, and "new" if the client says that it has lost a proof.
+    "withheld" is for a list that lacks items, and says that it may.
     """
     if true == found:
         return
@@ -30,7 +31,7 @@ def differences(
         return
     if isinstance(true, dict) and isinstance(found, dict):
         marks = {name: "usual" if name in true.get("unproven", ()) else "new" for name in found.get("unproven", ())}
-        mark, may_lack = marks.get("*", mark), marks.get("completeness", may_lack)
+        mark, may_lack = marks.get("*", mark), "withheld" if "completeness" in marks else may_lack
         for name in sorted((true.keys() | found.keys()) - EVIDENCE - {"unproven"}):
             yield from differences(true.get(name), found.get(name), f"{place}.{name}", marks.get(name, mark), may_lack)
     elif isinstance(true, list) and isinstance(found, list) and len(true) == len(found):

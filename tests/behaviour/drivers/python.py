@@ -104,7 +104,12 @@ def serve(request: dict[str, Any]) -> None:
     options = {"key": request["key"], "endpoints": request["endpoints"], "timeout": request["timeout_ms"] / 1000}
     try:
         with Client(request["genesis"], follow_members=False, **options) as client:
+            # A withheld block looks like a large one on a slow link, so a stream waits for minutes.
+            timer = threading.Timer(3 * options["timeout"], client.close)
+            if request["call"] in ("watch", "blocks"):
+                timer.start()
             answer = call(client, [request["call"], *request["args"]])
+            timer.cancel()
     except Exception as error:
         answer = {"crash": traceback.format_exc()}
         if isinstance(error, QuorateError) and error.code:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import gc
+import weakref
 from pathlib import Path
 
 from grpc_tools import protoc
 
+from quorate_client.wire import message
+
 ROOT = Path(__file__).parents[4]
 COMPILED = Path(__file__).parents[1] / "quorate_client" / "ledger.binpb"
-import gc
-import weakref
-
-from quorate_client.wire import message
 
 
 def test_the_compiled_messages_are_up_to_date(tmp_path: Path) -> None:

@@ -85,6 +85,8 @@ const calls = {
 
 async function answer({ genesis, key, endpoints, timeout_ms: timeoutMs, call, args }) {
   let ledger;
+  // A withheld block looks like a large one on a slow link, so a stream waits for minutes.
+  if (["watch", "blocks"].includes(call)) setTimeout(() => void ledger?.close(), 3 * timeoutMs).unref();
   try {
     const trusted = existsSync(genesis) ? readFileSync(genesis, "utf8") : genesis;
     ledger = await connect({ genesis: trusted, key: await readKey(key), endpoints, timeoutMs, followMembers: false });
