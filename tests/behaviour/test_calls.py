@@ -51,6 +51,7 @@ def test_each_read_tells_an_empty_value_from_none(call, ledger, other, name):
     for guarantee in ("current", "proven", "local"):
         until(lambda: call(ledger, "get", name + "empty", guarantee).value == "")  # noqa: B023
         assert call(ledger, "get", name + "absent", guarantee).value is None
+    assert call(ledger, "get", name + "absent", "local").whole["unproven"] == ["*"]
 
 
 def test_a_list_of_several_pages_is_whole_and_says_that_it_has_no_proof(call, ledger, other, name):

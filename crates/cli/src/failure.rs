@@ -35,6 +35,7 @@ pub(crate) struct Failure {
     causes: Vec<Cause>,
     /// Overrides the exit code that belongs to `code`.
     exit: Option<u8>,
+    is_unproven: bool,
 }
 
 /// A `Result` whose error type defaults to [`Failure`].
@@ -52,6 +53,7 @@ impl Failure {
             txid: None,
             causes: Vec::new(),
             exit: None,
+            is_unproven: false,
         }
     }
 
@@ -92,6 +94,13 @@ impl Failure {
     #[must_use]
     pub(crate) fn txid(mut self, txid: impl ToString) -> Self {
         self.txid = Some(txid.to_string());
+        self
+    }
+
+    /// Says that this failure reports a result, such as an absent key, that is only a gateway's word.
+    #[must_use]
+    pub(crate) fn unproven(mut self) -> Self {
+        self.is_unproven = true;
         self
     }
 
@@ -213,6 +222,9 @@ impl Failure {
             }
             if let Some(first) = self.causes.iter().filter_map(Cause::first_kept).min() {
                 document["first_kept"] = json!(first);
+            }
+            if self.is_unproven {
+                document["unproven"] = json!(["*"]);
             }
             return escaped(&document.to_string());
         }

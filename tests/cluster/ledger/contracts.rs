@@ -49,7 +49,7 @@ fn the_command_line_calls_queries_watches_and_proves() {
     );
     net.run(&["app", "get", "--app", "count", "k", "--receipt", "absent.json"]);
     has(&text(&net, 1, "receipt verify absent.json"), &[r#"key "k" of "count" absent"#]);
-    assert_eq!(text(&net, 1, "contract query count o\x1b[2J"), "\"\\u001b[2J\"\n");
+    assert_eq!(text(&net, 1, "-q contract query count o\x1b[2J"), "\"\\u001b[2J\"\n");
     has(
         &refusal(&net, 1, "contract query count e", 5),
         &["has exceeded a limit", "out of fuel (according to"],

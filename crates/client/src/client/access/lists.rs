@@ -189,9 +189,8 @@ impl Access<'_> {
     /// clients, whom an operator has barred from sending transactions.
     ///
     /// The list includes every change that was acknowledged before this call, if a quorum of
-    /// members answers within 2 seconds. This list can be very long, so the client proves only the
-    /// entries that fewer than f + 1 gateways report. If fewer gateways answer, it proves a list of up to
-    /// 1,024 clients: see [`ClientKey::unproven`].
+    /// members answers within 2 seconds. The client proves a list of up to 1,024 clients. In a longer
+    /// one, it accepts what f + 1 gateways report: see [`ClientKey::unproven`].
     /// The lists of one name, of operators and of proposals are proven entry by
     /// entry. While the ledger can prove no state, the report of f + 1 gateways stands in for a
     /// proof.
@@ -284,7 +283,7 @@ impl Access<'_> {
     }
 
     /// Returns the first keys of the clients and operators that have `role`, sorted. The client
-    /// proves the entries that fewer than f + 1 gateways report. The list of `default` is empty,
+    /// proves them as in [`Access::clients`]. The list of `default` is empty,
     /// because every key has that role without being given it.
     ///
     /// # Errors

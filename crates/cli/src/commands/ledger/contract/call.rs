@@ -109,7 +109,7 @@ pub(super) async fn query(context: &Context, request: Request) -> Result {
         };
     if let Some(reason) = failure {
         return Err(explained(
-            Failure::new(reason.into()),
+            Failure::new(reason.into()).unproven(),
             name,
             (reason, &output),
             &format!("according to {endpoint}"),

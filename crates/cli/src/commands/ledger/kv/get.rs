@@ -193,7 +193,8 @@ async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result {
         return Err(absent(
             name,
             format!("{} does not have the key at block {}", read.endpoint, answer.height),
-        ));
+        )
+        .unproven());
     };
     let found =
         StoredValue { height: entry.height, index: entry.index, value: entry.value.clone(), expires: None };
