@@ -159,7 +159,7 @@ fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
     }
     load.stop();
     until("all replicas have removed the first block", || {
-        net.json(&["tx", "bench", "-c", "64", "-d", "2s", "--warmup", "100ms"]);
+        net.json(&["tx", "bench", "-c", "2", "--size", "16384", "-d", "2s", "--warmup", "100ms"]);
         (0..4).all(|node| *first_file(&net, node) > *"0000000000000002.blk")
     });
     net.succeed(&["testnet", "down"]);
