@@ -19,7 +19,7 @@ RUNNERS = [
     (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && apart"),
     (r"crates/client/python/tests/test_\w+\.py \[long\]", "pytest -m long"),
     (r"tests/tiers/test_\w+\.py", "cd tests/tiers && python_checks"),
-    (r"tests/behaviour/test_\w+\.py", "cd tests/behaviour && python=$python apart"),
+    (r"tests/behaviour/test_\w+\.py", "cd tests/behaviour && python_checks"),
     (r"tests/behaviour/test_\w+\.py \[long\]", 'cd tests/behaviour && "$python" -m pytest -s -m long'),
     (r"tests/life/test_\w+\.py", "cd tests/life && python_checks"),
     (r"tests/deploy/test_\w+\.py", ".ci/deploy quick"),
