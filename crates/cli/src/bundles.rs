@@ -9,7 +9,7 @@ use crate::output::bytes;
 use quorate_client::TransactionResult;
 use quorate_types::Transaction;
 use quorate_types::coord::{
-    APP, Code, Compare, Op, Outcome, Output, Put, Relation, Request, Target, Txn, decode_bundle,
+    APP, Code, Compare, Op, Outcome, Output, Put, Relation, Request, Staged, Target, Txn, decode_bundle,
 };
 use serde_json::{Value, json};
 
@@ -68,6 +68,10 @@ impl Described {
             Op::Put(Put { key, value, .. }) => {
                 Some(json!({ "key": bytes(key), "value": value.as_deref().map(bytes) }))
             }
+            Op::PutStaged(Staged { key, pieces, .. }) => {
+                let pieces = Vec::from_iter(pieces.iter().map(hex::encode));
+                Some(json!({ "key": bytes(key), "value": null, "pieces": pieces }))
+            }
             _ => None,
         });
         json!({
@@ -123,6 +127,14 @@ fn request_text(request: &Request) -> String {
         Request::Revoke { id, .. } => format!("revoke lease {id:x}"),
         Request::Compact(revision) => format!("compact to revision {revision}"),
         Request::Skip => "skip".to_owned(),
+        Request::Stage { lease, bytes } => {
+            format!(
+                "stage {} bytes with SHA-256 {} under lease {lease:x}",
+                bytes.len(),
+                quorate_crypto::sha256(bytes)
+            )
+        }
+        Request::Advance(revision) => format!("advance to revision {revision}"),
         _ => "an unknown request".to_owned(),
     }
 }
@@ -154,12 +166,20 @@ fn compare_text(Compare { range, relation, target }: &Compare) -> String {
     format!("{field} of {} {relation} {value}", quoted(range.to_string().as_bytes()))
 }
 
+fn put_text(key: &[u8], value: &str, lease: Option<i64>) -> String {
+    let lease = lease.filter(|id| *id != 0).map(|id| format!(" with lease {id:x}"));
+    format!("put {} = {value}{}", quoted(key), lease.unwrap_or_default())
+}
+
 fn ops_text<'o>(ops: impl IntoIterator<Item = &'o Op>) -> String {
     let texts = ops.into_iter().map(|op| match op {
         Op::Put(Put { key, value, lease }) => {
             let value = value.as_deref().map_or_else(|| "its old value".to_owned(), quoted);
-            let lease = lease.filter(|id| *id != 0).map(|id| format!(" with lease {id:x}"));
-            format!("put {} = {value}{}", quoted(key), lease.unwrap_or_default())
+            put_text(key, &value, *lease)
+        }
+        Op::PutStaged(Staged { key, pieces, lease, .. }) => {
+            let hashes = Vec::from_iter(pieces.iter().map(hex::encode)).join(", ");
+            put_text(key, &format!("the pieces with SHA-256 [{hashes}]"), *lease)
         }
         Op::Delete(range) => format!("delete {}", quoted(range.to_string().as_bytes())),
         Op::Txn(txn) => txn_text(txn),

@@ -114,6 +114,7 @@ pub(crate) fn check_change(change: &LedgerChange) -> Result<(), ClientError> {
             names.max(range.from.len()).max(range.to.as_ref().map_or(0, Vec::len))
         }
         LedgerChange::AddApplication(name)
+        | LedgerChange::UpgradeApplication(name)
         | LedgerChange::GiveRole { role: name, .. }
         | LedgerChange::TakeRole { role: name, .. }
         | LedgerChange::SetBudget { role: name, .. } => name.len(),

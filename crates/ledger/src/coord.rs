@@ -9,6 +9,7 @@ mod draft;
 mod limits;
 mod requests;
 mod rights;
+mod stored;
 
 pub use limits::Limits;
 pub use requests::execute;
@@ -17,9 +18,11 @@ use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;
 use quorate_types::FailReason;
 use quorate_types::coord::{
-    APP, Code, HEAD_KEY, Head, LeaseId, Outcome, Output, RULES, Request, decode_bundle,
+    APP, Code, HEAD_KEY, Head, Outcome, Output, Request, UPGRADED_BUNDLE, decode_bundle,
 };
+use quorate_types::roles::RoleKey;
 use std::sync::{Arc, LazyLock};
+use stored::Stored;
 
 /// The instance that ledgers run. A genesis may name a custom application `coord`, so the ledger
 /// recognises the built-in one by its address.
@@ -66,43 +69,26 @@ pub struct Effect {
     pub ends: Vec<usize>,
 }
 
-/// The longest key of a leaf, which is one that lists a user's key under its lease.
-const LONGEST_KEY: usize = 1 + size_of::<LeaseId>() + RULES.max_key_bytes;
-
-impl View for Namespace<'_> {
-    fn get(&self, leaf: &[u8]) -> Option<Arc<[u8]>> {
-        Namespace::get(self, leaf)
-    }
-
-    fn next_key(&self, from: &[u8]) -> Option<Vec<u8>> {
-        // The block remembers where a search began, and later searches copy that key without paying
-        // for it. No key tells `from` apart from its beginning, if that is longer than every key.
-        Namespace::next_key(self, &from[..from.len().min(LONGEST_KEY + 1)])
-    }
-
-    fn get_paid(
-        &self,
-        leaf: &[u8],
-        pay: impl FnOnce(usize) -> Result<(), Code>,
-    ) -> Result<Option<Arc<[u8]>>, Code> {
-        let glimpse = self.glimpse(leaf);
-        pay(glimpse.as_ref().map_or(0, |glimpse| glimpse.outline.length))?;
-        Ok(glimpse.map(|glimpse| self.value_of(leaf, &glimpse)))
-    }
-}
-
 impl Application for Coord {
     fn name(&self) -> &str {
         APP
     }
 
     fn execute(&self, _: &TransactionContext, payload: &[u8], state: &mut Namespace<'_>) -> Execution {
-        let Ok(requests) = decode_bundle(payload) else {
+        // A19: old mirrors stop at a committed bundle that they cannot read, but skip a failed one.
+        let is_known = payload.first() != Some(&UPGRADED_BUNDLE)
+            || state.block().leaves().contains_key(&RoleKey::Upgrade(APP).to_bytes());
+        let Some(requests) = decode_bundle(payload).ok().filter(|_| is_known) else {
             return Execution::Failed { reason: FailReason::Malformed, operation: 0, output: Vec::new() };
         };
         let stored = state.get(HEAD_KEY).map(|leaf| Head::from_bytes(&leaf).expect(OWN_LEAF));
         let before = stored.unwrap_or(Head::EMPTY);
-        let mut limits = Limits::of_bundle(&RULES, payload.len(), state.max_tx_bytes, state.rights.take());
+        let mut limits = Limits::of_bundle(
+            state.ledger_rules().coord,
+            payload.len(),
+            state.max_tx_bytes,
+            state.rights.take(),
+        );
         let mut output = Output { head: before, outcomes: Vec::with_capacity(requests.len()) };
         for request in &requests {
             let code = match output.outcomes.last() {
@@ -126,14 +112,10 @@ fn run(
     state: &mut Namespace<'_>,
     limits: &mut Limits<'_>,
 ) -> Result<(), Code> {
-    request.check(&RULES)?;
-    let effect = execute(request, head, state, limits)?;
-    for (leaf, value) in effect.changes {
-        match value {
-            Some(value) => state.put(&leaf, value),
-            None => state.delete(&leaf),
-        }
-    }
+    request.check(state.ledger_rules().coord)?;
+    let mut stored = Stored::new(state);
+    let effect = execute(request, head, &stored, limits)?;
+    effect.changes.into_iter().for_each(|(leaf, value)| stored.set(&leaf, value));
     *head = effect.head;
     Ok(())
 }

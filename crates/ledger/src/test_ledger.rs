@@ -6,6 +6,7 @@ use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::versions::ActiveRules;
 use quorate_state::tree::Tree;
+use quorate_types::coord::UPGRADED_BUNDLE;
 use quorate_types::roles::{RoleKey, RoleNames};
 use quorate_types::{KeyRecord, LedgerTime, PublicKey, Seq, StateKey, TransactionId, rules};
 use std::sync::Arc;
@@ -68,6 +69,8 @@ pub struct TestLedger<A> {
     /// What [`Namespace::client`] returns, to test a sender that has replaced its key. `None` stands
     /// for the sender itself.
     pub client: Option<PublicKey>,
+    /// Whether operators have upgraded the application. That concerns only `coord`.
+    pub is_upgraded: bool,
     application: A,
     tree: Tree,
 }
@@ -90,6 +93,7 @@ impl<A: Application> TestLedger<A> {
             max_leaf_bytes: DEFAULT_LEAF_BYTES,
             roles: Vec::new(),
             client: None,
+            is_upgraded: false,
             application,
             tree: Tree::default(),
         }
@@ -102,7 +106,9 @@ impl<A: Application> TestLedger<A> {
     /// payload stores more than [`TestLedger::max_leaf_bytes`] under one key. A real ledger would
     /// commit that, but no replica could fetch its state afterwards.
     pub fn execute(&mut self, payload: &[u8]) -> Execution {
-        let leaves = self.sender_leaves();
+        let mut leaves = self.sender_leaves();
+        let upgrade = RoleKey::Upgrade(self.application.name()).to_bytes();
+        leaves.extend(self.is_upgraded.then(|| (upgrade, [UPGRADED_BUNDLE].into())));
         let block = BlockState::new(&leaves, &self.tree);
         let mut state = Namespace::new(&block, self.application.name(), self.rules());
         state.sender = Some(self.context.sender);

@@ -8,12 +8,13 @@ mod leaves;
 mod outcome;
 mod request;
 
-pub use bundle::{BUNDLE, MAX_REQUESTS, decode_bundle, encode_bundle};
+pub use bundle::{BUNDLE, MAX_REQUESTS, UPGRADED_BUNDLE, decode_bundle, encode_bundle, encode_requests};
 pub use leaves::{
-    ATTACHED, ENTRY, Ending, Entry, HEAD_KEY, Head, LEASE, LeaseRecord, attached_key, entry_key, lease_key,
+    ATTACHED, ENTRY, Ending, Entry, HEAD_KEY, Head, LEASE, LeaseRecord, PART, PART_BYTES, PIECE,
+    attached_key, entry_key, lease_key, part_keys, piece_key, split_length,
 };
 pub use outcome::{Code, Outcome, Output};
-pub use request::{Compare, LeaseGrant, Op, Put, Relation, Request, Target, Txn};
+pub use request::{Compare, LeaseGrant, Op, Put, Relation, Request, Staged, Target, Txn};
 
 use std::ops::RangeInclusive;
 
@@ -47,6 +48,31 @@ pub struct CoordRules {
     /// The keys of a lease may weigh one unit for this many bytes of `max-tx-bytes`. That is twice
     /// `bytes_per_unit`, so one bundle can always revoke the lease.
     pub tx_bytes_per_lease_unit: u64,
+    /// If set, a lease may instead weigh all units of `max-tx-bytes` but this many, if that is more.
+    /// The rest pays for the transaction around the revocation, and for the lease's own leaf.
+    pub spare_lease_units: Option<u64>,
+    /// A value that a request only reads costs as much as one that is this many times shorter.
+    pub read_discount: usize,
+    /// The maximum length of a piece, in bytes.
+    pub max_piece_bytes: usize,
+    /// A value from pieces may be this many times as long as `max-tx-bytes`.
+    pub transactions_per_value: usize,
+    /// The highest target of [`Request::Advance`]. A reopening skips to a higher revision.
+    pub max_advance: Revision,
+}
+
+impl CoordRules {
+    /// The units of work that the keys and pieces of one lease may weigh together.
+    pub fn max_lease_weight(&self, max_tx_bytes: u32) -> u64 {
+        let bytes = u64::from(max_tx_bytes);
+        let wide = self.spare_lease_units.map(|spare| (bytes / self.bytes_per_unit).saturating_sub(spare));
+        wide.unwrap_or(0).max(bytes / self.tx_bytes_per_lease_unit)
+    }
+
+    /// The maximum length of a value from pieces, in bytes.
+    pub const fn max_value_bytes(&self, max_tx_bytes: u32) -> usize {
+        max_tx_bytes as usize * self.transactions_per_value
+    }
 }
 
 /// The first limits of `coord`.
@@ -59,7 +85,15 @@ pub const RULES: CoordRules = CoordRules {
     max_stored_bytes: 2 << 30,
     bytes_per_unit: 32,
     tx_bytes_per_lease_unit: 64,
+    spare_lease_units: None,
+    read_discount: 1,
+    max_piece_bytes: 64 << 10,
+    transactions_per_value: 6,
+    max_advance: 500_000_000_000,
 };
+
+/// The limits from version 7 of the rules on. They refuse nothing that [`RULES`] allow.
+pub const WIDER_RULES: CoordRules = CoordRules { spare_lease_units: Some(32), read_discount: 4, ..RULES };
 
 #[cfg(test)]
 mod tests;

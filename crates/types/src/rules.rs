@@ -15,6 +15,7 @@
 //! version.
 
 use crate::contracts::{self, ContractRules};
+use crate::coord::{self, CoordRules};
 use std::ops::RangeInclusive;
 
 /// The first version of the rules. A ledger follows it as long as the ledger's state records no
@@ -100,6 +101,8 @@ pub struct RuleSet {
     /// Whether the state records when operators decided on what, so that a waiting proposal cannot undo a
     /// later decision (G6).
     pub records_decisions: bool,
+    /// The limits and prices of `coord`, if the ledger runs it (A18).
+    pub coord: &'static CoordRules,
 }
 
 /// The rules for roles and budgets (A11 to A15).
@@ -200,6 +203,7 @@ const VERSION_1: RuleSet = RuleSet {
     rewrites: None,
     contracts: None,
     records_decisions: false,
+    coord: &coord::RULES,
 };
 
 const VERSION_2: RuleSet = RuleSet {
@@ -256,7 +260,7 @@ const VERSION_4: RuleSet = RuleSet {
 const VERSION_5: RuleSet = RuleSet {
     version: 5,
     summary: "operators can add the application `coord`, which `quorate proxy` needs",
-    built_ins: &[crate::operation::APP, crate::coord::APP],
+    built_ins: &[crate::operation::APP, coord::APP],
     ..VERSION_4
 };
 
@@ -271,8 +275,10 @@ const VERSION_6: RuleSet = RuleSet {
 /// No release has this version yet, so it may still change.
 const VERSION_7: RuleSet = RuleSet {
     version: 7,
-    summary: "a waiting proposal cannot undo a later decision",
+    summary: "a waiting proposal cannot undo a later decision; `coord` has larger leases and deletions, and operators can upgrade it",
     records_decisions: true,
+    last_change_kind: 21,
+    coord: &coord::WIDER_RULES,
     ..VERSION_6
 };
 

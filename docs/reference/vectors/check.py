@@ -302,7 +302,7 @@ def roles() -> None:
         equal(vector["what"], b"\6" + u32(1) + change, vector["payload"])
     pending = client + u64(99) + u32(1) + client + u32(8) + b"\7" + u16(2) + b"".join(changes)
     equal("pending proposal", pending, file["pending"]["bytes"])
-    equal("refusals", list(range(64, 74)), [one["code"] for one in file["refusals"]])
+    equal("refusals", list(range(64, 75)), [one["code"] for one in file["refusals"]])
     equal("refusal of kv", u32(0), file["outputs"]["kv"])
     equal("missing right", b"the sender's roles lack the right to call this application", file["outputs"]["no_call"])
     equal("exhausted budget", b"the sender has exhausted its budget", file["outputs"]["over_budget"])

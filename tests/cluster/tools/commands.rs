@@ -212,6 +212,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.insert("app get".to_owned());
     // A ledger of `kv` can add nothing, which roles.rs checks.
     run.insert("app add".to_owned());
+    // The tests in ledger/proxy/large.rs cover `app upgrade`.
+    run.insert("app upgrade".to_owned());
     // The tests in start/console.rs cover `console`, and check its document.
     run.insert("console".to_owned());
     // The tests in ledger/proxy.rs cover `proxy`.

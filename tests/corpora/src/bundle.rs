@@ -6,7 +6,8 @@ use quorate_ledger::{Execution, TestLedger};
 use quorate_types::FailReason;
 use quorate_types::coord::{
     ATTACHED, Code, Compare, ENTRY, Ending, Entry, Head, LEASE, LeaseGrant, LeaseId, LeaseRecord, Op, Output,
-    Put, RULES, Relation, Request, Target, Txn, attached_key, decode_bundle, encode_bundle, lease_key,
+    PIECE, Put, RULES, Relation, Request, Staged, Target, Txn, WIDER_RULES, attached_key, decode_bundle,
+    encode_requests as payload, lease_key, part_keys, split_length,
 };
 use quorate_types::roles::KeyRange;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use std::sync::Arc;
 /// Executes `bytes` as a payload, twice, on a state with a few keys and leases.
 pub fn bundle(bytes: &[u8]) {
     let mut pair = Pair { ledger: TestLedger::new(Coord), head: Head::EMPTY, leaves: BTreeMap::new() };
+    pair.ledger.is_upgraded = true;
     let Ok(requests) = bounded(bytes, decode_bundle) else {
         let malformed = Execution::Failed { reason: FailReason::Malformed, operation: 0, output: Vec::new() };
         return assert_eq!(pair.ledger.execute(bytes), malformed);
@@ -62,7 +64,7 @@ impl Pair {
         quorate::fuzzing::describe_bundle(&payload, &output);
         let output = Output::from_bytes(&output).expect("an output must decode");
         assert_eq!(output.outcomes.len(), requests.len());
-        let (mut limits, mut changed) = (Limits::none(), Vec::new());
+        let (mut limits, mut changed) = (Limits::none().priced_by(&WIDER_RULES), Vec::new());
         for (request, outcome) in requests.iter().zip(output.outcomes) {
             if outcome.code == Code::Done {
                 let effect = execute(request, &self.head, self, &mut limits).expect("a replay must succeed");
@@ -78,8 +80,21 @@ impl Pair {
             assert_eq!(outcome.revision, self.head.revision);
         }
         assert_eq!(output.head, self.head);
-        assert!(changed.iter().all(|leaf| self.ledger.get(leaf) == self.get(leaf)), "the leaves differ");
+        assert!(changed.iter().all(|leaf| self.stored(leaf) == self.get(leaf)), "the leaves differ");
         assert!(limits.used * RULES.bytes_per_unit <= payload.len() as u64, "some work is unpaid");
+    }
+
+    /// A leaf of the ledger, with the parts of a split entry joined.
+    fn stored(&self, leaf: &[u8]) -> Option<Arc<[u8]>> {
+        let value = self.ledger.get(leaf)?;
+        let Some(length) = split_length(&value).filter(|_| leaf[0] == ENTRY) else { return Some(value) };
+        Some(
+            part_keys(&leaf[1..], length)
+                .map(|part| self.ledger.get(&part))
+                .collect::<Option<Vec<_>>>()?
+                .concat()
+                .into(),
+        )
     }
 
     /// Checks that the head, the leases and their lists agree with the entries.
@@ -101,16 +116,16 @@ impl Pair {
                 *weights.entry(lease_key(id)).or_insert(0) += 2 + size((leaf, value)) / 512 + listing / 512;
             }
         }
+        for piece @ (leaf, _) in of_kind(PIECE) {
+            let lease = [&[LEASE], &leaf[1..9]].concat();
+            assert!(self.leaves.contains_key(&lease), "a piece has outlived its lease");
+            *weights.entry(lease).or_insert(0) += 1 + size(piece) / 512;
+        }
         assert!(of_kind(ATTACHED).map(|(leaf, _)| leaf).eq(&listed), "the lists of the leases are wrong");
         for (leaf, value) in of_kind(LEASE) {
             assert_eq!(lease(value).weight, weights.get(leaf).copied().unwrap_or(0));
         }
     }
-}
-
-fn payload(requests: &[Request], length: usize) -> Vec<u8> {
-    let requests: Vec<_> = requests.iter().map(Request::to_bytes).collect();
-    encode_bundle(requests.iter().map(Vec::as_slice), length)
 }
 
 fn grant(id: LeaseId, scope: KeyRange, ending: Ending) -> Request {
@@ -122,7 +137,7 @@ fn put(key: &[u8], length: usize, lease: LeaseId) -> Op {
 }
 
 /// Payloads with every kind of request, each with a name.
-pub(crate) fn samples() -> [(&'static str, Vec<u8>); 6] {
+pub(crate) fn samples() -> [(&'static str, Vec<u8>); 8] {
     let compare = |relation, target| Compare { range: KeyRange::prefix(b"b"), relation, target };
     let keeping = |key: &[u8], value, lease| Op::Put(Put { key: key.to_vec(), value, lease });
     let inner = Txn {
@@ -148,7 +163,17 @@ pub(crate) fn samples() -> [(&'static str, Vec<u8>); 6] {
         Request::Revoke { id: 2, serial: Some(2) },
         Request::Revoke { id: 1, serial: None },
     ];
+    let hash = quorate_crypto::sha256(b"piece").0;
+    let pieces = [
+        Request::Stage { lease: 2, bytes: b"piece".to_vec() },
+        Op::PutStaged(Staged { key: b"c".to_vec(), staged_under: 2, pieces: vec![hash; 2], lease: None })
+            .into(),
+        Request::Revoke { id: 2, serial: None },
+    ];
+    let [first, second] = [1, 2].map(|id| Request::Revoke { id, serial: None });
     [
+        ("pieces", payload(&pieces, 500)),
+        ("advance", payload(&[first, second, Op::Delete(KeyRange::ALL).into(), Request::Advance(99)], 800)),
         ("txn", payload(&[Request::Txn(txn)], 400)),
         ("puts", payload(&puts.map(Request::from), 200)),
         ("leases", payload(&leases, 250)),

@@ -58,6 +58,16 @@ fn need_contract_rules(active: u32) -> Result {
     )
 }
 
+fn need_upgrade_rules(active: u32) -> Result {
+    need_rules_for("the versions of the applications", has_upgrades, active)
+}
+
+/// Whether operators can upgrade an application under this version of the rules.
+pub(crate) fn has_upgrades(version: u32) -> bool {
+    let upgrade = LedgerChange::UpgradeApplication(String::new());
+    rules::rules(version).is_none_or(|rules| upgrade.is_known_to(rules.last_change_kind))
+}
+
 /// Fails unless the version `active` `allows` changes of `what`.
 fn need_rules_for(what: &str, allows: fn(u32) -> bool, active: u32) -> Result {
     if allows(active) {
@@ -91,6 +101,11 @@ impl Council {
     /// Like [`Council::meet`], for changes of contracts.
     pub(crate) async fn meet_on_contracts(context: &Context) -> Result<Self> {
         Self::meet_if(context, need_contract_rules).await
+    }
+
+    /// Like [`Council::meet`], for the upgrade of an application.
+    pub(crate) async fn meet_on_upgrades(context: &Context) -> Result<Self> {
+        Self::meet_if(context, need_upgrade_rules).await
     }
 
     async fn meet_if(context: &Context, check_rules: fn(u32) -> Result) -> Result<Self> {
@@ -135,7 +150,9 @@ impl Council {
         for (step, finding) in steps.iter().zip(findings) {
             if let Some(obstacle) = finding.obstacle {
                 return Err(Failure::new(ErrorCode::ChangeRefused).why(obstacle).fix(match step {
-                    Step::AddApplication(_) | Step::Allow(..) => "list the applications: quorate app list",
+                    Step::AddApplication(_) | Step::UpgradeApplication(_) | Step::Allow(..) => {
+                        "list the applications: quorate app list"
+                    }
                     Step::Contract(_) => "list the contracts: quorate contract list",
                     _ => "see a role, and who has it: quorate role show ROLE",
                 }));

@@ -82,6 +82,7 @@ impl Right {
 pub(crate) enum Step<'c> {
     Access(&'c AccessChange),
     AddApplication(&'c str),
+    UpgradeApplication(&'c str),
     Contract(&'c ContractChange),
     Allow(&'c str, Right),
     Revoke(&'c str, Right),
@@ -109,6 +110,7 @@ pub(crate) fn steps(all: &[LedgerChange]) -> Vec<Step<'_>> {
         match &run[0] {
             LedgerChange::Access(change) => steps.push(Step::Access(change)),
             LedgerChange::AddApplication(name) => steps.push(Step::AddApplication(name)),
+            LedgerChange::UpgradeApplication(name) => steps.push(Step::UpgradeApplication(name)),
             AddGrant { role, .. } => steps.extend(rights.map(|right| Step::Allow(role, right))),
             RemoveGrant { role, .. } => steps.extend(rights.map(|right| Step::Revoke(role, right))),
             LedgerChange::GiveRole { role, client } => steps.push(Step::Give(role, *client)),

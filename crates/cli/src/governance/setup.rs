@@ -10,7 +10,7 @@ use quorate_types::{coord, rules};
 use std::path::Path;
 use std::time::Duration;
 
-/// Like [`ready_with_newest_rules`], and then adds `coord`. Succeeds without it if the rules are too
+/// Like [`ready_with_newest_rules`], and then adds and upgrades `coord`, unless the ledger has it. Succeeds without it if the rules are too
 /// old, or the testnet's directory has too few operators' keys.
 pub(crate) async fn ready_with_coord(dir: &Path, limit: Duration) -> Result<Client> {
     let client = ready_with_newest_rules(dir, limit).await?;
@@ -36,8 +36,11 @@ async fn add_coord(dir: &Path, client: &Client, limit: Duration) -> Result {
         let operator = builder.genesis((*client.trust()).clone()).key(key).timeout(limit).connect().await?;
         let outcome = match proposal {
             None => {
-                let change = LedgerChange::AddApplication(coord::APP.to_owned());
-                operator.access().propose_changes(vec![change]).await?
+                let mut changes = vec![LedgerChange::AddApplication(coord::APP.to_owned())];
+                // No older proxy can be running on a ledger that gains `coord` only now.
+                let upgrade = LedgerChange::UpgradeApplication(coord::APP.to_owned());
+                changes.extend(super::council::has_upgrades(settings.rules).then_some(upgrade));
+                operator.access().propose_changes(changes).await?
             }
             Some(id) => operator.access().approve(id).await?,
         };

@@ -27,7 +27,7 @@ const SHARED: &[(&str, &str)] = &[
          | {acquire: {name: bytes, holder: string, lasts-ms: integer, about: bytes}}
          | {release: {name: bytes, holder: string}} | {guard: {name: bytes, fence: string}}
          | {holds: {name: bytes}}
-         | {revision: string, made_revision: any, puts: [{key: bytes, value: bytes|null}], text: string}",
+         | {revision: string, made_revision: any, puts: [{key: bytes, value: bytes|null, pieces?: [string]}], text: string}",
     ),
 ];
 

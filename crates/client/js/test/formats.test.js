@@ -81,6 +81,7 @@ test("every payload of `members` is decoded, and refused if it is cut off", () =
     [[u8(10), u64(1), u64(2)], { kind: "setViewTimeouts", firstMs: 1n, longestMs: 2n }],
     [[u8(11), text("job")], { kind: "endLease", name: utf8("job") }],
     [[u8(12), text("kv")], { kind: "addApplication", name: "kv" }],
+    [[u8(21), text("coord")], { kind: "upgradeApplication", name: "coord" }],
     [
       [u8(13), text("r"), u8(1), text("kv"), u8(2), text("a"), u8(1), text("b")],
       { kind: "addGrant", role: "r", grant: { app: "kv", from: utf8("a"), to: utf8("b"), read: false, write: true } },

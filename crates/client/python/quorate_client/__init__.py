@@ -33,6 +33,7 @@ from .changes import (
     SetViewTimeouts,
     TakeRole,
     UnfreezeClient,
+    UpgradeApplication,
     allow,
     revoke,
 )
@@ -239,6 +240,7 @@ __all__ = [
     "Trust",
     "UnfreezeClient",
     "Unknown",
+    "UpgradeApplication",
     "Value",
     "Verified",
     "VerifiedExpiry",

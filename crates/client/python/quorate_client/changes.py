@@ -202,6 +202,17 @@ class AddApplication:
 
 
 @dataclass(frozen=True)
+class UpgradeApplication:
+    """Lets `coord` accept its newer requests, for good. Needs rules of version 7."""
+
+    name: str
+
+    def encode(self) -> bytes:
+        check_application(self.name)
+        return u8(21) + short(self.name.encode())
+
+
+@dataclass(frozen=True)
 class AddGrant:
     """Adds a grant to a role, unless the role has it. See also `allow`."""
 
@@ -327,7 +338,9 @@ AccessChange = Union[
 ]
 ContractChange = Union[DeployContract, PauseContract, ResumeContract]
 # The changes that operators can propose. Those beyond `AccessChange` need rules of version 4, and a `ContractChange` version 6.
-LedgerChange = Union[AccessChange, AddApplication, AddGrant, RemoveGrant, GiveRole, TakeRole, SetBudget, ContractChange]
+LedgerChange = Union[
+    AccessChange, AddApplication, UpgradeApplication, AddGrant, RemoveGrant, GiveRole, TakeRole, SetBudget, ContractChange
+]
 _CHANGES = get_args(LedgerChange)
 
 
@@ -379,6 +392,8 @@ def _change(reader: Reader) -> LedgerChange:
         return PauseContract(reader.text())
     if kind == 20:
         return ResumeContract(reader.text(), reader.fixed(32))
+    if kind == 21:
+        return UpgradeApplication(reader.text())
     raise LayoutError("an unknown change")
 
 

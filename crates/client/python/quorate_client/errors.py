@@ -177,6 +177,7 @@ _ROLE_REFUSALS = (
     "the client would have too many roles",
     "the client does not have this role",
     "every key has the role `default`: change its grants instead",
+    "the application has no upgrade, or has had it already",
 )
 # The same for changes of contracts. These reasons start at 96.
 _CONTRACT_REFUSALS = (

@@ -66,6 +66,8 @@ function accessDeed(change) {
       return { verb: "end", subject: ["the lease ", name(change.name)], href: to.lease(change.name) };
     case "addApplication":
       return { verb: "add", subject: `the application ${change.name}` };
+    case "upgradeApplication":
+      return { verb: "upgrade", subject: `the application ${change.name} for good, which stops older proxies` };
     case "deployContract":
       return aboutContract(change.replaces ? "upgrade" : "deploy", change.name, [
         [`with ${exactSize(change.module.bytes)} of code, whose SHA-256 is `, wholeHash(change.module.hash)],

@@ -45,7 +45,27 @@ impl<'d, 'r, V: View> Draft<'d, 'r, V> {
 
     /// The value that `leaf` had before the request.
     pub(super) fn get(&mut self, leaf: &[u8]) -> Result<Option<Arc<[u8]>>, Code> {
-        self.view.get_paid(leaf, |length| self.limits.pay(weight(leaf.len() + length)))
+        self.view.get_paid(leaf, |length| self.limits.pay(self.limits.reading(leaf, length)))
+    }
+
+    /// The piece in `leaf`, for a value that the request writes.
+    pub(super) fn piece(&mut self, leaf: &[u8]) -> Result<Arc<[u8]>, Code> {
+        self.view.get_paid(leaf, |length| self.limits.pay(weight(length)))?.ok_or(Code::PieceNotFound)
+    }
+
+    /// Replaces the piece in `leaf` of the lease `id`, whose value was `old`. `None` stands for no piece.
+    pub(super) fn set_piece(
+        &mut self,
+        id: LeaseId,
+        leaf: &[u8],
+        old: Option<&[u8]>,
+        new: Option<&[u8]>,
+    ) -> Result<(), Code> {
+        let weigh = |piece: Option<&[u8]>| piece.map_or(0, |piece| weight(leaf.len() + piece.len()));
+        let lease = self.lease(id)?;
+        lease.weight = lease.weight + weigh(new) - weigh(old);
+        self.change(leaf.to_vec(), old, new.map(<[u8]>::to_vec));
+        Ok(())
     }
 
     /// Calls `visit` with the key of each leaf that `leaves` had before the request, until it returns

@@ -2,9 +2,10 @@
 
 use super::draft::{Draft, read_entry};
 use super::{Effect, Limits, View};
+use quorate_crypto::sha256;
 use quorate_types::coord::{
     Code, Compare, ENTRY, Ending, Entry, Head, LeaseGrant, LeaseId, LeaseRecord, Op, Put, Request, Revision,
-    Txn, attached_key, entry_key,
+    Staged, Txn, attached_key, entry_key, piece_key,
 };
 use quorate_types::roles::{KeyRange, Rights};
 
@@ -46,6 +47,17 @@ pub fn execute(
             draft.limits.require_any_write()?;
             draft.effect.head.revision = draft.revision();
         }
+        Request::Stage { lease, bytes } => draft.stage(*lease, bytes)?,
+        Request::Advance(revision) => {
+            draft.limits.require(Rights::Write, &KeyRange::ALL)?;
+            if head.bytes != 0 {
+                return Err(Code::NotEmpty);
+            }
+            if *revision <= head.revision {
+                return Err(Code::BadAdvance);
+            }
+            (draft.effect.head.revision, draft.effect.head.compacted) = (*revision, *revision);
+        }
         _ => return Err(Code::Unknown),
     }
     draft.finish()
@@ -61,12 +73,13 @@ impl<V: View> Draft<'_, '_, V> {
         for op in if holds { &txn.success } else { &txn.failure } {
             match op {
                 Op::Put(put) => self.put(put)?,
+                Op::PutStaged(staged) => self.put_staged(staged)?,
                 Op::Delete(range) => self.delete(range)?,
                 Op::Txn(txn) => self.txn(txn)?,
                 Op::CheckRevision(revision) => self.check_revision(*revision)?,
                 _ => return Err(Code::Unknown),
             }
-            if matches!(op, Op::Put(_) | Op::Delete(_)) {
+            if matches!(op, Op::Put(_) | Op::PutStaged(_) | Op::Delete(_)) {
                 self.effect.ends.push(self.effect.changes.len());
             }
         }
@@ -97,11 +110,33 @@ impl<V: View> Draft<'_, '_, V> {
                 return Err(Code::OutOfScope);
             }
         }
+        if let (Some(kept), None) = (&stored, &put.value) {
+            self.limits.pay_for_rewriting(&leaf, kept.len())?;
+        }
         let old =
             stored.as_deref().map_or(Entry { created: self.revision(), ..Entry::default() }, read_entry);
         let (lease, value) = (put.lease.unwrap_or(old.lease), put.value.as_deref().unwrap_or(old.value));
         let new = Entry { lease, value, ..self.rewritten(old) };
         self.set_entry(&leaf, stored.as_deref(), Some(new))
+    }
+
+    fn put_staged(&mut self, staged: &Staged) -> Result<(), Code> {
+        self.require_scope(staged.staged_under)?;
+        let mut value = Vec::new();
+        for hash in &staged.pieces {
+            value.extend_from_slice(&self.piece(&piece_key(staged.staged_under, hash))?);
+            if value.len() > self.limits.value_bytes {
+                return Err(Code::BadLength);
+            }
+        }
+        self.put(&Put { key: staged.key.clone(), value: Some(value), lease: staged.lease })
+    }
+
+    /// A piece that the lease has already stays as it is.
+    fn stage(&mut self, id: LeaseId, bytes: &[u8]) -> Result<(), Code> {
+        self.require_scope(id)?;
+        let leaf = piece_key(id, &sha256(bytes).0);
+        if self.get(&leaf)?.is_some() { Ok(()) } else { self.set_piece(id, &leaf, None, Some(bytes)) }
     }
 
     fn rewritten<'v>(&self, old: Entry<'v>) -> Entry<'v> {
@@ -156,9 +191,19 @@ impl<V: View> Draft<'_, '_, V> {
         self.scan(&KeyRange::prefix(&prefix), |draft, listed| {
             let leaf = entry_key(&listed[prefix.len()..]);
             let old = draft.get(&leaf)?.expect("a lease lists only keys that exist");
+            if ending == Ending::Detach {
+                draft.limits.pay_for_rewriting(&leaf, old.len())?;
+            }
             let detached = Entry { lease: 0, ..draft.rewritten(read_entry(&old)) };
             draft.set_entry(&leaf, Some(&old), (ending == Ending::Detach).then_some(detached)).map(|()| true)
         })?;
+        // Only pieces can still weigh anything, so a lease without them pays for no search.
+        if self.lease(id)?.weight > 0 {
+            self.scan(&KeyRange::prefix(&piece_key(id, &[])), |draft, leaf| {
+                let old = draft.get(leaf)?;
+                draft.set_piece(id, leaf, old.as_deref(), None).map(|()| true)
+            })?;
+        }
         *self.lease_slot(id)? = None;
         Ok(())
     }

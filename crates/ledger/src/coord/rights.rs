@@ -1,7 +1,7 @@
 //! The rights that requests need. Grants name the leaves of entries.
 
 use super::Limits;
-use quorate_types::coord::{Code, ENTRY, Op, Txn, entry_key};
+use quorate_types::coord::{Code, ENTRY, Op, Put, Staged, Txn, entry_key};
 use quorate_types::roles::{KeyRange, Rights};
 
 impl Limits<'_> {
@@ -20,7 +20,9 @@ impl Limits<'_> {
         let Some(held) = &self.rights else { return Ok(()) };
         txn.compare.iter().try_for_each(|compare| self.require(Rights::Read, &compare.range))?;
         txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
-            Op::Put(put) => allow(held.may_key(Rights::Write, &entry_key(&put.key))),
+            Op::Put(Put { key, .. }) | Op::PutStaged(Staged { key, .. }) => {
+                allow(held.may_key(Rights::Write, &entry_key(key)))
+            }
             Op::Delete(range) => self.require(Rights::Write, range),
             Op::Txn(txn) => self.require_for(txn),
             Op::CheckRevision(_) => Ok(()),

@@ -1,18 +1,15 @@
+mod large;
+
 use super::*;
 use crate::TestLedger;
 use quorate_types::coord::{
-    Compare, Ending, Entry, LeaseGrant, LeaseRecord, Op, Put, Relation, Target, Txn, attached_key,
-    encode_bundle, entry_key, lease_key,
+    Compare, Ending, Entry, LeaseGrant, LeaseRecord, Op, Put, RULES, Relation, Target, Txn, attached_key,
+    encode_requests, entry_key, lease_key,
 };
 use quorate_types::roles::KeyRange;
 use std::collections::BTreeMap;
 
 struct Ledger(TestLedger<Coord>);
-
-fn payload(requests: &[Request], length: usize) -> Vec<u8> {
-    let parts: Vec<_> = requests.iter().map(Request::to_bytes).collect();
-    encode_bundle(parts.iter().map(Vec::as_slice), length)
-}
 
 impl Ledger {
     fn with(requests: &[Request]) -> Self {
@@ -22,7 +19,9 @@ impl Ledger {
     }
 
     fn padded(&mut self, requests: &[Request], length: usize) -> Vec<(Code, i64)> {
-        let Execution::Committed { output } = self.0.execute(&payload(requests, length)) else { panic!() };
+        let Execution::Committed { output } = self.0.execute(&encode_requests(requests, length)) else {
+            panic!()
+        };
         let output = Output::from_bytes(&output).unwrap();
         assert_eq!(output.head, self.head());
         output.outcomes.iter().map(|outcome| (outcome.code, outcome.revision)).collect()
@@ -174,11 +173,11 @@ fn a_renewal_defeats_the_revocation_of_an_older_serial() {
 #[test]
 fn a_bundle_pays_for_its_work_with_its_length() {
     let mut ledger = Ledger::with(&[all(vec![sized("k1", 10 << 10, 0), sized("k2", 10 << 10, 0)])]);
-    // The put weighs 1, the search 1, each key 21, and the skip 1.
+    // The put weighs 1, the search 1, each key 6, and the skip 1.
     let requests = [put("a").into(), delete("k").into(), Request::Skip];
-    assert_eq!(ledger.padded(&requests, 44 * 32 - 1), [(Code::Done, 3), (Code::Short, 3), (Code::Short, 3)]);
+    assert_eq!(ledger.padded(&requests, 14 * 32 - 1), [(Code::Done, 3), (Code::Short, 3), (Code::Short, 3)]);
     assert!(ledger.numbers("k1").is_some());
-    assert_eq!(ledger.padded(&requests, 45 * 32), [4, 5, 6].map(|revision| (Code::Done, revision)));
+    assert_eq!(ledger.padded(&requests, 15 * 32), [4, 5, 6].map(|revision| (Code::Done, revision)));
     assert_eq!(ledger.padded(&[Request::Skip], 31), [(Code::Short, 6)]);
 }
 
@@ -213,11 +212,12 @@ fn a_search_may_begin_at_a_key_of_any_length() {
 fn one_bundle_can_revoke_the_heaviest_lease() {
     let most = quorate_types::limits::MAX_TRANSACTION_BYTES as usize;
     let mut ledger = Ledger::with(&[grant(1, "", Ending::Detach)]);
-    for key in 0..most / 64 / 128 {
-        assert_eq!(ledger.run(&[sized(&key.to_string(), 63 << 10, 1).into()])[0].0, Code::Done);
+    for key in 0..51 {
+        assert_eq!(ledger.run(&[sized(&key.to_string(), 79 << 10, 1).into()])[0].0, Code::Done);
     }
+    assert_eq!(ledger.lease(1).unwrap().weight, 8_160);
     ledger.refuses(sized("more", 0, 1).into(), Code::LeaseFull);
-    assert_eq!(ledger.padded(&[revoke(1)], most - 1_024)[0].0, Code::Done);
+    assert_eq!(ledger.padded(&[revoke(1)], most - 512)[0].0, Code::Done);
 }
 
 #[test]
@@ -284,6 +284,8 @@ fn a_narrow_key_stays_within_its_range() {
         Request::Renew(2),
         revoke(2),
         Request::Skip,
+        Request::Stage { lease: 2, bytes: vec![1] },
+        large::staged("acme/a", 2, &[]).into(),
     ];
     let wider = [
         put("other").into(),
@@ -295,10 +297,15 @@ fn a_narrow_key_stays_within_its_range() {
         Request::Renew(1),
         revoke(1),
         Request::Compact(1),
+        Request::Stage { lease: 1, bytes: vec![1] },
+        large::staged("other", 2, &[]).into(),
+        // The pieces of another tenant.
+        large::staged("acme/a", 1, &[]).into(),
     ];
-    assert_eq!(codes_with(Verb::Write, "acme/", &own), [Code::Done; 6]);
-    assert_eq!(codes_with(Verb::Write, "acme/", &wider), [Code::Denied; 9]);
-    assert_eq!(codes_with(Verb::Write, "", &wider), [Code::Done; 9]);
-    assert_eq!(codes_with(Verb::Read, "", &own), [Code::Denied; 6]);
+    assert_eq!(codes_with(Verb::Write, "acme/", &[Request::Advance(9)]), [Code::Denied]);
+    assert_eq!(codes_with(Verb::Write, "acme/", &own), [Code::Done; 8]);
+    assert_eq!(codes_with(Verb::Write, "acme/", &wider), [Code::Denied; 12]);
+    assert_eq!(codes_with(Verb::Write, "", &wider), [Code::Done; 12]);
+    assert_eq!(codes_with(Verb::Read, "", &own), [Code::Denied; 8]);
     assert_eq!(codes_with(Verb::Read, "acme/", &[comparing("acme/a")]), [Code::Done]);
 }

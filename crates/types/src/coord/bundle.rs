@@ -1,12 +1,16 @@
-//! The layout of a payload: the byte 1, the requests, then any number of zero bytes. No request
+//! The layout of a payload: the byte 1 or 2, the requests, then any number of zero bytes. No request
 //! begins with a zero byte, so the first one ends the list.
 
-use super::{Compare, Ending, LeaseGrant, Op, Put, Relation, Request, Target, Txn};
+use super::{Compare, Ending, LeaseGrant, Op, Put, Relation, Request, Staged, Target, Txn};
 use crate::layout::{LayoutError, Reader, Writer};
 use crate::roles::KeyRange;
 
 /// The first byte of a bundle. A new effect needs a new first byte, so that old mirrors stop.
 pub const BUNDLE: u8 = 1;
+
+/// The first byte of a bundle in which a request [needs the upgrade](Request::needs_upgrade). Until
+/// operators have upgraded `coord`, such a bundle fails as a whole, and old mirrors skip it.
+pub const UPGRADED_BUNDLE: u8 = 2;
 
 /// The maximum number of requests in a bundle. Their outcomes fit the output that every transaction
 /// is guaranteed.
@@ -15,12 +19,25 @@ pub const MAX_REQUESTS: usize = 1_000;
 /// Bounds the recursion of the decoder. The rules allow less.
 const DEEPEST: usize = 32;
 
-/// Joins requests, each from [`Request::to_bytes`], and pads the payload to at least `length` bytes.
+/// Joins requests, each from [`Request::to_bytes`], and pads the payload to at least `length` bytes. If
+/// one of them needs the upgrade, the caller must change the first byte to [`UPGRADED_BUNDLE`].
 pub fn encode_bundle<'a>(requests: impl IntoIterator<Item = &'a [u8]>, length: usize) -> Vec<u8> {
     let mut payload = vec![BUNDLE];
     requests.into_iter().for_each(|request| payload.extend_from_slice(request));
     payload.resize(payload.len().max(length), 0);
     payload
+}
+
+/// Like [`encode_bundle`], but encodes the requests, and chooses the first byte.
+pub fn encode_requests(requests: &[Request], length: usize) -> Vec<u8> {
+    let parts: Vec<_> = requests.iter().map(Request::to_bytes).collect();
+    let mut payload = encode_bundle(parts.iter().map(Vec::as_slice), length);
+    payload[0] = first_byte(requests);
+    payload
+}
+
+fn first_byte(requests: &[Request]) -> u8 {
+    if requests.iter().any(Request::needs_upgrade) { UPGRADED_BUNDLE } else { BUNDLE }
 }
 
 /// Reads the requests of a payload.
@@ -29,9 +46,8 @@ pub fn encode_bundle<'a>(requests: impl IntoIterator<Item = &'a [u8]>, length: u
 /// If the payload is no bundle.
 pub fn decode_bundle(payload: &[u8]) -> Result<Vec<Request>, LayoutError> {
     let reader = &mut Reader::new(payload);
-    if reader.u8()? != BUNDLE {
-        return Err(LayoutError::Invalid("kind of payload"));
-    }
+    let wrong_kind = Err(LayoutError::Invalid("kind of payload"));
+    let first @ (BUNDLE | UPGRADED_BUNDLE) = reader.u8()? else { return wrong_kind };
     let mut requests = Vec::new();
     while let Ok(kind @ 1..) = reader.u8() {
         if requests.len() == MAX_REQUESTS {
@@ -44,7 +60,7 @@ pub fn decode_bundle(payload: &[u8]) -> Result<Vec<Request>, LayoutError> {
             return Err(LayoutError::Trailing);
         }
     }
-    Ok(requests)
+    if first == first_byte(&requests) { Ok(requests) } else { wrong_kind }
 }
 
 impl Request {
@@ -64,6 +80,8 @@ impl Request {
             }
             Self::Compact(revision) => writer.u8(5).u64(revision.cast_unsigned()),
             Self::Skip => writer.u8(6),
+            Self::Stage { lease, bytes } => writer.u8(7).u64(lease.cast_unsigned()).long(bytes),
+            Self::Advance(revision) => writer.u8(8).u64(revision.cast_unsigned()),
         }
         .finish()
     }
@@ -83,6 +101,8 @@ fn read_request(kind: u8, reader: &mut Reader<'_>) -> Result<Request, LayoutErro
         4 => Request::Revoke { id: read_signed(reader)?, serial: read_optional(reader, Reader::u64)? },
         5 => Request::Compact(read_signed(reader)?),
         6 => Request::Skip,
+        7 => Request::Stage { lease: read_signed(reader)?, bytes: read_bytes(reader)? },
+        8 => Request::Advance(read_signed(reader)?),
         _ => return Err(LayoutError::Invalid("kind of request")),
     })
 }
@@ -115,6 +135,11 @@ fn write_txn<'w>(writer: &'w mut Writer, txn: &Txn) -> &'w mut Writer {
                 Op::Delete(range) => write_range(writer.u8(2), range),
                 Op::Txn(txn) => write_txn(writer.u8(3), txn),
                 Op::CheckRevision(revision) => writer.u8(4).u64(revision.cast_unsigned()),
+                Op::PutStaged(Staged { key, staged_under, pieces, lease }) => {
+                    writer.u8(5).long(key).u64(staged_under.cast_unsigned());
+                    writer.count(pieces.len()).fixed(pieces.as_flattened());
+                    write_optional(writer, lease.map(i64::cast_unsigned), Writer::u64)
+                }
             };
         }
     }
@@ -160,6 +185,12 @@ fn read_op(reader: &mut Reader<'_>, levels: usize) -> Result<Op, LayoutError> {
         2 => Op::Delete(read_range(reader)?),
         3 => Op::Txn(read_txn(reader, levels)?),
         4 => Op::CheckRevision(read_signed(reader)?),
+        5 => Op::PutStaged(Staged {
+            key: read_bytes(reader)?,
+            staged_under: read_signed(reader)?,
+            pieces: (0..reader.u32()?).map(|_| reader.array()).collect::<Result<_, _>>()?,
+            lease: read_optional(reader, read_signed)?,
+        }),
         _ => return Err(LayoutError::Invalid("kind of operation")),
     })
 }

@@ -13,6 +13,15 @@ pub const ENTRY: u8 = 1;
 pub const LEASE: u8 = 2;
 /// The first byte of the empty leaf that lists a key under its lease. Id and key follow.
 pub const ATTACHED: u8 = 3;
+/// The first byte of the key of a staged piece. The lease's id and the piece's SHA-256 follow.
+pub const PIECE: u8 = 4;
+/// The first byte of the key of a part of a long entry. The part's number and the user's key follow.
+///
+/// A leaf must fit into a message, so the state splits an entry that exceeds `max-tx-bytes`. The
+/// entry's own leaf then holds its length. Requests, the head and mirrors know only whole entries.
+pub const PART: u8 = 5;
+/// The length of each part but the last.
+pub const PART_BYTES: usize = 64 << 10;
 
 /// The key of the leaf that holds the user's `key`.
 pub fn entry_key(key: &[u8]) -> Vec<u8> {
@@ -28,6 +37,22 @@ pub fn lease_key(id: LeaseId) -> Vec<u8> {
 /// all such leaves.
 pub fn attached_key(id: LeaseId, key: &[u8]) -> Vec<u8> {
     [&[ATTACHED][..], &id.to_be_bytes(), key].concat()
+}
+
+/// The key of the leaf that holds a piece of the lease `id`. With an empty `hash`, the prefix of all
+/// such leaves.
+pub fn piece_key(id: LeaseId, hash: &[u8]) -> Vec<u8> {
+    [&[PIECE][..], &id.to_be_bytes(), hash].concat()
+}
+
+/// The length of the whole entry, if the leaf of an entry holds only that. No entry is as short.
+pub fn split_length(leaf: &[u8]) -> Option<usize> {
+    usize::try_from(u64::from_be_bytes(leaf.try_into().ok()?)).ok()
+}
+
+/// The keys of the parts of the user's `key`, whose whole entry has `length` bytes.
+pub fn part_keys(key: &[u8], length: usize) -> impl Iterator<Item = Vec<u8>> {
+    (0..=u8::MAX).take(length.div_ceil(PART_BYTES)).map(move |number| [&[PART, number], key].concat())
 }
 
 /// The summary of all leaves. Until the first request takes effect, the state lacks this leaf, and
@@ -154,7 +179,7 @@ pub struct LeaseRecord {
     pub ttl_s: i64,
     /// The serial of its grant or latest renewal.
     pub serial: u64,
-    /// The units of work that its keys weigh together.
+    /// The units of work that its keys and pieces weigh together.
     pub weight: u64,
     /// The range in which its keys lie.
     pub scope: KeyRange,

@@ -43,12 +43,20 @@ pub enum Code {
     FutureRevision,
     /// The application would store too many bytes.
     NoSpace,
+    /// A piece is empty or too long, or the pieces of a put make too long a value.
+    BadLength,
+    /// The lease lacks a piece that a put names.
+    PieceNotFound,
+    /// An advance has found a key or a lease.
+    NotEmpty,
+    /// The target of an advance is too high, or not above the present revision.
+    BadAdvance,
     /// A refusal that this program does not know.
     Unknown,
 }
 
 /// The known codes, each at the index of its byte.
-const CODES: [Code; 17] = [
+const CODES: [Code; 21] = [
     Code::Done,
     Code::Short,
     Code::Denied,
@@ -66,6 +74,10 @@ const CODES: [Code; 17] = [
     Code::Compacted,
     Code::FutureRevision,
     Code::NoSpace,
+    Code::BadLength,
+    Code::PieceNotFound,
+    Code::NotEmpty,
+    Code::BadAdvance,
 ];
 
 impl Code {

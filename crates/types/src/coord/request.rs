@@ -24,6 +24,15 @@ pub enum Request {
     Compact(Revision),
     /// Makes a revision without changes.
     Skip,
+    /// Stores a piece of a value under its SHA-256, until a lease ends. Makes no revision.
+    Stage {
+        /// The lease.
+        lease: LeaseId,
+        /// The piece.
+        bytes: Vec<u8>,
+    },
+    /// Raises the revision to this one, and compacts to it. There must be no key and no lease.
+    Advance(Revision),
 }
 
 /// The terms of a new lease.
@@ -127,6 +136,21 @@ pub enum Op {
     Txn(Txn),
     /// Refuses the whole request if this revision is compacted or lies in the future.
     CheckRevision(Revision),
+    /// Writes a key whose value was staged in pieces.
+    PutStaged(Staged),
+}
+
+/// Like a [`Put`], but names the pieces of the value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Staged {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The lease that holds the pieces.
+    pub staged_under: LeaseId,
+    /// The SHA-256 of each piece, in order.
+    pub pieces: Vec<[u8; 32]>,
+    /// As [`Put::lease`].
+    pub lease: Option<LeaseId>,
 }
 
 /// Writes a key.
@@ -148,6 +172,15 @@ impl From<Op> for Request {
 }
 
 impl Request {
+    /// Whether the request needs a bundle that begins with [`super::UPGRADED_BUNDLE`].
+    pub fn needs_upgrade(&self) -> bool {
+        match self {
+            Self::Txn(txn) => txn.names_pieces(),
+            Self::Stage { .. } | Self::Advance(_) => true,
+            Self::Grant(_) | Self::Renew(_) | Self::Revoke { .. } | Self::Compact(_) | Self::Skip => false,
+        }
+    }
+
     /// Checks the limits that do not depend on the state, in all branches.
     ///
     /// # Errors
@@ -164,21 +197,41 @@ impl Request {
                 }
                 if rules.ttl_s.contains(&grant.ttl_s) { Ok(()) } else { Err(Code::BadTtl) }
             }
-            Self::Renew(_) | Self::Revoke { .. } | Self::Compact(_) | Self::Skip => Ok(()),
+            Self::Stage { bytes, .. } if bytes.is_empty() || bytes.len() > rules.max_piece_bytes => {
+                Err(Code::BadLength)
+            }
+            Self::Advance(revision) if *revision > rules.max_advance => Err(Code::BadAdvance),
+            Self::Renew(_)
+            | Self::Revoke { .. }
+            | Self::Compact(_)
+            | Self::Skip
+            | Self::Stage { .. }
+            | Self::Advance(_) => Ok(()),
         }
     }
 }
 
 impl Txn {
+    fn names_pieces(&self) -> bool {
+        self.success.iter().chain(&self.failure).any(|op| match op {
+            Op::Txn(txn) => txn.names_pieces(),
+            op => matches!(op, Op::PutStaged(_)),
+        })
+    }
+
     fn check(&self, rules: &CoordRules, levels: usize) -> Result<(), Code> {
         let longest = self.compare.len().max(self.success.len()).max(self.failure.len());
         if levels == 0 || longest > rules.max_list {
             return Err(Code::TooManyOps);
         }
         self.success.iter().chain(&self.failure).try_for_each(|op| match op {
-            Op::Put(put) if put.key.is_empty() || put.key.len() > rules.max_key_bytes => Err(Code::BadKey),
+            Op::Put(Put { key, .. }) | Op::PutStaged(Staged { key, .. })
+                if key.is_empty() || key.len() > rules.max_key_bytes =>
+            {
+                Err(Code::BadKey)
+            }
             Op::Txn(txn) => txn.check(rules, levels - 1),
-            Op::Put(_) | Op::Delete(_) | Op::CheckRevision(_) => Ok(()),
+            Op::Put(_) | Op::PutStaged(_) | Op::Delete(_) | Op::CheckRevision(_) => Ok(()),
         })
     }
 }

@@ -11,8 +11,11 @@ fn nested(depth: usize) -> Request {
 }
 
 fn bundle(requests: &[Request], length: usize) -> Vec<u8> {
-    let parts: Vec<_> = requests.iter().map(Request::to_bytes).collect();
-    encode_bundle(parts.iter().map(Vec::as_slice), length)
+    encode_requests(requests, length)
+}
+
+fn staged(key: &[u8]) -> Op {
+    Op::PutStaged(Staged { key: key.to_vec(), staged_under: 3, pieces: vec![[1; 32], [2; 32]], lease: None })
 }
 
 fn grant() -> LeaseGrant {
@@ -61,9 +64,27 @@ fn the_decoder_refuses_what_is_no_bundle() {
     assert_eq!(decode_bundle(&[1, 6, 0, 6]), Err(LayoutError::Trailing));
     assert_eq!(decode_bundle(&[1, 1, 255, 255, 255, 255]), Err(LayoutError::Short));
     let too_many = bundle(&vec![Request::Skip; MAX_REQUESTS + 1], 0);
-    for payload in [&[0, 6][..], &[2, 6], &[1, 7], &bundle(&[nested(33)], 0), &too_many] {
+    for payload in [&[0, 6][..], &[2, 6], &[1, 9], &bundle(&[nested(33)], 0), &too_many] {
         assert!(matches!(decode_bundle(payload), Err(LayoutError::Invalid(_))), "{payload:?}");
     }
+}
+
+#[test]
+fn the_first_byte_says_whether_a_request_needs_the_upgrade() {
+    let hidden = Op::Txn(Txn { failure: vec![staged(b"k")], ..Txn::default() });
+    for request in [Request::Stage { lease: -1, bytes: vec![0] }, Request::Advance(9), hidden.into()] {
+        let requests = [Request::Skip, request];
+        let mut payload = bundle(&requests, 500);
+        assert_eq!((payload[0], decode_bundle(&payload).unwrap()), (2, requests.to_vec()));
+        payload[0] = 1;
+        assert_eq!(decode_bundle(&payload), Err(LayoutError::Invalid("kind of payload")));
+    }
+}
+
+#[test]
+fn wider_rules_let_no_lease_weigh_less() {
+    let weights = |bytes| [RULES, WIDER_RULES].map(|rules| rules.max_lease_weight(bytes));
+    assert_eq!([512, 2_048, 4_096, 256 << 10].map(weights), [[8, 8], [32, 32], [64, 96], [4_096, 8_160]]);
 }
 
 #[test]
@@ -72,7 +93,12 @@ fn each_limit_admits_its_last_value() {
     let ttl = |ttl_s| Request::Grant(LeaseGrant { ttl_s, ..grant() });
     let note = |length| Request::Grant(LeaseGrant { note: vec![0; length], ..grant() });
     let scope = |length| Request::Grant(LeaseGrant { scope: KeyRange::key(&vec![1; length]), ..grant() });
+    let piece = |length| Request::Stage { lease: 1, bytes: vec![0; length] };
     for (good, bad, code) in [
+        (piece(65_536), piece(65_537), Code::BadLength),
+        (piece(1), piece(0), Code::BadLength),
+        (Request::Advance(500_000_000_000), Request::Advance(500_000_000_001), Code::BadAdvance),
+        (staged(&[1; 1_024]).into(), staged(&[1; 1_025]).into(), Code::BadKey),
         (put(&[1; 1_024]).into(), put(&[1; 1_025]).into(), Code::BadKey),
         (put(&[0]).into(), put(&[]).into(), Code::BadKey),
         (list(128), list(129), Code::TooManyOps),

@@ -54,6 +54,9 @@ pub enum LedgerChange {
     },
     /// Deploys, upgrades, pauses or resumes a contract.
     Contract(ContractChange),
+    /// Lets the built-in application with this name accept its newer requests, for good. Only `coord`
+    /// has any (A19).
+    UpgradeApplication(String),
 }
 
 impl From<ContractChange> for LedgerChange {
@@ -108,6 +111,7 @@ impl LedgerChange {
             Self::TakeRole { role, client } => drop(writer.u8(16).short(role.as_bytes()).fixed(&client.0)),
             Self::SetBudget { role, budget } => drop(writer.u8(17).short(role.as_bytes()).u64(budget.0)),
             Self::Contract(change) => change.write(writer),
+            Self::UpgradeApplication(name) => drop(writer.u8(21).short(name.as_bytes())),
         }
     }
 
@@ -121,6 +125,7 @@ impl LedgerChange {
             16 => Self::TakeRole { role: read_text(reader)?, client: PublicKey(reader.array()?) },
             17 => Self::SetBudget { role: read_text(reader)?, budget: Budget(reader.u64()?) },
             kind @ 18..=20 => Self::Contract(ContractChange::read(kind, reader)?),
+            21 => Self::UpgradeApplication(read_text(reader)?),
             _ => {
                 *reader = start;
                 Self::Access(AccessChange::read(reader)?)
@@ -207,12 +212,14 @@ pub enum RoleRefusal {
     RoleNotHeld,
     /// Nobody can give or take the role `default`.
     DefaultRole,
+    /// The application has no upgrade, or has had it.
+    NoUpgrade,
 }
 
 impl RoleRefusal {
     /// The code of the first refusal. Lower codes belong to [`crate::Refusal`].
     const FIRST_CODE: u8 = 64;
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::NotBuiltIn,
         Self::ApplicationExists,
         Self::NoSuchApplication,
@@ -223,6 +230,7 @@ impl RoleRefusal {
         Self::TooManyRoles,
         Self::RoleNotHeld,
         Self::DefaultRole,
+        Self::NoUpgrade,
     ];
 
     /// The byte that encodes this refusal in a transaction's output.
@@ -249,6 +257,7 @@ impl std::fmt::Display for RoleRefusal {
             Self::TooManyRoles => "the client would have too many roles",
             Self::RoleNotHeld => "the client does not have this role",
             Self::DefaultRole => "every key has the role `default`: change its grants instead",
+            Self::NoUpgrade => "the application has no upgrade, or has had it already",
         })
     }
 }

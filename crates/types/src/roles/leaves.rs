@@ -26,6 +26,9 @@ pub enum RoleKey<'a> {
     Usage(PublicKey),
     /// The same for the client's transactions for `members`, which have a budget of their own.
     MembersUsage(PublicKey),
+    /// A built-in application that operators have upgraded (A19). The leaf is the highest first byte
+    /// that its payloads may have.
+    Upgrade(&'a str),
 }
 
 impl RoleKey<'_> {
@@ -41,6 +44,8 @@ impl RoleKey<'_> {
     pub const USAGES: [u8; 2] = [0, 21];
     /// The prefix of all `MembersUsage` keys.
     pub const MEMBERS_USAGES: [u8; 2] = [0, 22];
+    /// The prefix of all `Upgrade` keys.
+    pub const UPGRADES: [u8; 2] = [0, 27];
 
     /// Encodes the key. Without the first byte, the result is a key for `StateKey::Of("", …)`.
     ///
@@ -54,6 +59,7 @@ impl RoleKey<'_> {
             Self::Roles(client) => [&Self::CLIENT_ROLES[..], &client.0].concat(),
             Self::Usage(client) => [&Self::USAGES[..], &client.0].concat(),
             Self::MembersUsage(client) => [&Self::MEMBERS_USAGES[..], &client.0].concat(),
+            Self::Upgrade(name) => [&Self::UPGRADES, name.as_bytes()].concat(),
         }
     }
 

@@ -111,12 +111,13 @@ fn proposals_keep_the_layout_of_version_3() {
         LedgerChange::GiveRole { role: role.clone(), client },
         LedgerChange::TakeRole { role: role.clone(), client },
         LedgerChange::SetBudget { role, budget: Budget(7) },
+        LedgerChange::UpgradeApplication("coord".into()),
     ];
     let known = |version| {
         let last_kind = rules::rules(version).unwrap().last_change_kind;
         changes.iter().filter(|change| change.is_known_to(last_kind)).count()
     };
-    assert_eq!([2, 3, 4].map(known), [0, 1, 7]);
+    assert_eq!([2, 3, 4, 6, 7].map(known), [0, 1, 7, 7, 8]);
     let payload = LedgerChange::to_payload(&changes);
     assert_eq!(LedgerChange::from_payload(&payload), Ok(changes.clone()));
     assert_eq!(LedgerChange::from_payload(&[&payload[..], &[0]].concat()), Err(LayoutError::Trailing));
@@ -128,7 +129,7 @@ fn proposals_keep_the_layout_of_version_3() {
 #[test]
 fn the_codes_of_refusals_do_not_overlap() {
     let codes: Vec<u8> = (0..=255).filter(|code| RoleRefusal::from_code(*code).is_some()).collect();
-    assert_eq!(codes, (64..74).collect::<Vec<_>>());
+    assert_eq!(codes, (64..75).collect::<Vec<_>>());
     assert!(codes.iter().all(|code| Refusal::from_code(*code).is_none()));
 }
 

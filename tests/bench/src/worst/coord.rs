@@ -9,8 +9,8 @@ use super::roles::{self, COMMON, client, held_roles, limits, propose};
 use quorate_crypto::sha256;
 use quorate_types::PublicKey;
 use quorate_types::coord::{
-    self, APP, Compare, ENTRY, LeaseGrant, LeaseId, MAX_REQUESTS, Op, Put, RULES, Relation, Request, Target,
-    Txn, encode_bundle,
+    self, APP, Compare, ENTRY, LeaseGrant, LeaseId, MAX_REQUESTS, Op, Put, RULES, Relation, Request, Staged,
+    Target, Txn, WIDER_RULES, encode_requests,
 };
 use quorate_types::roles::{Grant, KeyRange, LedgerChange, Rights};
 use std::iter::{once, repeat};
@@ -35,15 +35,34 @@ struct Kind {
     key_bytes: usize,
     value_bytes: usize,
     ending: Option<coord::Ending>,
+    /// Whether the cases only read the values, which costs less.
+    is_only_read: bool,
 }
 
-const LEASED: Kind =
-    Kind { first: 0x90_0000, key_bytes: 3, value_bytes: 0, ending: Some(coord::Ending::Delete) };
+const LEASED: Kind = Kind {
+    first: 0x90_0000,
+    key_bytes: 3,
+    value_bytes: 0,
+    ending: Some(coord::Ending::Delete),
+    is_only_read: false,
+};
 const MEDIUM: Kind =
     Kind { first: 0xa0_0000, value_bytes: FILLING, ending: Some(coord::Ending::Detach), ..LEASED };
 const LONG: Kind = Kind { first: 0xb0_0000, key_bytes: FILLING, value_bytes: 0, ..MEDIUM };
 const LONG_UNLEASED: Kind = Kind { first: 0xc0_0000, ending: None, ..LONG };
 const LARGE: Kind = Kind { first: 0xf0_0000, value_bytes: 250_000, ..MEDIUM };
+const MEDIUM_READ: Kind =
+    Kind { first: 0xd0_0000, value_bytes: 4 * FILLING, ending: None, is_only_read: true, ..LEASED };
+const LARGE_READ: Kind = Kind { first: 0xe0_0000, value_bytes: 250_000, ..MEDIUM_READ };
+
+/// The lease with the one piece that all split values consist of, and the first key of those.
+const STAGING: LeaseId = 4 << 32;
+const SPLIT: u32 = 0xf8_0000;
+const PIECE: [u8; RULES.max_piece_bytes] = [7; RULES.max_piece_bytes];
+/// With this many pieces, three values use up the units of a bundle.
+const PIECES: usize = 21;
+/// The units that it takes to read a split value.
+const SPLIT_WEIGHT: usize = 1 + PIECES * RULES.max_piece_bytes / WIDER_RULES.read_discount / UNIT_BYTES;
 
 /// The first ids of leases without keys: plain ones, those with a note, and unused ones.
 const EMPTY: LeaseId = 1 << 32;
@@ -53,7 +72,8 @@ const UNUSED: LeaseId = 3 << 32;
 impl Kind {
     /// The units that it takes to look up one key.
     const fn weight(self) -> usize {
-        1 + (1 + self.key_bytes + 32 + self.value_bytes) / UNIT_BYTES
+        let discount = if self.is_only_read { WIDER_RULES.read_discount } else { 1 };
+        1 + (1 + self.key_bytes + (32 + self.value_bytes) / discount) / UNIT_BYTES
     }
 
     /// The units that it takes to delete or detach one key.
@@ -136,8 +156,7 @@ fn compare((range, units): (KeyRange, usize)) -> (Compare, usize) {
 }
 
 fn call(requests: &[Request], units: usize) -> Call {
-    let requests: Vec<_> = requests.iter().map(Request::to_bytes).collect();
-    let payload = encode_bundle(requests.iter().map(Vec::as_slice), units * bytes_per_unit());
+    let payload = encode_requests(requests, units * bytes_per_unit());
     Call { sender: client(0), app: APP, payload }
 }
 
@@ -201,6 +220,29 @@ fn deletes(s: &Sizes, ranges: impl Iterator<Item = (KeyRange, usize)> + 'static)
     txns(s, ranges.map(|(range, units)| (Op::Delete(range), units)))
 }
 
+/// Deletes that do all their work, and are then refused.
+fn failing_deletes(s: &Sizes, ranges: impl Iterator<Item = (KeyRange, usize)> + 'static) -> Calls {
+    bundles(s, ONE_TXN, ranges.map(|(range, units)| (Op::Delete(range), units)), |mut ops| {
+        ops.push(Op::CheckRevision(i64::MAX));
+        nested(ops, |success| Txn { success, ..Txn::default() })
+    })
+}
+
+/// The keys of enough split values to outweigh a block.
+fn split_keys(s: &Sizes, first: u32) -> impl Iterator<Item = Vec<u8>> + use<> {
+    (first..).map(small).take(1 + s.block_bytes / bytes_per_unit() / SPLIT_WEIGHT)
+}
+
+fn split_ranges(s: &Sizes) -> impl Iterator<Item = (KeyRange, usize)> + use<> {
+    split_keys(s, SPLIT).map(|key| (KeyRange::key(&key), SPLIT_WEIGHT))
+}
+
+fn staged_puts(s: &Sizes, first: u32) -> Calls {
+    let (pieces, units) = (vec![sha256(&PIECE).0; PIECES], 1 + PIECES * (1 + PIECE.len() / UNIT_BYTES));
+    let put = move |key| Staged { key, staged_under: STAGING, pieces: pieces.clone(), lease: Some(0) };
+    txns(s, split_keys(s, first).map(move |key| (Op::PutStaged(put(key)), units)))
+}
+
 fn rewrites(s: &Sizes, kind: Kind) -> Calls {
     txns(s, kind.numbers(s).map(move |number| (put(kind.key(number), None, None).0, kind.weight())))
 }
@@ -235,9 +277,16 @@ fn gaps(first: u32, count: u32) -> impl Iterator<Item = (KeyRange, usize)> {
 
 pub(super) fn build(ledger: &mut Ledger, s: &Sizes) -> Result<(), String> {
     ledger.fill(propose(1, once(LedgerChange::AddApplication(APP.to_owned()))))?;
+    ledger.fill(propose(1, once(LedgerChange::UpgradeApplication(APP.to_owned()))))?;
+    let piece = (Request::Stage { lease: STAGING, bytes: PIECE.to_vec() }, 2);
+    ledger.fill_as(
+        Ending::AllDone,
+        requests(s, [grant(STAGING, coord::Ending::Delete, 0), piece].into_iter()),
+    )?;
+    ledger.fill_as(Ending::AllDone, staged_puts(s, SPLIT))?;
     let puts = (0..unleased(s)).map(|number| put(small(number), Some(vec![7]), Some(0)));
     ledger.fill_as(Ending::AllDone, txns(s, puts))?;
-    for kind in [LEASED, MEDIUM, LONG, LONG_UNLEASED, LARGE] {
+    for kind in [LEASED, MEDIUM, LONG, LONG_UNLEASED, LARGE, MEDIUM_READ, LARGE_READ] {
         kind.build(ledger, s)?;
     }
     for (first, note_bytes) in [(EMPTY, 0), (NOTED, FILLING)] {
@@ -301,12 +350,29 @@ pub(super) const CASES: &[Case] = &[
         deletes(s, LEASED.numbers(s).map(|number| (KeyRange::key(&LEASED.key(number)), LEASED.removal())))
     }),
     of_coord("coord: deletes of ranges of keys with leases", |s| deletes(s, LEASED.removals(s))),
-    of_coord("coord: deletes of ranges of medium values", |s| deletes(s, MEDIUM.removals(s))),
+    of_coord("coord: deletes of ranges of medium values", |s| deletes(s, MEDIUM_READ.removals(s))),
     of_coord("coord: deletes of ranges of long keys", |s| deletes(s, LONG.removals(s))),
     of_coord("coord: deletes of ranges of long keys without leases", |s| {
         deletes(s, LONG_UNLEASED.removals(s))
     }),
-    of_coord("coord: deletes of ranges of large values", |s| deletes(s, LARGE.removals(s))),
+    of_coord("coord: deletes of ranges of large values", |s| deletes(s, LARGE_READ.removals(s))),
+    of_coord("coord: deletes of split values", |s| deletes(s, split_ranges(s))),
+    of_coord("coord: deletes of medium values that then fail", |s| {
+        failing_deletes(s, MEDIUM_READ.removals(s))
+    })
+    .ends(Ending::AllCommit),
+    of_coord("coord: deletes of large values that then fail", |s| failing_deletes(s, LARGE_READ.removals(s)))
+        .ends(Ending::AllCommit),
+    of_coord("coord: deletes of split values that then fail", |s| failing_deletes(s, split_ranges(s)))
+        .ends(Ending::AllCommit),
+    of_coord("coord: puts of split values", |s| staged_puts(s, SPLIT + 0x1_0000)),
+    of_coord("coord: shortest pieces", |s| {
+        let stage = |number: u32| Request::Stage {
+            lease: EMPTY + LeaseId::from(number % LEASES),
+            bytes: small(number),
+        };
+        requests(s, (0..).map(move |number| (stage(number), 2)))
+    }),
     of_coord("coord: deletes of empty ranges among long keys", |s| {
         deletes(s, gaps(LONG.first, LONG.count(s)))
     }),
@@ -319,11 +385,11 @@ pub(super) const CASES: &[Case] = &[
         Box::new(deletes(s, LEASED.removals(s).take(8)).chain(deletes(s, gaps(LEASED.first, deleted))))
     }),
     of_coord("coord: comparisons of single medium values", |s| {
-        comparisons(s, MEDIUM.numbers(s).map(|number| (KeyRange::key(&MEDIUM.key(number)), 1)))
+        comparisons(s, MEDIUM_READ.numbers(s).map(|number| (KeyRange::key(&MEDIUM_READ.key(number)), 1)))
     }),
     of_coord("coord: comparisons of ranges of long keys", |s| comparisons(s, LONG.runs(s, LONG.weight()))),
     of_coord("coord: comparisons of ranges of large values", |s| {
-        comparisons(s, LARGE.runs(s, LARGE.weight()))
+        comparisons(s, LARGE_READ.runs(s, LARGE_READ.weight()))
     }),
     of_coord("coord: deepest nesting", |s| {
         let deep = (1..RULES.max_depth)

@@ -1,4 +1,4 @@
-//! `quorate app`: lists and adds applications, and reads the state of one other than `kv`.
+//! `quorate app`: lists, adds and upgrades applications, and reads the state of one other than `kv`.
 
 use crate::commands::ledger::contract::Switch;
 use crate::commands::ledger::receipt::write_proof;
@@ -54,6 +54,17 @@ pub(crate) enum App {
         #[command(flatten)]
         wait: Wait,
     },
+    /// Let coord store values of up to 1.5 MiB, and take over an etcd's data
+    ///
+    /// The upgrade is for good, and needs version 7 of the rules. Replace all proxies of version 0.2.0
+    /// first: they stop at the first request that they do not know. You sign as an operator.
+    #[command(after_help = "Example:\n  quorate app upgrade coord --key operator.pem")]
+    Upgrade {
+        /// Name of the application: coord
+        name: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
     /// List the ledger's applications
     List,
     #[command(flatten)]
@@ -67,6 +78,10 @@ pub(crate) async fn run(context: &Context, command: App) -> Result {
             names::check_new(&name)?;
             let council = Council::meet_on_roles(&wait.onto(context)).await?;
             council.decide_on_roles(vec![LedgerChange::AddApplication(name)]).await
+        }
+        App::Upgrade { name, wait } => {
+            let council = Council::meet_on_upgrades(&wait.onto(context)).await?;
+            council.decide_on_roles(vec![LedgerChange::UpgradeApplication(name)]).await
         }
         App::List => list(context).await,
         App::Switch(switch) => switch.run(context).await,

@@ -14,7 +14,7 @@ use crate::names::{word, words};
 use quorate_client::{AccessSettings, Client};
 use quorate_types::contracts::{ContractChange, ContractRecord};
 use quorate_types::roles::{Budget, DEFAULT, Grant, Rights, Role, RoleKey, RoleNames, Verb};
-use quorate_types::{AccessChange, PublicKey, RegistryMode, Seq, StateKey, rules};
+use quorate_types::{AccessChange, PublicKey, RegistryMode, Seq, StateKey, coord, rules};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many leaves one proof covers.
@@ -26,6 +26,8 @@ pub(crate) struct Outlook {
     pub(super) registry: RegistryMode,
     pub(super) built_ins: &'static [&'static str],
     pub(super) applications: Vec<String>,
+    /// Whether `coord` is upgraded, if a step asks for an upgrade.
+    pub(super) is_upgraded: bool,
     pub(super) contracts: BTreeMap<String, ContractRecord>,
     /// `default`, the roles that the steps name, and the roles of clients that lose one.
     pub(super) roles: BTreeMap<String, Role>,
@@ -57,7 +59,10 @@ impl Outlook {
                     names.insert((*role).to_owned());
                     keys.insert(*key);
                 }
-                Step::Access(_) | Step::AddApplication(_) | Step::Contract(_) => {}
+                Step::Access(_)
+                | Step::AddApplication(_)
+                | Step::UpgradeApplication(_)
+                | Step::Contract(_) => {}
             }
         }
         let found = access.rights_of(&Vec::from_iter(keys)).await?.into_iter();
@@ -84,7 +89,20 @@ impl Outlook {
         let built_ins = rules::rules(settings.rules).unwrap_or_else(rules::newest).built_ins;
         let applications = access.applications().await?;
         let contracts = access.contracts().await?.into_iter().collect();
-        Ok(Self { registry: settings.registry, built_ins, applications, contracts, roles, first, held })
+        let is_upgraded = steps.iter().any(|step| matches!(step, Step::UpgradeApplication(_))) && {
+            let key = RoleKey::Upgrade(coord::APP).to_bytes();
+            prove(client, &[StateKey::Of("", &key[1..])], settings.height).await?.leaf(0).is_some()
+        };
+        Ok(Self {
+            registry: settings.registry,
+            built_ins,
+            applications,
+            is_upgraded,
+            contracts,
+            roles,
+            first,
+            held,
+        })
     }
 
     /// The role `name`, which must be `default` or occur in the steps.
@@ -115,6 +133,7 @@ impl Outlook {
             Step::Access(AccessChange::SetRegistry(mode)) => self.registry = *mode,
             Step::Access(_) => {}
             Step::AddApplication(name) => self.applications.push((*name).to_owned()),
+            Step::UpgradeApplication(name) => self.is_upgraded |= *name == coord::APP,
             Step::Contract(change) => {
                 let name = change.name().to_owned();
                 if let Ok(record) = change.applied_to(self.contracts.get(&name), Seq::ZERO)
@@ -145,6 +164,7 @@ impl Outlook {
         match step {
             Step::Access(_) => false,
             Step::AddApplication(name) => self.applications.iter().any(|known| known == name),
+            Step::UpgradeApplication(name) => *name == coord::APP && self.is_upgraded,
             Step::Contract(change) => {
                 self.contracts.get(change.name()).is_some_and(|record| contracts::holds(change, record))
             }
@@ -166,6 +186,13 @@ impl Outlook {
                 word(name),
                 words(self.built_ins.iter().copied())
             )),
+            Step::UpgradeApplication(name) if *name != coord::APP => {
+                Some(format!("{} has no upgrade; only coord has one", word(name)))
+            }
+            Step::UpgradeApplication(_) if self.is_upgraded => Some("coord is upgraded already".to_owned()),
+            Step::UpgradeApplication(name) if !self.holds(&Step::AddApplication(name)) => {
+                Some("the ledger does not run coord; add it first: quorate app add coord".to_owned())
+            }
             Step::Contract(change) => {
                 Some(change.applied_to(self.contracts.get(change.name()), Seq::ZERO).err()?.to_string())
             }
@@ -205,7 +232,7 @@ impl Outlook {
             // A contract asks for its roles by their names, so they need no grants.
             Step::Give(role, _)
                 if role.split_once('.').is_some_and(|(name, _)| self.contracts.contains_key(name)) => {}
-            Step::Access(_) | Step::AddApplication(_) | Step::Contract(_) => {}
+            Step::Access(_) | Step::AddApplication(_) | Step::UpgradeApplication(_) | Step::Contract(_) => {}
             Step::Allow(role, right) => {
                 if *role != DEFAULT && by_default(&right.grants) {
                     warnings.push(format!("the role default already allows this to every key; {NARROW}"));
@@ -317,6 +344,10 @@ impl Outlook {
             Step::AddApplication(name) => ChangeDocument {
                 application: Some((*name).to_owned()),
                 ..ChangeDocument::new("add-application")
+            },
+            Step::UpgradeApplication(name) => ChangeDocument {
+                application: Some((*name).to_owned()),
+                ..ChangeDocument::new("upgrade-application")
             },
             Step::Contract(change) => contracts::document(change),
             Step::Allow(role, right) => ChangeDocument { grant: Some(right.document()), ..of("allow", role) },

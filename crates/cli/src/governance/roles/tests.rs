@@ -27,6 +27,7 @@ fn outlook(default: Role) -> Outlook {
         registry: RegistryMode::Private,
         built_ins: &["kv"],
         applications: vec!["tokens".to_owned(), "kv".to_owned()],
+        is_upgraded: false,
         contracts: [].into(),
         roles: roles.into_iter().map(|role| (role.name.clone(), role)).collect(),
         first: [(SHOP, SHOP)].into(),

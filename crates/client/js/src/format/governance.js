@@ -82,6 +82,7 @@ function readAccessChange(reader) {
     });
   if (type === 19) return /** @type {const} */ ({ kind: "pauseContract", name: text() });
   if (type === 20) return /** @type {const} */ ({ kind: "resumeContract", name: text(), hash: hash() });
+  if (type === 21) return /** @type {const} */ ({ kind: "upgradeApplication", name: text() });
   throw new LayoutError("a change is of an unknown kind");
 }
 

@@ -71,6 +71,7 @@ const ROLE_REFUSALS = [
   "the client would have too many roles",
   "the client does not have this role",
   "every key has the role `default`: change its grants instead",
+  "the application has no upgrade, or has had it already",
 ];
 const FIRST_ROLE_REFUSAL = 64;
 export const BUDGET_EXHAUSTED = "the sender has exhausted its budget";

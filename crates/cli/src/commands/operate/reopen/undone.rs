@@ -140,6 +140,10 @@ fn applications(end: &State, last: &State) -> Vec<LedgerChange> {
             _ => {}
         }
     }
+    let upgrades = |state: &State| -> Vec<String> {
+        state.of_kind(&RoleKey::UPGRADES, &[]).map(|(name, _)| String::from_utf8_lossy(name).into()).collect()
+    };
+    changes.extend(only(&upgrades(last), &upgrades(end)).map(LedgerChange::UpgradeApplication));
     changes
 }
 

@@ -7,7 +7,7 @@ use quorate_types::roles::{
     BUILT_IN, DEFAULT, Grant, KeyRange, LedgerChange, Role, RoleKey, RoleNames, RoleRecord, RoleRefusal,
 };
 use quorate_types::rules::RoleRules;
-use quorate_types::{PublicKey, Refusal, StateKey};
+use quorate_types::{PublicKey, Refusal, StateKey, coord};
 use std::sync::Arc;
 
 impl Draft<'_, '_> {
@@ -16,6 +16,7 @@ impl Draft<'_, '_> {
         match change {
             LedgerChange::Access(change) => self.make(change)?,
             LedgerChange::AddApplication(name) => self.add_application(name)?,
+            LedgerChange::UpgradeApplication(name) => self.upgrade_application(name)?,
             LedgerChange::AddGrant { role, grant } => self.add_grant(role, grant)?,
             LedgerChange::RemoveGrant { role, grant } => self.remove_grant(role, grant)?,
             LedgerChange::GiveRole { role, client } => self.give_role(role, *client)?,
@@ -54,6 +55,18 @@ impl Draft<'_, '_> {
             return Err(RoleRefusal::NotBuiltIn);
         }
         self.put(&RoleKey::Application(name), Some(BUILT_IN));
+        Ok(())
+    }
+
+    /// A19. A custom application may be named `coord`, but only the built-in one has a leaf.
+    fn upgrade_application(&mut self, name: &str) -> Result<(), RoleRefusal> {
+        if !self.runs(name) {
+            return Err(RoleRefusal::NoSuchApplication);
+        }
+        if name != coord::APP || !self.has(&RoleKey::Application(name)) || self.has(&RoleKey::Upgrade(name)) {
+            return Err(RoleRefusal::NoUpgrade);
+        }
+        self.put(&RoleKey::Upgrade(name), Some(&[coord::UPGRADED_BUNDLE]));
         Ok(())
     }
 

@@ -391,3 +391,48 @@ fn the_expires_of_a_block_share_a_limit_from_version_4() {
         outputs(&council.kv(1, expire("large", 512)));
     }
 }
+
+#[test]
+fn the_new_requests_of_coord_fail_until_operators_upgrade_it() {
+    use quorate_types::coord::{self, Request};
+    let upgrade = |name: &str| LedgerChange::UpgradeApplication(name.into());
+    let advance = coord::encode_requests(&[Request::Advance(9)], 0);
+    let malformed = failure(FailReason::Malformed, 0, &[]);
+
+    let mut older = Council::with_rules(1, 6);
+    older.make([LedgerChange::AddApplication(coord::APP.into())]);
+    assert_eq!(older.try_make([upgrade("coord")]), malformed);
+    assert_eq!(older.call(1, coord::APP, advance.clone()), malformed);
+
+    let mut council = Council::with_rules(1, 7);
+    council.refuses(upgrade("coord"), RoleRefusal::NoSuchApplication.code());
+    council.refuses(upgrade("kv"), RoleRefusal::NoUpgrade.code());
+    council.make([LedgerChange::AddApplication(coord::APP.into())]);
+    assert_eq!(council.call(1, coord::APP, advance.clone()), malformed);
+    council.make([upgrade("coord")]);
+    council.refuses(upgrade("coord"), RoleRefusal::NoUpgrade.code());
+    let TransactionResult::Committed { output } = council.call(1, coord::APP, advance) else { panic!() };
+    assert_eq!(coord::Output::from_bytes(&output).unwrap().head.revision, 9);
+}
+
+#[test]
+fn coord_keeps_its_first_prices_and_limits_until_version_7() {
+    use quorate_types::coord::{self, Code, Ending, LeaseGrant, Op, Put, Request};
+    let put =
+        |key: u8| Op::Put(Put { key: vec![key], value: Some(vec![7; 200 << 10]), lease: Some(1) }).into();
+    let lease =
+        LeaseGrant { id: 1, ttl_s: 5, scope: KeyRange::ALL, ending: Ending::Delete, note: Vec::new() };
+    for (version, expected) in [(6, [Code::LeaseFull, Code::Short]), (7, [Code::Done; 2])] {
+        let mut council = Council::with_rules(1, version);
+        council.make([LedgerChange::AddApplication(coord::APP.into())]);
+        let mut code = |request: Request, length| {
+            let result = council.call(1, coord::APP, coord::encode_requests(&[request], length));
+            let TransactionResult::Committed { output } = result else { panic!("{result:?}") };
+            coord::Output::from_bytes(&output).unwrap().outcomes[0].code
+        };
+        code(Request::Grant(lease.clone()), 0);
+        (0..10).for_each(|key| assert_eq!(code(put(key), 0), Code::Done));
+        let found = [code(put(10), 0), code(Op::Delete(KeyRange::ALL).into(), 50_000)];
+        assert_eq!(found, expected, "version {version}");
+    }
+}

@@ -235,7 +235,7 @@ struct Change {
     /// One of: add-client, remove-client, freeze-client, unfreeze-client, add-operator,
     /// remove-operator, approvals, registry, member-address, view-timeouts, end-lease,
     /// add-application, add-grant, remove-grant, give-role, take-role, set-budget, deploy-contract,
-    /// pause-contract, resume-contract.
+    /// pause-contract, resume-contract, upgrade-application.
     kind: &'static str,
     key: Option<String>,
     /// The name of whatever the change concerns: a new client, a new operator, a member, a lease, an
@@ -259,6 +259,7 @@ impl From<LedgerChange> for Change {
         match change {
             LedgerChange::Access(change) => change.into(),
             LedgerChange::AddApplication(name) => named("add-application", name),
+            LedgerChange::UpgradeApplication(name) => named("upgrade-application", name),
             LedgerChange::AddGrant { role, grant } => granted("add-grant", role, grant.into()),
             LedgerChange::RemoveGrant { role, grant } => granted("remove-grant", role, grant.into()),
             LedgerChange::GiveRole { role, client } => held("give-role", role, client),
