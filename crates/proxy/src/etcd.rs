@@ -2,6 +2,7 @@
 
 mod checks;
 mod cluster;
+mod deleting;
 mod election;
 mod errors;
 mod json;
@@ -108,7 +109,7 @@ fn key_range(key: &[u8], range_end: &[u8]) -> KeyRange {
 /// The longest gRPC message that the proxy reads. It lies above the limit for writes, so that most
 /// oversize writes get etcd's "request is too large", as they do from etcd.
 fn max_message_bytes(store: &Store) -> usize {
-    store.max_request_bytes().saturating_add(512 << 10).max(2 << 20)
+    store.max_staged_bytes().saturating_add(256 << 10).max(2 << 20)
 }
 
 /// Refuses at once if the client asked for a leader and the ledger has no quorum.

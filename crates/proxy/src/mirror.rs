@@ -96,14 +96,21 @@ impl Mirror {
 
         let mut state = self.state();
         let State { history, watchers } = &mut *state;
+        let mut skipped = Vec::new();
         for (after, events) in replay.revisions {
+            // Only an advance makes a revision that is compacted at once.
+            if after.head.compacted == after.revision() {
+                watchers.missed(history.latest().revision() + 1, after.revision());
+                skipped.push(std::mem::replace(history, History::new(after, history.max_bytes())));
+                continue;
+            }
             events.iter().for_each(|event| watchers.changed(&event.key, event.revision));
             history.push(&after, events, id);
         }
         history.set_latest(replay.after);
         let forgotten = history.trim(|revision| watchers.is_due(revision));
         drop(state);
-        drop(forgotten);
+        drop((skipped, forgotten));
         Ok(replay.results)
     }
 

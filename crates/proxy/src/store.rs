@@ -8,17 +8,21 @@ mod follow;
 mod gateways;
 mod leases;
 pub(crate) mod ledger;
+mod limits;
 mod metrics;
 mod mutants;
 mod patience;
 mod queue;
 mod receipts;
+mod staging;
 #[cfg(test)]
 mod tests;
 mod timers;
 
 pub use error::{Error, StartError};
+pub use limits::Limits;
 pub use receipts::receipts;
+pub(crate) use staging::is_staging;
 
 use crate::{Mirror, Snapshot, Written, lock};
 use futures_util::future::BoxFuture;
@@ -56,6 +60,7 @@ impl Default for Options {
 pub struct Store {
     shared: Arc<Shared>,
     _tasks: Arc<AbortOnDrop>,
+    splits_deletes: bool,
 }
 
 /// What the store and its tasks share.
@@ -73,6 +78,8 @@ struct Shared {
     quorum: watch::Sender<bool>,
     queue: queue::Queue,
     flights: bundles::Flights,
+    terms: limits::KnownTerms,
+    stagings: staging::Stagings,
     timers: timers::Timers,
     metrics: metrics::Metrics,
     stopped: watch::Sender<Option<String>>,
@@ -124,13 +131,15 @@ impl Store {
             quorum: watch::Sender::new(false),
             queue: queue::Queue::default(),
             flights: bundles::Flights::default(),
+            terms: limits::KnownTerms::read(ledger.clone()).await.map_err(StartError::Ledger)?,
+            stagings: staging::Stagings::new(&ledger.facts()),
             timers: timers::Timers::default(),
             metrics: metrics::Metrics::default(),
             stopped: watch::Sender::new(None),
         });
         follow::begin(&shared, &ledger).await?;
         let tasks = tokio::spawn(run(shared.clone(), ledger)).abort_handle();
-        let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)) };
+        let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)), splits_deletes: false };
         tokio::select! {
             caught_up = store.catch_up() => caught_up?,
             why = store.stopped() => return Err(StartError::Diverged(why)),
@@ -161,7 +170,7 @@ impl Store {
         &self.shared.scope
     }
 
-    /// The maximum length of [`Request::to_bytes`].
+    /// The maximum length of [`Request::to_bytes`], unless the request's values travel in pieces.
     pub fn max_request_bytes(&self) -> usize {
         self.shared.facts.max_request_bytes()
     }
@@ -190,13 +199,17 @@ impl Store {
     }
 
     /// Executes `request` at most once, and returns when the mirror has applied it. If the caller
-    /// drops the future before the request is signed, it is never sent.
+    /// drops the future before the request is signed, it is never sent. Values that do not fit into
+    /// a bundle go ahead in pieces.
     ///
     /// # Errors
     /// See [`Error`]. After [`Error::Timeout`] and [`Error::Throttled`], the request may still take
     /// effect.
     pub async fn write(&self, request: Request) -> Result<Written, Error> {
-        self.shared.write(&request).await
+        match request {
+            Request::Txn(txn) => staging::write(&self.shared, txn).await,
+            request => self.shared.write(&request).await,
+        }
     }
 
     /// Renews a lease. Returns for how many seconds from now no proxy will end it: at least 1.

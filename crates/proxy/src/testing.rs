@@ -2,12 +2,14 @@
 //! block of its own.
 
 use crate::mirror::Loading;
-use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State};
+use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms};
 use crate::{Error, Options, Store};
 use quorate_ledger::coord::Coord;
 use quorate_ledger::{Execution, TestLedger};
 use quorate_types::TransactionId;
-use quorate_types::coord::{Code, HEAD_KEY, Head, Request, encode_bundle};
+use quorate_types::coord::{
+    Code, HEAD_KEY, Head, Request, WIDER_RULES, encode_requests, part_keys, split_length,
+};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
@@ -60,7 +62,14 @@ pub(crate) struct Memory {
 impl Memory {
     pub(crate) fn new() -> Self {
         Self {
-            facts: Facts { cluster_id: 7, max_payload: MAX_PAYLOAD, window: 8, gateways: 4, has_key: true },
+            facts: Facts {
+                cluster_id: 7,
+                max_payload: MAX_PAYLOAD,
+                max_tx_bytes: 256 << 10,
+                window: 8,
+                gateways: 4,
+                has_key: true,
+            },
             chain: Arc::new(Mutex::new(Chain { ledger: TestLedger::new(Coord), blocks: Vec::new() })),
             height: watch::Sender::new(0),
             switches: watch::Sender::default(),
@@ -78,6 +87,11 @@ impl Memory {
         Store::start_on(self.clone(), Options::default()).await.unwrap()
     }
 
+    /// Does what `quorate app upgrade coord` does.
+    pub(crate) fn upgrade(&self) {
+        self.chain.lock().unwrap().ledger.is_upgraded = true;
+    }
+
     pub(crate) fn switch(&self, change: impl FnOnce(&mut Switches)) {
         self.switches.send_modify(change);
     }
@@ -92,13 +106,13 @@ impl Memory {
 
     /// Executes a request of a client that bypasses all proxies. Returns the height.
     pub(crate) fn execute(&self, request: &Request) -> u64 {
-        let payload = encode_bundle([&request.to_bytes()[..]], 4_096);
+        let payload = encode_requests(std::slice::from_ref(request), 4_096);
         self.commit(self.next_id(), payload, None)
     }
 
     /// Appends a block with a committed payload that no mirror understands.
     pub(crate) fn commit_unknown_payload(&self) {
-        let unknown = Executed { id: self.next_id(), payload: vec![2], output: Ok(Vec::new()) };
+        let unknown = Executed { id: self.next_id(), payload: vec![3], output: Ok(Vec::new()) };
         self.append(&mut self.chain.lock().unwrap(), unknown);
     }
 
@@ -150,6 +164,10 @@ impl Ledger for Memory {
         Ok(point)
     }
 
+    async fn terms(&self) -> Result<Terms, String> {
+        Ok(Terms { rules: &WIDER_RULES, is_upgraded: self.chain.lock().unwrap().ledger.is_upgraded })
+    }
+
     /// A test ledger cannot list its leaves, so a mirror that replays all blocks names their keys.
     async fn download(&self, not_before: u64) -> Result<State, String> {
         use quorate_ledger::coord::View;
@@ -161,7 +179,10 @@ impl Ledger for Memory {
         }
         let latest = mirror.latest();
         let after = |key: &Vec<u8>| latest.next_key(&[key, &[0][..]].concat());
-        let keys = std::iter::successors(Some(HEAD_KEY.to_vec()), after);
+        let keys = std::iter::successors(Some(HEAD_KEY.to_vec()), after).flat_map(|key| {
+            let length = chain.ledger.get(&key).and_then(|leaf| split_length(&leaf)).unwrap_or(0);
+            Vec::from_iter(part_keys(&key[1..], length).chain([key.clone()]))
+        });
         let leaves =
             keys.filter_map(|key| chain.ledger.get(&key).map(|value| (key, value.to_vec()))).collect();
         let height = chain.blocks.len() as u64;

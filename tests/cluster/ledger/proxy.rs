@@ -1,6 +1,7 @@
 //! Tests `quorate proxy` on real replicas, over HTTP. The tests with foreign clients are in
 //! `tests/compat`.
 
+pub(crate) mod large;
 mod receipts;
 mod roles;
 mod starting;
@@ -50,7 +51,7 @@ fn start_and_read(command: &mut Command) -> (Process, String) {
 
 /// A running proxy, and its addresses.
 pub(crate) struct Proxy {
-    _process: Process,
+    pub(crate) process: Process,
     etcd: String,
     consul: String,
     kubernetes: String,
@@ -67,15 +68,15 @@ impl Proxy {
         let ports: Value = serde_json::from_str(&line).unwrap();
         let [etcd, consul, kubernetes] =
             ["etcd", "consul", "kubernetes"].map(|name| ports[name].as_str().unwrap().to_owned());
-        Self { _process: process, etcd, consul, kubernetes }
+        Self { process, etcd, consul, kubernetes }
     }
 
     /// Calls etcd's JSON interface.
-    fn call(&self, path: &str, request: &Value) -> Answer {
+    pub(crate) fn call(&self, path: &str, request: &Value) -> Answer {
         ask(&self.etcd, &format!("POST /v3/{path}"), &request.to_string())
     }
 
-    fn done(&self, path: &str, request: &Value) -> Value {
+    pub(crate) fn done(&self, path: &str, request: &Value) -> Value {
         let answer = self.call(path, request);
         assert_eq!(answer.status, 200, "{path}: {}", answer.body);
         answer.json()
@@ -107,7 +108,7 @@ fn bad_requests_change_nothing_and_a_proxy_without_a_key_only_reads() {
     let proxy = Proxy::start(&net, "");
     let written = proxy.put("a", "1");
 
-    let large = "x".repeat(300_000);
+    let large = "x".repeat((1_536 << 10) + 1);
     let put = |key: &str, value: &str| json!({ "key": base64(key), "value": base64(value) }).to_string();
     let lease = |name: &str, holder: &str| {
         json!({ "metadata": { "name": name }, "spec": { "holderIdentity": holder } }).to_string()

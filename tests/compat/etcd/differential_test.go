@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -77,6 +78,7 @@ func (c *comparison) run(requests int) {
 			r := c.watch()
 			c.watches = append(c.watches, watchPair{r, startWatch(c.t, c.ours, r), startWatch(c.t, c.theirs, r)})
 		}
+		c.hasLargeValue = false
 		request := c.request()
 		// What a watch gets would otherwise depend on its race with the compaction.
 		if _, compacts := request.(*pb.CompactionRequest); compacts {
@@ -143,19 +145,21 @@ func (c *comparison) settle() {
 
 type answer interface{ GetHeader() *pb.ResponseHeader }
 
+var anySize = grpc.MaxCallRecvMsgSize(1 << 30)
+
 func call(connection *grpc.ClientConn, request any) (answer, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	kv, leases := pb.NewKVClient(connection), pb.NewLeaseClient(connection)
 	switch r := request.(type) {
 	case *pb.RangeRequest:
-		return kv.Range(ctx, r)
+		return kv.Range(ctx, r, anySize)
 	case *pb.PutRequest:
 		return kv.Put(ctx, r)
 	case *pb.DeleteRangeRequest:
-		return kv.DeleteRange(ctx, r)
+		return kv.DeleteRange(ctx, r, anySize)
 	case *pb.TxnRequest:
-		return kv.Txn(ctx, r)
+		return kv.Txn(ctx, r, anySize)
 	case *pb.CompactionRequest:
 		return kv.Compact(ctx, r)
 	case *pb.LeaseGrantRequest:
@@ -196,7 +200,11 @@ func describe(response answer, err error) string {
 	case *pb.LeaseLeasesResponse:
 		slices.SortFunc(r.Leases, func(a, b *pb.LeaseStatus) int { return cmp.Compare(a.ID, b.ID) })
 	}
-	return fmt.Sprint(response)
+	text := fmt.Sprint(response)
+	if len(text) > 10_000 {
+		return fmt.Sprintf("%.2000s... with the hash %x", text, sha256.Sum256([]byte(text)))
+	}
+	return text
 }
 
 // watch is one watch on a stream of its own.
@@ -210,7 +218,7 @@ type watch struct {
 
 func startWatch(t *testing.T, connection *grpc.ClientConn, request *pb.WatchCreateRequest) *watch {
 	ctx, cancel := context.WithCancel(t.Context())
-	stream, err := pb.NewWatchClient(connection).Watch(ctx)
+	stream, err := pb.NewWatchClient(connection).Watch(ctx, anySize)
 	w := &watch{stream: stream, responses: make(chan *pb.WatchResponse), cancel: cancel}
 	harness.Check(t, err)
 	harness.Check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}))

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"slices"
 
@@ -14,6 +15,8 @@ var keys = []string{"\x00", "a", "a\x00", "a/1", "a/2", "b", "b/1", "c", "d", "\
 type generator struct {
 	*rand.Rand
 	revision, compacted int64
+	// Whether the present request has a large value.
+	hasLargeValue bool
 }
 
 func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
@@ -43,6 +46,20 @@ func (g *generator) span(percent int) (key, end []byte) {
 
 func (g *generator) value() []byte {
 	return []byte([]string{"", "x", "y", "xy", "\x00\xff"}[g.IntN(5)])
+}
+
+// putValue is sometimes too long for one transaction. etcd takes 1.5 MiB in one request, in all its branches.
+// Only two keys get such values, since a lease of the proxy holds no more.
+func (g *generator) putValue(key string) []byte {
+	if g.hasLargeValue || key != "a" && key != "b/1" || !g.chance(8) {
+		return g.value()
+	}
+	g.hasLargeValue = true
+	value := bytes.Repeat([]byte("v"), []int{262_000, 262_112, 262_113, 400_000, 1_500_000}[g.IntN(5)])
+	for i := 0; i < len(value); i += 1_000 {
+		value[i] = byte(g.IntN(256))
+	}
+	return value
 }
 
 func (g *generator) lease() int64 { return []int64{1, 2, 3, 1 << 62}[g.IntN(4)] }
@@ -84,7 +101,7 @@ func (g *generator) get() *pb.RangeRequest {
 func (g *generator) put() *pb.PutRequest {
 	r := &pb.PutRequest{Key: g.key(), PrevKv: g.chance(50), IgnoreValue: g.chance(7), IgnoreLease: g.chance(7)}
 	if !r.IgnoreValue || g.chance(10) {
-		r.Value = g.value()
+		r.Value = g.putValue(string(r.Key))
 	}
 	if g.chance(25) {
 		r.Lease = g.lease()

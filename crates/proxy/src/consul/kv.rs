@@ -169,7 +169,7 @@ pub(super) async fn put(
     let key = full_key(path, false)?;
     params.at_most_one(&["cas", "acquire", "release"])?;
     let (flags, cas) = (params.number("flags")?.unwrap_or(0), cas(&params)?);
-    let value = params::body(body, consul.store.max_request_bytes()).await?;
+    let value = params::body(body, consul.store.max_value_bytes()).await?;
     let stored = Stored { flags, lock_index: 0, released: false, value: &value };
     let done = match (params.text("acquire"), params.text("release")) {
         (Some(""), _) | (_, Some("")) => return Err(Failure::internal("missing session")),
@@ -198,7 +198,9 @@ async fn set(store: &Store, key: &[u8], stored: Stored<'_>, cas: Option<Revision
         Some(0) => when(key, Target::Modified(0), put(Some(0)), vec![]),
         Some(index) => when(key, Target::Modified(index), overwrite(), vec![]),
     };
-    match store.write(Request::Txn(txn)).await {
+    let request = Request::Txn(txn);
+    let fits = request.to_bytes().len() <= store.max_request_bytes();
+    match if fits { store.write(request).await } else { Err(Error::TooLarge) } {
         Ok(written) => Ok(cas.is_none() || written.branches.first() == Some(&true)),
         // That txn holds the value up to four times. After a read, once is enough.
         Err(Error::TooLarge) => {

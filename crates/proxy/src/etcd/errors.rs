@@ -5,11 +5,14 @@ use tonic::Status;
 
 use crate::Error;
 
+const TOO_LARGE: &str = "request is too large";
+
 /// What etcd answers where the store gives `error`. Refusals that etcd lacks get their own text.
 pub(crate) fn status(error: Error) -> Status {
     match error {
         Error::Refused(code) => refusal(code),
         Error::TooLarge => refusal(Code::Short),
+        Error::NeedsUpgrade => too_large(&error.to_string()),
         Error::Timeout => Status::unavailable("etcdserver: request timed out"),
         Error::NoQuorum => Status::unavailable("etcdserver: no leader"),
         Error::Stopped => Status::unavailable("etcdserver: server stopped"),
@@ -23,7 +26,10 @@ pub(crate) fn status(error: Error) -> Status {
 /// What etcd answers where `coord` refuses a request with `code`.
 pub(crate) fn refusal(code: Code) -> Status {
     match code {
-        Code::Short => invalid("request is too large"),
+        Code::Short | Code::BadLength => invalid(TOO_LARGE),
+        Code::NotEmpty | Code::BadAdvance => {
+            Status::failed_precondition(format!("quorate: {}", Error::Refused(code)))
+        }
         Code::TooManyOps => invalid("too many operations in txn request"),
         Code::DuplicateKey => invalid("duplicate key given in txn request"),
         Code::KeyNotFound => invalid("key not found"),
@@ -56,6 +62,15 @@ pub(crate) fn refusal(code: Code) -> Status {
              ({code:?}); upgrade the proxy"
         )),
     }
+}
+
+/// etcd's error for a request that is too large, followed by what would help.
+pub(super) fn too_large(advice: &str) -> Status {
+    invalid(&format!("{TOO_LARGE}; quorate: {advice}"))
+}
+
+pub(super) fn is_status_of(error: Error, found: &Status) -> bool {
+    found.message() == status(error).message()
 }
 
 /// One of etcd's errors for a malformed request.

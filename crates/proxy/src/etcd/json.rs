@@ -76,7 +76,7 @@ struct Gateway {
 pub(super) fn routes(store: &Store, grpc: Router) -> Router {
     let descriptors = DescriptorPool::decode(pb::DESCRIPTORS).expect("a test checks the descriptors");
     // Base64 and field names make a request longer.
-    let max_body_bytes = store.max_request_bytes().saturating_mul(2).saturating_add(64 << 10);
+    let max_body_bytes = store.max_staged_bytes().saturating_mul(2).saturating_add(64 << 10);
     let calls = post(answer).fallback(async || {
         let error = Status::unimplemented("Method Not Allowed: requests under /v3/ must use POST");
         failure(&error, false)

@@ -1,13 +1,15 @@
 //! etcd's KV service.
 
+use std::sync::Once;
+
 use quorate_types::coord::{self, Code};
 use tonic::{Request, Response, Status};
 
-use super::errors::{refusal, status};
+use super::errors::{is_status_of, refusal, status};
 use super::pb::kv_server::{self, KvServer};
 use super::pb::{self, request_op::Request as Asked, response_op::Response as Answered};
-use super::{header, max_message_bytes, range, require_leader, txn};
-use crate::Store;
+use super::{deleting, header, max_message_bytes, range, require_leader, txn};
+use crate::{Error, Store};
 
 /// Range, Put, DeleteRange, Txn and Compact.
 #[derive(Clone)]
@@ -22,6 +24,19 @@ impl Kv {
     fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
         require_leader(&self.0, request.metadata())?;
         Ok(request.into_inner())
+    }
+
+    /// Deletes in one request.
+    pub(super) async fn delete_at_once(
+        &self,
+        request: pb::DeleteRangeRequest,
+    ) -> Result<pb::DeleteRangeResponse, Status> {
+        match self.alone(Asked::RequestDeleteRange(request)).await? {
+            (header, Some(Answered::ResponseDeleteRange(deletion))) => {
+                Ok(pb::DeleteRangeResponse { header, ..deletion })
+            }
+            _ => Err(txn::out_of_step()),
+        }
     }
 
     /// Runs `op` as a txn of its own.
@@ -71,16 +86,19 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::DeleteRangeRequest>,
     ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        match self.alone(Asked::RequestDeleteRange(self.admit(request)?)).await? {
-            (header, Some(Answered::ResponseDeleteRange(deletion))) => {
-                Ok(Response::new(pb::DeleteRangeResponse { header, ..deletion }))
-            }
-            _ => Err(txn::out_of_step()),
-        }
+        deleting::delete(self, self.admit(request)?).await.map(Response::new)
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
-        txn::run(&self.0, self.admit(request)?).await.map(Response::new)
+        static ADVICE: Once = Once::new();
+        match txn::run(&self.0, self.admit(request)?).await {
+            // Only at etcd's exact words does kube-apiserver try again without an object's managed fields.
+            Err(error) if is_status_of(Error::NeedsUpgrade, &error) => {
+                ADVICE.call_once(|| tracing::warn!("a txn was too large: {}", Error::NeedsUpgrade));
+                Err(status(Error::TooLarge))
+            }
+            result => result.map(Response::new),
+        }
     }
 
     async fn compact(

@@ -144,7 +144,7 @@ async fn a_put_can_keep_the_value_or_the_lease() {
         let a = read(&kv, span("a", "")).await.unwrap().kvs.remove(0);
         assert_eq!((a.lease, a.value), (7, value.into()));
     }
-    let large = "x".repeat(kv.0.max_request_bytes());
+    let large = "x".repeat(kv.0.max_value_bytes() + 1);
     for (request, code, error) in [
         (keep_value("b", 7), Code::InvalidArgument, "etcdserver: key not found"),
         (keep_value("b", 8), Code::NotFound, "etcdserver: requested lease not found"),

@@ -98,7 +98,7 @@ async fn write(
     request: pb::TxnRequest,
     survey: &Survey,
 ) -> Result<(pb::TxnResponse, Revision), Status> {
-    if request.encoded_len() > store.max_request_bytes() {
+    if request.encoded_len() > store.max_staged_bytes() {
         return Err(status(Error::TooLarge));
     }
     let mut now = store.mirror().latest().revision();

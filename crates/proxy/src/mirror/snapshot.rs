@@ -45,7 +45,7 @@ impl Item {
 pub struct Snapshot {
     pub(super) head: Head,
     pub(super) entries: Leaves,
-    /// The leases and the lists of their keys. They have their own map, which the history does not
+    /// The leases, their pieces and their lists of keys. They have their own map, which the history does not
     /// keep, so that renewals add nothing to it.
     pub(super) leases: Leaves,
 }

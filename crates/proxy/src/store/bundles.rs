@@ -87,7 +87,10 @@ impl Shared {
 
     /// Sends `request` again only after *short*, which proves that it has changed nothing.
     async fn pay_and_send(&self, request: &Request) -> Result<Written, Error> {
-        let (most, mut least) = (self.facts.max_units(), 1);
+        let (most, mut least, needs_upgrade) = (self.facts.max_units(), 1, request.needs_upgrade());
+        if needs_upgrade {
+            self.need_upgrade().await?;
+        }
         loop {
             let bytes = request.to_bytes();
             if bytes.len() > self.facts.max_request_bytes() {
@@ -95,8 +98,8 @@ impl Shared {
             }
             let mut weight = self.weigh(request);
             if weight > most {
-                // The keys that make it heavy may be gone already.
-                self.barrier().await;
+                // The keys that make it heavy may be gone already, or the prices may have fallen.
+                let _ = tokio::join!(self.barrier(), self.terms.current());
                 weight = self.weigh(request);
             }
             if weight > most {
@@ -106,7 +109,7 @@ impl Shared {
             // Renewals of leases that do not exist must not crowd out the others.
             let is_renewal =
                 matches!(request, Request::Renew(id) if self.mirror.latest().lease(*id).is_some());
-            self.queue.push(Waiting { bytes, units, reply }, is_renewal, &self.facts)?;
+            self.queue.push(Waiting { bytes, units, needs_upgrade, reply }, is_renewal, &self.facts)?;
             match answer.await.unwrap_or(Err(Error::Stopped)) {
                 Err(Error::Refused(Code::Short)) if units == most => return Err(Error::TooLarge),
                 Err(Error::Refused(Code::Short)) => least = most.min(2 * units),
@@ -119,7 +122,8 @@ impl Shared {
     /// The units of work that `request` would take in the mirror's state. Stops counting once that
     /// is more than any bundle has.
     fn weigh(&self, request: &Request) -> u64 {
-        let (state, mut limits) = (self.mirror.latest(), Limits::up_to(self.facts.max_units()));
+        let state = self.mirror.latest();
+        let mut limits = Limits::up_to(self.facts.max_units()).priced_by(self.terms.known().rules);
         // Only the ledger may refuse the request, since the mirror may be behind.
         let _ = execute(request, &state.head(), &state, &mut limits);
         limits.used

@@ -15,6 +15,9 @@ pub enum Error {
         "the request is too large for one transaction; send smaller values, or change fewer keys at once"
     )]
     TooLarge,
+    /// The request needs an upgrade of `coord` that operators have not made. It was not sent.
+    #[error("the request needs the upgrade of coord; operators make it with: quorate app upgrade coord")]
+    NeedsUpgrade,
     /// The outcome is unknown. A write may have taken effect, or may still do so.
     #[error("the ledger did not answer in time; a write may still take effect, so read before repeating it")]
     Timeout,
@@ -59,6 +62,9 @@ fn refusal(code: Code) -> &'static str {
         Code::Compacted => "the revision is compacted",
         Code::FutureRevision => "the revision lies in the future",
         Code::NoSpace => "the application coord is full; delete keys",
+        Code::BadLength => "a value is too long",
+        Code::NotEmpty => "the revision can advance only while coord has no key and no lease",
+        Code::BadAdvance => "the revision can advance only to a higher one, of at most 500,000,000,000",
         _ => "the ledger refused the request for a reason that this proxy does not know; upgrade the proxy",
     }
 }

@@ -1,6 +1,6 @@
 //! The [`Ledger`] behind the gateways of a [`Client`].
 
-use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State};
+use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms};
 use super::{Error, StartError, Store};
 use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, transaction_id};
 use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head};
@@ -57,6 +57,7 @@ impl Ledger for Client {
         Facts {
             cluster_id: trust.ledger().0.first_chunk().copied().map_or(0, u64::from_be_bytes),
             max_payload: (parameters.max_transaction_bytes as usize).saturating_sub(around_payload),
+            max_tx_bytes: parameters.max_transaction_bytes,
             window: parameters.window,
             gateways: self.gateways().len(),
             has_key: self.public_key().is_some(),
@@ -69,6 +70,15 @@ impl Ledger for Client {
         let head = read.leaf(0).map_or(Ok(Head::EMPTY), Head::from_bytes);
         let head = head.map_err(|_| "the head of coord has an unknown format; upgrade the proxy")?;
         Ok(Point { height: read.state.header.height.get(), head })
+    }
+
+    async fn terms(&self) -> Result<Terms, String> {
+        let upgrade = RoleKey::Upgrade(APP).to_bytes();
+        let keys = [StateKey::Of("", &upgrade[1..]), StateKey::RulesVersion(raise::LEDGER)];
+        let read = self.read_current(&keys).await.map_err(|error| error.to_string())?;
+        let version = read.leaf(1).and_then(|leaf| leaf.try_into().ok()).map_or(1, u32::from_be_bytes);
+        let rules = rules::rules(version).unwrap_or_else(rules::newest).coord;
+        Ok(Terms { rules, is_upgraded: read.leaf(0).is_some() })
     }
 
     async fn download(&self, not_before: u64) -> Result<State, String> {

@@ -4,7 +4,7 @@ use super::Error;
 use super::queue::OPENING;
 use crate::mirror::Loading;
 use quorate_types::TransactionId;
-use quorate_types::coord::{Head, RULES};
+use quorate_types::coord::{CoordRules, Head, RULES};
 
 /// What does not change while the store runs.
 #[derive(Clone, Copy, Debug)]
@@ -12,6 +12,7 @@ pub(crate) struct Facts {
     pub(crate) cluster_id: u64,
     /// The maximum length of a bundle.
     pub(crate) max_payload: usize,
+    pub(crate) max_tx_bytes: u32,
     /// Correct replicas have a certified state at most this many blocks behind the newest.
     pub(crate) window: u64,
     pub(crate) gateways: usize,
@@ -28,6 +29,14 @@ impl Facts {
     pub(super) fn max_units(&self) -> u64 {
         self.max_payload as u64 / RULES.bytes_per_unit
     }
+}
+
+/// What the ledger allows at present. It only ever comes to allow more.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Terms {
+    pub(crate) rules: &'static CoordRules,
+    /// Whether operators have upgraded `coord`.
+    pub(crate) is_upgraded: bool,
 }
 
 /// A block, and the head of `coord` after it.
@@ -82,6 +91,9 @@ pub(crate) trait Ledger: Clone + Send + Sync + 'static {
 
     /// A point that includes every write that was acknowledged before the call.
     fn current(&self) -> impl Future<Output = Result<Point, String>> + Send;
+
+    /// The terms after every decision that was acknowledged before the call.
+    fn terms(&self) -> impl Future<Output = Result<Terms, String>> + Send;
 
     /// A state whose height is at least `not_before`.
     fn download(&self, not_before: u64) -> impl Future<Output = Result<State, String>> + Send;

@@ -3,7 +3,7 @@
 use super::ledger::Facts;
 use super::{Error, lock};
 use crate::Written;
-use quorate_types::coord::{MAX_REQUESTS, RULES, Request, Txn, encode_bundle};
+use quorate_types::coord::{MAX_REQUESTS, RULES, Request, Txn, UPGRADED_BUNDLE, encode_bundle};
 use std::collections::VecDeque;
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
@@ -25,6 +25,7 @@ pub(super) struct Waiting {
     pub(super) bytes: Vec<u8>,
     /// The units of work that the bundle must pay for.
     pub(super) units: u64,
+    pub(super) needs_upgrade: bool,
     pub(super) reply: Reply,
 }
 
@@ -115,7 +116,10 @@ impl Queue {
         let (requests, units) = Some(self.take(facts)).filter(|(requests, _)| !requests.is_empty())?;
         let length = usize::try_from(units * RULES.bytes_per_unit).unwrap_or(facts.max_payload);
         let bytes = requests.iter().map(|request| &request.bytes[..]);
-        let payload = encode_bundle(std::iter::once(&OPENING[..]).chain(bytes), length);
+        let mut payload = encode_bundle(std::iter::once(&OPENING[..]).chain(bytes), length);
+        if requests.iter().any(|request| request.needs_upgrade) {
+            payload[0] = UPGRADED_BUNDLE;
+        }
         Some((payload, requests.into_iter().map(|request| request.reply).collect()))
     }
 
@@ -158,7 +162,9 @@ mod tests {
         let mut push = || {
             let (reply, answer) = oneshot::channel();
             answers.push(answer);
-            queue.push(Waiting { bytes: vec![6], units: 1, reply }, false, &facts).unwrap();
+            queue
+                .push(Waiting { bytes: vec![6], units: 1, needs_upgrade: false, reply }, false, &facts)
+                .unwrap();
         };
         push();
         queue.expect(2, Duration::from_secs(3_600));

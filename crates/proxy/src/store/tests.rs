@@ -2,6 +2,7 @@
 
 mod leases;
 mod reads;
+mod staging;
 mod writes;
 
 use crate::testing::Memory;

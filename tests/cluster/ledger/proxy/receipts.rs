@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 
 /// Fetches and verifies the receipt of `revision`. Returns the put that it proves for this revision.
-fn proven_put(net: &Net<'_>, address: &str, revision: &str) -> Value {
+pub(super) fn proven_put(net: &Net<'_>, address: &str, revision: &str) -> Value {
     let answer = ask(address, &format!("GET /quorate/receipts/{revision}"), "");
     assert_eq!(answer.status, 200, "{revision}: {}", answer.body);
     std::fs::write(net.dir().join("receipt.json"), answer.body).unwrap();

@@ -1,6 +1,7 @@
 //! Upgrades a ledger that already uses what version 0.2.0 brought. The released JavaScript client and the
 //! released proxy keep running, and a contract keeps counting.
 
+mod coord;
 mod reopened;
 
 use super::whole_way::{follow, old, released_ledger};

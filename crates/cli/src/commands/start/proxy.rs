@@ -26,6 +26,9 @@ pub(crate) struct Proxy {
     /// Memory for past revisions, in MiB
     #[arg(long, value_name = "MIB", default_value_t = 256)]
     history_mib: usize,
+    /// Delete in steps what is too much for one transaction, although that is not atomic
+    #[arg(long)]
+    split_deletes: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -87,10 +90,11 @@ impl Running {
         context: &Context,
         protocols: &Protocols,
         options: Options,
-        shared: bool,
+        (shared, split_deletes): (bool, bool),
     ) -> Result<Self> {
         let client = context.client_of_proxy().await?;
         let store = Store::start(client.clone(), options).await.map_err(not_started)?;
+        let store = store.with_split_deletes(split_deletes);
         let receipts = receipts(store.clone(), client);
         let mut addresses = Vec::new();
         for (name, address, routes) in protocols.chosen() {
@@ -150,7 +154,8 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
 async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let history_bytes = proxy.history_mib.saturating_mul(1 << 20);
     let options = Options { scope: proxy.scope.clone(), history_bytes };
-    let running = Running::start(context, &proxy.protocols, options, proxy.shared).await?;
+    let running =
+        Running::start(context, &proxy.protocols, options, (proxy.shared, proxy.split_deletes)).await?;
     if !context.has_key() {
         context.output.note("warning: without --key, the proxy can only read");
     }

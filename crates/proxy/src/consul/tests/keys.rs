@@ -139,9 +139,10 @@ async fn malformed_and_oversize_requests_change_nothing() {
         client.call(method, path, "v").await.refused(400, text);
     }
     client.call("POST", "kv/a", "v").await.refused(405, "method POST not allowed");
-    let limit = client.store.max_request_bytes();
+    let limit = client.store.max_value_bytes();
     client.call("PUT", "kv/a", &"v".repeat(limit + 1)).await.refused(413, "max size");
     client.call("PUT", "kv/a", &"v".repeat(limit)).await.refused(413, "");
+    client.call("PUT", "kv/a", &"v".repeat(limit / 2)).await.refused(413, "quorate app upgrade coord");
     assert_eq!(client.store.current().await.unwrap().head(), before);
     assert!(client.put(&"k".repeat(1_008), "v").await);
 }

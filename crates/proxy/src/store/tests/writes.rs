@@ -67,7 +67,7 @@ async fn what_fits_no_bundle_is_never_signed() {
     let room = store.max_request_bytes() - put("a", "").to_bytes().len();
     store.write(put("a", vec![0; room])).await.unwrap();
     let signed = memory.signed();
-    assert_eq!(store.write(put("a", vec![0; room + 1])).await.err(), Some(Error::TooLarge));
+    assert_eq!(store.write(put("a", vec![0; room + 1])).await.err(), Some(Error::NeedsUpgrade));
     assert_eq!(store.write(delete_all()).await.err(), Some(Error::TooLarge));
     assert_eq!(store.write(put("", "1")).await.err(), Some(Error::Refused(Code::BadKey)));
     assert_eq!(memory.signed(), signed);

@@ -1,0 +1,183 @@
+//! Sends the values that do not fit into a bundle ahead of their txn, in pieces under a short lease.
+//!
+//! Pieces make no revision, so clients see the old values or the new ones. If the proxy stops halfway,
+//! the lease runs out and takes the pieces along.
+
+use super::ledger::Facts;
+use super::{Error, Shared};
+use crate::Written;
+use futures_util::future::try_join_all;
+use quorate_crypto::sha256;
+use quorate_types::coord::{
+    Code, Ending, LeaseGrant, LeaseId, LeaseRecord, Op, Put, RULES, Request, Staged, Txn, WIDER_RULES,
+};
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+const NOTE: &[u8] = b"quorate/pieces";
+const TTL_S: i64 = 15;
+const RENEWAL_PAUSE: Duration = Duration::from_secs(3);
+/// How long the pieces of one request may take, including the wait for those of others.
+const STAGING_TIMEOUT: Duration = Duration::from_secs(30);
+/// How many requests may have pieces in the ledger at once.
+const MAX_STAGINGS: usize = 8;
+/// How many bundles the pieces on their way may fill. Other writes wait behind no more than that.
+const BUNDLES_AHEAD: usize = 4;
+/// What a request adds to its piece.
+const AROUND_PIECE: usize = 13;
+
+/// Whether a proxy has granted `lease` to hold pieces.
+pub(crate) fn is_staging(lease: &LeaseRecord) -> bool {
+    lease.note == NOTE
+}
+
+pub(super) struct Stagings {
+    places: Arc<Semaphore>,
+    /// One permit for each byte of the pieces on their way.
+    window: Semaphore,
+    piece_bytes: usize,
+}
+
+impl Stagings {
+    pub(super) fn new(facts: &Facts) -> Self {
+        // Pieces of this length leave no room in a bundle unused.
+        let room = facts.max_request_bytes();
+        let share = room / room.div_ceil(RULES.max_piece_bytes + AROUND_PIECE).max(1);
+        Self {
+            places: Arc::new(Semaphore::new(MAX_STAGINGS)),
+            window: Semaphore::new(BUNDLES_AHEAD * room),
+            piece_bytes: share.saturating_sub(AROUND_PIECE).max(1),
+        }
+    }
+}
+
+/// Writes `txn`, with as few values in pieces as it takes.
+pub(super) async fn write(shared: &Arc<Shared>, txn: Txn) -> Result<Written, Error> {
+    let mut request = Request::Txn(txn);
+    match shared.write(&request).await {
+        Err(Error::TooLarge) => {}
+        result => return result,
+    }
+    let id = fastrand::i64(1..);
+    let values = shared.take_values(&mut request, id)?;
+    shared.need_upgrade().await?;
+    let stage = async {
+        let place =
+            shared.stagings.places.clone().acquire_owned().await.expect("nobody closes the semaphore");
+        let lease = Revocation { shared: shared.clone(), id, place: Some(place) };
+        shared.stage(id, &values).await.map(|()| lease)
+    };
+    let _lease = timeout(STAGING_TIMEOUT, stage).await.unwrap_or(Err(Error::Timeout))?;
+    drop(values);
+    match shared.write(&request).await {
+        // The client must not take the end of our lease for that of its own.
+        Err(Error::Refused(Code::LeaseNotFound)) if shared.mirror.latest().lease(id).is_none() => {
+            Err(Error::Timeout)
+        }
+        result => result,
+    }
+}
+
+/// Revokes a lease when it is dropped, also if the client has gone.
+struct Revocation {
+    shared: Arc<Shared>,
+    id: LeaseId,
+    place: Option<tokio::sync::OwnedSemaphorePermit>,
+}
+
+impl Drop for Revocation {
+    fn drop(&mut self) {
+        let (shared, id, place) = (self.shared.clone(), self.id, self.place.take());
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        runtime.spawn(async move {
+            // If this fails, the lease runs out.
+            drop(shared.write(&Request::Revoke { id, serial: None }).await);
+            drop(place);
+        });
+    }
+}
+
+impl Shared {
+    pub(super) fn max_staged_bytes(&self) -> usize {
+        WIDER_RULES.max_value_bytes(self.facts.max_tx_bytes) + self.facts.max_request_bytes()
+    }
+
+    /// Replaces the longest values of `request` by the hashes of their pieces, until it fits into a
+    /// bundle. Returns those values.
+    fn take_values(&self, request: &mut Request, id: LeaseId) -> Result<Vec<Vec<u8>>, Error> {
+        let (mut length, room) = (request.to_bytes().len(), self.facts.max_request_bytes());
+        let (mut ops, mut values) = (Vec::new(), Vec::new());
+        match request {
+            Request::Txn(txn) if length > room && length <= self.max_staged_bytes() => puts(txn, &mut ops),
+            _ => return Err(Error::TooLarge),
+        }
+        ops.sort_by_key(|op| {
+            Reverse(if let Op::Put(Put { value: Some(value), .. }) = op { value.len() } else { 0 })
+        });
+        for op in ops {
+            let Op::Put(Put { key, value: Some(value), lease }) = op else { break };
+            let (key, value, lease) = (std::mem::take(key), std::mem::take(value), *lease);
+            if value.len() > WIDER_RULES.max_value_bytes(self.facts.max_tx_bytes) {
+                break;
+            }
+            let pieces = Vec::from_iter(value.chunks(self.stagings.piece_bytes).map(|piece| sha256(piece).0));
+            // The lease and the count take the place of a flag and a length.
+            length = length - value.len() + 32 * pieces.len() + 7;
+            *op = Op::PutStaged(Staged { key, staged_under: id, pieces, lease });
+            values.push(value);
+            if length <= room {
+                return Ok(values);
+            }
+        }
+        Err(Error::TooLarge)
+    }
+
+    async fn stage(&self, id: LeaseId, values: &[Vec<u8>]) -> Result<(), Error> {
+        let (scope, note) = (self.scope.clone(), NOTE.to_vec());
+        self.write(&Request::Grant(LeaseGrant { id, ttl_s: TTL_S, scope, ending: Ending::Delete, note }))
+            .await?;
+        let pieces = values.iter().flat_map(|value| value.chunks(self.stagings.piece_bytes));
+        let sent = try_join_all(pieces.map(|piece| async move {
+            let bytes = u32::try_from(piece.len() + AROUND_PIECE).expect("a piece is short");
+            let _room = self.stagings.window.acquire_many(bytes).await;
+            self.write(&Request::Stage { lease: id, bytes: piece.to_vec() }).await.map(drop)
+        }));
+        let renew = async {
+            loop {
+                sleep(RENEWAL_PAUSE).await;
+                drop(self.write(&Request::Renew(id)).await);
+            }
+        };
+        tokio::select! {
+            sent = sent => sent.map(drop).map_err(|error| match error {
+                Error::Refused(Code::LeaseNotFound) => Error::Timeout,
+                Error::Refused(Code::LeaseFull) => Error::TooLarge,
+                error => error,
+            }),
+            never = renew => never,
+        }
+    }
+
+    /// Until the upgrade, a bundle with a new request would fail together with all others in it.
+    pub(super) async fn need_upgrade(&self) -> Result<(), Error> {
+        if self.terms.known().is_upgraded || self.terms.current().await?.is_upgraded {
+            Ok(())
+        } else {
+            Err(Error::NeedsUpgrade)
+        }
+    }
+}
+
+/// Collects the puts of all branches.
+fn puts<'t>(txn: &'t mut Txn, found: &mut Vec<&'t mut Op>) {
+    for op in txn.success.iter_mut().chain(&mut txn.failure) {
+        match op {
+            Op::Txn(inner) => puts(inner, found),
+            Op::Put(_) => found.push(op),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Values that need several transactions, and deletions that do.
+
+use super::receipts::proven_put;
+use super::{ONE_REPLICA, Proxy, ask, base64, words};
+use crate::support::harness::{Net, Place, all_equal, until};
+use crate::support::scrape;
+use serde_json::json;
+
+/// A text in which no two pieces are equal.
+pub(crate) fn long_text(mark: char, length: usize) -> String {
+    (0..length / 8).map(|at| format!("{mark}{at:07}")).collect()
+}
+
+impl Proxy {
+    fn metric(&self, name: &str) -> f64 {
+        scrape::value(&ask(&self.etcd, "GET /metrics", "").body, &format!("quorate_proxy_{name}"), "")
+    }
+
+    fn has(&self, key: &str, value: &str) -> bool {
+        self.get(key)["kvs"][0]["value"] == base64(value)
+    }
+}
+
+#[test]
+fn a_running_proxy_takes_large_values_once_operators_have_upgraded_coord() {
+    let place = Place::beside_others(480);
+    let net = place.new_testnet(&ONE_REPLICA);
+    place.succeed(&words("testnet up net --detach --only 0"));
+    until("the replica votes", || net.status().0);
+    let refusal = |line: &str| net.fail(&words(&format!("{line} --key keys/operator.pem")), 4).to_string();
+    assert!(refusal("app upgrade coord").contains("rules raise"));
+    net.succeed(&words("--timeout 60s rules raise"));
+    assert!(refusal("app upgrade coord").contains("app add coord"));
+    net.json(&words("app add coord"));
+
+    let (proxy, large) = (Proxy::start(&net, ""), long_text('a', 1_536 << 10));
+    let put = json!({ "key": base64("a"), "value": base64(&large) });
+    assert!(proxy.call("kv/put", &put).body.contains("quorate app upgrade coord"));
+    let txn = json!({ "success": [{ "request_put": put }] });
+    assert_eq!(proxy.call("kv/txn", &txn).json()["message"], "etcdserver: request is too large");
+    assert!(refusal("app upgrade kv").contains("only coord"));
+    net.json(&words("app upgrade coord"));
+    assert!(refusal("app upgrade coord").contains("already"));
+
+    assert_eq!(proxy.put("a", &large), 2);
+    assert!(proxy.has("a", &large) && proxy.done("lease/leases", &json!({}))["leases"].is_null());
+    let proven = proven_put(&net, &proxy.etcd, "2");
+    assert!(proven["key"] == "a" && proven["pieces"].as_array().unwrap().len() == 25, "{proven}");
+    let of_consul = long_text('c', 512 << 10);
+    assert_eq!(ask(&proxy.consul, "PUT /v1/kv/c", &of_consul).json(), true);
+    assert!(ask(&proxy.consul, "GET /v1/kv/c?raw", "").body == of_consul);
+}
+
+/// Starts to write, and calls `fault` once `observer` has seen a part of the pieces. Returns the status.
+fn interrupted(address: String, observer: &Proxy, value: &str, fault: impl FnOnce()) -> Option<u16> {
+    let (before, put) =
+        (observer.metric("stored_bytes"), json!({ "key": base64("a"), "value": base64(value) }));
+    let write = std::thread::spawn(move || ask(&address, "POST /v3/kv/put", &put.to_string()).status);
+    until("a piece has arrived", || observer.metric("stored_bytes") > before + 60e3);
+    assert!(!write.is_finished());
+    fault();
+    write.join().ok()
+}
+
+fn set_rate(net: &Net<'_>, rate: &str) {
+    (0..4).for_each(|node| net.succeed(&words(&format!("testnet net {node} --rate {rate}"))));
+}
+
+#[test]
+#[ignore = "takes a minute; `.ci/full compat` runs it"]
+fn a_large_value_is_old_or_new_after_a_crash_and_travels_with_the_state() {
+    let mut place = Place::new(481);
+    place.environment.push(("QUORATE_STORAGE__RETAIN_BLOCKS", "4".into()));
+    place.environment.push(("QUORATE_STORAGE__BLOCK_FILE_MIB", "1".into()));
+    let net = place.new_testnet(&["--checkpoint-every", "4"]);
+    net.up_with(&["--links"]);
+    let [old, new] = ['a', 'b'].map(|mark| long_text(mark, 1_536 << 10));
+    let (observer, doomed) = (Proxy::start(&net, ""), Proxy::start(&net, ""));
+    observer.put("a", &old);
+    let settle = || until("the pieces are gone", || observer.metric("leases") == 0.0);
+    settle();
+    let stored = observer.metric("stored_bytes");
+
+    set_rate(&net, "4Mbit");
+    assert_eq!(interrupted(doomed.etcd.clone(), &observer, &new, || drop(doomed)), None);
+    settle();
+    assert!(observer.has("a", &old) && observer.metric("stored_bytes") == stored);
+
+    let primary = net.primary();
+    let kill = || net.succeed(&["testnet", "kill", &primary.to_string()]);
+    let is_written = interrupted(observer.etcd.clone(), &observer, &new, kill) == Some(200);
+    net.succeed(&words("testnet heal"));
+    settle();
+    assert!(observer.has("a", &new) || !is_written && observer.has("a", &old));
+    assert_eq!(observer.metric("stored_bytes"), stored);
+
+    for round in 0..30 {
+        observer.put("a", if round % 10 == 9 { &new } else { "short" });
+    }
+    (0..20).for_each(|_| _ = observer.put("other", "1"));
+    std::fs::remove_dir_all(net.dir().join(format!("node{primary}/data"))).unwrap();
+    net.succeed(&words(&format!("node recover --dir node{primary}")));
+    net.succeed(&["testnet", "start", &primary.to_string()]);
+    until("the wiped replica has the state", || all_equal(&net));
+    let later = Proxy::start(&net, "");
+    assert!(later.has("a", &new) && later.metric("downloads_total") == 1.0);
+}
