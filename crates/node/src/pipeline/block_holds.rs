@@ -1,6 +1,6 @@
-//! Delays the pruning of blocks while a peer fetches a state from this replica. Afterwards, the
-//! peer needs the blocks that follow that state. If those blocks were pruned during each long
-//! transfer, the peer would have to start over again and again.
+//! Delays the pruning of blocks while a peer or a proxy fetches a state from this replica. Afterwards,
+//! it needs the blocks that follow that state. If those blocks were pruned during each long
+//! transfer, it would have to start over again and again.
 
 use quorate_storage::supply::Hold;
 use quorate_types::Seq;

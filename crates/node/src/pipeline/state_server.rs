@@ -29,12 +29,7 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
         match next {
             Ok(StateInput::ReadForPeer { .. }) if is_before_epoch(shared, &store) => {}
             Ok(StateInput::ReadForPeer { to, fetch }) => match read(&mut supply, shared, &store, &fetch) {
-                Ok(Some(message)) => {
-                    if let Some(state) = supply.newest() {
-                        lock(&shared.block_holds).serve(state.height(), state.bytes(), Instant::now());
-                    }
-                    post(core, CoreInput::Event(Event::StateRead { to, message }));
-                }
+                Ok(Some(message)) => post(core, CoreInput::Event(Event::StateRead { to, message })),
                 Ok(None) | Err(ReadError::Failed) => {}
                 Err(ReadError::Closed) => return,
             },
@@ -85,7 +80,7 @@ impl CertifiedHeaders for Headers<'_> {
 }
 
 /// Reads the state data that the request `fetch` asks for. Returns `None` if this replica does not
-/// have that data.
+/// have that data. Whoever gets a state needs the blocks after it, so this holds them against pruning.
 fn read(
     supply: &mut StateSupply,
     shared: &Shared,
@@ -94,7 +89,12 @@ fn read(
 ) -> Result<Option<Message>, ReadError> {
     shared.blocks.with(|_| ()).map_err(|_| ReadError::Closed)?;
     match supply.answer(fetch, &Headers(shared), store) {
-        Ok(answer) => Ok(answer),
+        Ok(answer) => {
+            if let Some(state) = supply.newest().filter(|_| answer.is_some()) {
+                lock(&shared.block_holds).serve(state.height(), state.bytes(), Instant::now());
+            }
+            Ok(answer)
+        }
         Err(SupplyError::State(error)) => shared.or_stop(Err(error)),
         Err(SupplyError::Blocks(error)) => {
             tracing::error!(event = "state_read_failed", %error, "cannot read the state");
