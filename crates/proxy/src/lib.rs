@@ -18,7 +18,7 @@ mod testing;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
 pub use serve::{Address, Listener};
-pub use store::{Error, Limits, Options, StartError, Store, receipts};
+pub use store::{Cache, Error, Limits, Options, StartError, Store, receipts};
 
 /// A store on an empty ledger in memory.
 #[cfg(feature = "fuzzing")]

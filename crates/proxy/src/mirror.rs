@@ -1,5 +1,6 @@
 //! A copy of `coord`'s state in memory, with its recent history and the watches on it.
 
+mod deletions;
 mod history;
 mod loading;
 mod replay;
@@ -7,6 +8,8 @@ mod snapshot;
 mod watch;
 mod watchers;
 
+pub(crate) use deletions::{Deletions, Span};
+pub(crate) use history::Image;
 pub(crate) use loading::Loading;
 pub use replay::{Diverged, Event, Step, Written};
 pub use snapshot::{Item, Snapshot};
@@ -23,6 +26,9 @@ use crate::lock;
 use history::History;
 use watchers::Watchers;
 
+/// The least [`Mirror::weight`] of a request.
+const REQUEST_WEIGHT: usize = 256;
+
 /// A copy of `coord`'s state, with its recent history. Clones share the copy.
 ///
 /// The mirror checks no certificates. Give it only states and transactions that are verified.
@@ -38,14 +44,15 @@ struct Shared {
 struct State {
     history: History,
     watchers: Watchers,
+    weight: usize,
 }
 
 impl Mirror {
     /// A mirror of the empty state. Its history takes about `history_bytes` of memory at most, but
     /// always includes the newest revision.
     pub fn new(history_bytes: usize) -> Self {
-        let history = History::new(Snapshot::empty(), history_bytes);
-        let state = Mutex::new(State { history, watchers: Watchers::default() });
+        let history = History::new(Snapshot::empty(), None, history_bytes);
+        let state = Mutex::new(State { history, watchers: Watchers::default(), weight: 0 });
         Self(Arc::new(Shared { writer: Mutex::new(()), state }))
     }
 
@@ -67,15 +74,40 @@ impl Mirror {
         if new < old {
             return Err(Diverged::Older { state: new, mirror: old });
         }
+        let history = History::new(snapshot, None, state.history.max_bytes());
         if new > old {
-            state.watchers.missed(old + 1, new);
+            state.watchers.missed(old + 1, new, |range| history.latest_has_kept(range, old + 1));
         }
-        let history = History::new(snapshot, state.history.max_bytes());
-        let forgotten = std::mem::replace(&mut state.history, history);
-        // Freeing a whole state takes long, and readers need not wait for it.
-        drop(state);
-        drop(forgotten);
+        replace(state, history);
         Ok(())
+    }
+
+    /// Replaces the state with what an [`Image`] held, even if that is older. Nobody may have read the
+    /// mirror yet.
+    pub(crate) fn restore(&self, leaves: Loading, deletions: Deletions) -> Result<(), Diverged> {
+        let history = History::new(leaves.finish()?, Some(deletions), self.history_bytes());
+        replace(self.state(), history);
+        Ok(())
+    }
+
+    /// Goes back to the empty state. Nobody may have read the mirror yet.
+    pub(crate) fn clear(&self) {
+        let history = History::new(Snapshot::empty(), None, self.history_bytes());
+        replace(self.state(), history);
+    }
+
+    pub(crate) fn image(&self) -> Image {
+        self.state().history.image()
+    }
+
+    pub(crate) fn history_bytes(&self) -> usize {
+        self.state().history.max_bytes()
+    }
+
+    /// The weight of all bundles so far, as a sum that wraps. A bundle weighs what it costs most: its
+    /// bytes, the history that it adds, or the replay of its requests.
+    pub(crate) fn weight(&self) -> usize {
+        self.state().weight
     }
 
     /// Replays a committed transaction of `coord`, and returns each request with its result.
@@ -95,22 +127,18 @@ impl Mirror {
         let replay = replay::bundle(self.latest(), id, payload, output)?;
 
         let mut state = self.state();
-        let State { history, watchers } = &mut *state;
-        let mut skipped = Vec::new();
+        let State { history, watchers, weight } = &mut *state;
+        let mut added = 0;
         for (after, events) in replay.revisions {
-            // Only an advance makes a revision that is compacted at once.
-            if after.head.compacted == after.revision() {
-                watchers.missed(history.latest().revision() + 1, after.revision());
-                skipped.push(std::mem::replace(history, History::new(after, history.max_bytes())));
-                continue;
-            }
             events.iter().for_each(|event| watchers.changed(&event.key, event.revision));
-            history.push(&after, events, id);
+            added += history.push(&after, events, id);
         }
+        let cost = added.max(payload.len() + output.len()).max(REQUEST_WEIGHT * replay.results.len());
+        *weight = weight.wrapping_add(cost);
         history.set_latest(replay.after);
         let forgotten = history.trim(|revision| watchers.is_due(revision));
         drop(state);
-        drop((skipped, forgotten));
+        drop(forgotten);
         Ok(replay.results)
     }
 
@@ -127,7 +155,7 @@ impl Mirror {
         self.state().history.at(revision)
     }
 
-    /// The first revision that a watch can start at. After a [reset](Self::reset) that is the
+    /// The first revision that any watch can start at. After a [reset](Self::reset) that is the
     /// next revision, because a state does not say what its last revision changed.
     pub fn oldest(&self) -> Revision {
         self.state().history.oldest()
@@ -144,7 +172,9 @@ impl Mirror {
         self.state().history.transaction(revision)
     }
 
-    /// Watches the keys in `range`, beginning with the changes of the revision `from`.
+    /// Watches the keys in `range`, beginning with the changes of the revision `from`. That may lie
+    /// before [`Mirror::oldest`], if it is not compacted and the range is known to have had no change
+    /// in between.
     pub fn watch(&self, range: KeyRange, from: Revision) -> Watch {
         Watch::new(self.clone(), range, from.max(1))
     }
@@ -152,6 +182,13 @@ impl Mirror {
     fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.0.state)
     }
+}
+
+fn replace(mut state: MutexGuard<'_, State>, history: History) {
+    let forgotten = std::mem::replace(&mut state.history, history);
+    // Freeing a whole state takes long, and readers need not wait for it.
+    drop(state);
+    drop(forgotten);
 }
 
 impl fmt::Debug for Mirror {
@@ -164,6 +201,8 @@ impl fmt::Debug for Mirror {
 mod fixture;
 #[cfg(test)]
 mod properties;
+#[cfg(test)]
+mod quiet_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 mod barrier;
 mod bundles;
+mod cache;
 mod error;
 mod follow;
 mod gateways;
@@ -15,10 +16,12 @@ mod patience;
 mod queue;
 mod receipts;
 mod staging;
+mod start;
 #[cfg(test)]
 mod tests;
 mod timers;
 
+pub use cache::Cache;
 pub use error::{Error, StartError};
 pub use limits::Limits;
 pub use receipts::receipts;
@@ -68,6 +71,7 @@ struct Shared {
     facts: Facts,
     scope: KeyRange,
     mirror: Mirror,
+    recorder: cache::Recorder,
     /// The last block that the mirror has applied.
     applied: watch::Sender<Point>,
     /// The height of the newest block that a barrier or receipt has proven.
@@ -113,17 +117,36 @@ impl Store {
         client: quorate_client::Client,
         options: Options,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_with_cache(client, options, None)
+    }
+
+    /// Like [`Store::start`], but goes on with the mirror and the history in `cache`, and keeps them
+    /// there. A cache that is damaged, outdated or cannot be written costs only the history.
+    ///
+    /// # Errors
+    /// As [`Store::start`].
+    pub fn start_with_cache(
+        client: quorate_client::Client,
+        options: Options,
+        cache: Option<Cache>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             gateways::check(&client, &options.scope).await?;
-            Self::start_on(client, options).await
+            Self::launch(client, options, cache).await
         })
     }
 
+    #[cfg(any(test, feature = "fuzzing"))]
     pub(crate) async fn start_on(ledger: impl Ledger, options: Options) -> Result<Self, StartError> {
+        Self::launch(ledger, options, None).await
+    }
+
+    async fn launch(ledger: impl Ledger, options: Options, cache: Option<Cache>) -> Result<Self, StartError> {
         let shared = Arc::new(Shared {
             facts: ledger.facts(),
             scope: options.scope,
             mirror: Mirror::new(options.history_bytes),
+            recorder: cache::Recorder::default(),
             applied: watch::Sender::new(Point { height: 0, head: Head::EMPTY }),
             proven: watch::Sender::new(0),
             feed_failure: Mutex::default(),
@@ -137,7 +160,7 @@ impl Store {
             metrics: metrics::Metrics::default(),
             stopped: watch::Sender::new(None),
         });
-        follow::begin(&shared, &ledger).await?;
+        start::begin(&shared, &ledger, cache).await?;
         let tasks = tokio::spawn(run(shared.clone(), ledger)).abort_handle();
         let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)), splits_deletes: false };
         tokio::select! {

@@ -39,6 +39,8 @@ pub(crate) struct Switches {
     pub(crate) failure: Option<Error>,
     /// The blocks up to this height are gone.
     pub(crate) pruned: u64,
+    /// The gateways offer only these states, each with its height, and the first that is new enough.
+    pub(crate) offered: Vec<(u64, crate::Snapshot)>,
 }
 
 struct Chain {
@@ -171,6 +173,10 @@ impl Ledger for Memory {
     /// A test ledger cannot list its leaves, so a mirror that replays all blocks names their keys.
     async fn download(&self, not_before: u64) -> Result<State, String> {
         use quorate_ledger::coord::View;
+        if let offered @ [_, ..] = &self.switches.borrow().offered[..] {
+            let found = offered.iter().find(|(height, _)| *height >= not_before);
+            return found.map(state_of).ok_or_else(|| "no state is new enough".to_owned());
+        }
         let (chain, mirror) = (self.chain.lock().unwrap(), crate::Mirror::new(0));
         for bundle in chain.blocks.iter().flat_map(|block| &block.bundles) {
             if let Ok(output) = &bundle.output {
@@ -211,6 +217,14 @@ impl Ledger for Memory {
     async fn give_up(&self, _: &Self::Signed) {
         unreachable!("the ledger in memory executes every bundle");
     }
+}
+
+fn state_of((height, state): &(u64, crate::Snapshot)) -> State {
+    use quorate_ledger::coord::View;
+    let keys = std::iter::successors(state.next_key(&[]), |key| state.next_key(&[key, &[0][..]].concat()));
+    let mut leaves = Loading::of(vec![(HEAD_KEY.to_vec(), state.head().to_bytes())]);
+    leaves.extend(keys.map(|key| (key.clone(), state.get(&key).unwrap().to_vec())));
+    State { height: *height, leaves }
 }
 
 pub(crate) struct MemoryFeed {

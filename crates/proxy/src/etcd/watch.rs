@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures_util::future::{AbortHandle, Abortable, BoxFuture, FutureExt, abortable};
 use futures_util::stream::{self, Fuse, FuturesUnordered, StreamExt};
 use prost::Message;
-use quorate_types::coord::{Code, Revision};
+use quorate_types::coord::{Code, RULES, Revision};
+use quorate_types::roles::KeyRange;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -17,13 +18,11 @@ use super::pb::watch_request::RequestUnion;
 use super::pb::watch_server::{self, WatchServer};
 use super::pb::{self, event::EventType};
 use super::streams::{LeaderGuard, Responses};
-use super::{header, key_range, key_value};
+use super::{header, key_range, key_value, max_message_bytes};
 use crate::{Compacted, Event, Store, Watch};
 
 /// The most watches that one stream may have at a time.
 const MAX_WATCHES: usize = 1 << 15;
-/// The longest request. It has room for two keys of the greatest length, several times over.
-const MAX_REQUEST_BYTES: usize = 8 << 10;
 /// A response takes no further revision once it has this size.
 const BATCH_BYTES: usize = 256 << 10;
 /// The size of a fragment, unless one event is larger.
@@ -36,7 +35,15 @@ const NO_WATCH: i64 = -1;
 pub(super) struct Watches(Store);
 
 pub(super) fn service(store: Store) -> WatchServer<Watches> {
-    WatchServer::new(Watches(store)).max_decoding_message_size(MAX_REQUEST_BYTES)
+    let limit = max_message_bytes(&store);
+    WatchServer::new(Watches(store)).max_decoding_message_size(limit)
+}
+
+/// The range of a watch, in little memory. No key can tell a long bound from its beginning, if that
+/// is still longer than every key.
+fn watched_range(key: &[u8], end: &[u8]) -> KeyRange {
+    let [key, end] = [key, end].map(|bound| &bound[..bound.len().min(RULES.max_key_bytes + 1)]);
+    key_range(key, end)
 }
 
 #[tonic::async_trait]
@@ -180,7 +187,7 @@ impl Session {
             progress: request.progress_notify,
         };
         let from = if options.start == 0 { now + 1 } else { options.start };
-        self.wait(id, self.store.mirror().watch(key_range(key, end), from), options, true);
+        self.wait(id, self.store.mirror().watch(watched_range(key, end), from), options, true);
         Ok(id)
     }
 

@@ -9,7 +9,7 @@ use quorate_types::coord::{Code, Head, Revision};
 use quorate_types::roles::KeyRange;
 
 use super::snapshot::Leaves;
-use super::{Event, Snapshot};
+use super::{Deletions, Event, Snapshot, Span};
 
 /// About what one node of a map takes, in bytes.
 const NODE_BYTES: usize = 64;
@@ -24,6 +24,21 @@ pub(super) struct Record {
     bytes: usize,
 }
 
+impl Record {
+    fn deletions(&self) -> impl Iterator<Item = Span> {
+        let deleted = self.events.iter().filter(|event| event.item.is_none());
+        deleted.map(|event| Span::of(&event.key, event.revision))
+    }
+}
+
+/// What a later process needs to go on from the newest revision.
+pub(crate) struct Image {
+    pub(crate) state: Snapshot,
+    /// `deletions` has all those after this revision, in an order that suits [`Deletions::add`].
+    pub(crate) known_after: Revision,
+    pub(crate) deletions: Vec<Span>,
+}
+
 pub(super) struct History {
     latest: Snapshot,
     /// Consecutive revisions up to that of `latest`. Never empty.
@@ -32,15 +47,28 @@ pub(super) struct History {
     first: Revision,
     /// The last change of each key that the records have an event for.
     changed: BTreeMap<Bytes, Revision>,
+    /// The keys just before the first event of the records, and the deletions up to then.
+    before: Leaves,
+    deletions: Deletions,
     bytes: usize,
     max_bytes: usize,
 }
 
 impl History {
-    pub(super) fn new(latest: Snapshot, max_bytes: usize) -> Self {
-        let (head, entries) = (latest.head, latest.entries.clone());
+    /// `deletions` are those up to `latest`, if any are known.
+    pub(super) fn new(latest: Snapshot, deletions: Option<Deletions>, max_bytes: usize) -> Self {
+        let (head, entries, before) = (latest.head, latest.entries.clone(), latest.entries.clone());
         let records = [Record { head, entries, events: Box::default(), transaction: None, bytes: 0 }].into();
-        Self { latest, records, first: head.revision, changed: BTreeMap::new(), bytes: 0, max_bytes }
+        // Revision 1 is known to have no events.
+        let unknown = || Deletions::new(if head.revision == 1 { 0 } else { head.revision });
+        let (deletions, changed) = (deletions.unwrap_or_else(unknown), BTreeMap::new());
+        Self { latest, records, first: head.revision, changed, before, deletions, bytes: 0, max_bytes }
+    }
+
+    pub(super) fn image(&self) -> Image {
+        let recent = self.records.iter().flat_map(Record::deletions);
+        let deletions = self.deletions.spans().cloned().chain(recent).collect();
+        Image { state: self.latest.clone(), known_after: self.deletions.known_after(), deletions }
     }
 
     pub(super) fn max_bytes(&self) -> usize {
@@ -52,11 +80,20 @@ impl History {
     }
 
     pub(super) fn set_latest(&mut self, latest: Snapshot) {
+        if latest.head.compacted > self.latest.head.compacted {
+            self.deletions.compact(latest.head.compacted);
+        }
         self.latest = latest;
     }
 
-    /// Adds the next revision.
-    pub(super) fn push(&mut self, after: &Snapshot, events: Vec<Event>, transaction: TransactionId) {
+    /// Adds a revision, and returns the memory that it takes. If it is not the next one, it must be
+    /// compacted to, and the history begins anew with it.
+    pub(super) fn push(&mut self, after: &Snapshot, events: Vec<Event>, transaction: TransactionId) -> usize {
+        if self.record(after.revision() - 1).is_none() {
+            self.records.clear();
+            self.changed.clear();
+            (self.first, self.bytes) = (after.revision(), 0);
+        }
         // A change copies the nodes on its path through the map, and adds one to `changed`.
         let path = ((after.entries.size() + 1).ilog2() as usize + 3) * NODE_BYTES;
         let mut bytes = size_of::<Record>();
@@ -68,6 +105,7 @@ impl History {
         let (head, entries) = (after.head, after.entries.clone());
         let transaction = Some(transaction);
         self.records.push_back(Record { head, entries, events: events.into(), transaction, bytes });
+        bytes
     }
 
     /// Removes the revisions that are compacted or do not fit, and returns them.
@@ -85,6 +123,10 @@ impl History {
                     self.changed.remove(&event.key);
                 }
             }
+            if self.first >= self.latest.head.compacted {
+                record.deletions().for_each(|span| self.deletions.add(span));
+            }
+            self.before = record.entries.clone();
             self.bytes -= record.bytes;
             self.first += 1;
             removed.push(record);
@@ -103,9 +145,23 @@ impl History {
         self.first + i64::from(!known)
     }
 
-    /// The first revision that a new watch may start at.
+    /// The first revision that any new watch may start at.
     pub(super) fn oldest(&self) -> Revision {
         self.start().max(self.first_with_events())
+    }
+
+    /// For a revision `from` before [`History::oldest`]: the keys just before that one, unless `from`
+    /// is compacted or a key of `range` may have been deleted in between. If none of them was written
+    /// since `from` either, a watch misses nothing.
+    pub(super) fn without_deletions(&self, range: &KeyRange, from: Revision) -> Option<Snapshot> {
+        let before = Snapshot { entries: self.before.clone(), ..self.latest.clone() };
+        let is_spared = || has_kept(&before, range, from) || self.deletions.spare(range, from);
+        (from >= self.latest.head.compacted && is_spared()).then_some(before)
+    }
+
+    /// Whether `range` is one key that has existed unchanged since before the revision `from`.
+    pub(super) fn latest_has_kept(&self, range: &KeyRange, from: Revision) -> bool {
+        has_kept(&self.latest, range, from)
     }
 
     pub(super) fn at(&self, revision: Revision) -> Result<Snapshot, Code> {
@@ -152,4 +208,9 @@ impl History {
     fn record(&self, revision: Revision) -> Option<&Record> {
         self.records.get(usize::try_from(revision.checked_sub(self.first)?).ok()?)
     }
+}
+
+/// Such a key needs no list of deletions. That is the watch of a standby that waits for a lock.
+fn has_kept(state: &Snapshot, range: &KeyRange, from: Revision) -> bool {
+    *range == KeyRange::key(&range.from) && state.item(&range.from).is_some_and(|item| item.modified < from)
 }

@@ -7,7 +7,10 @@ use quorate_types::roles::KeyRange;
 use tokio::sync::Notify;
 
 use super::watchers::{Position, WatchId};
-use super::{Event, Mirror, State};
+use super::{Event, Mirror, Snapshot, State};
+
+/// How many keys a watch from before the history may have to check.
+const MAX_QUIET_KEYS: usize = 100_000;
 
 /// The history lacks events that a watch has not returned. A new watch can start at this revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,16 +32,28 @@ pub struct Watch {
 impl Watch {
     pub(super) fn new(mirror: Mirror, range: KeyRange, from: Revision) -> Self {
         let wake = Arc::new(Notify::new());
-        let id = {
-            let State { history, watchers } = &mut *mirror.state();
-            (from >= history.oldest()).then(|| {
-                let latest = history.latest().revision();
-                let first = history.events(from..=latest, &range).next();
-                let position = first.map_or(Position::Idle(from), |event| Position::Due(event.revision));
-                watchers.add(&range, position, Arc::clone(&wake), latest)
-            })
-        };
-        Self { mirror, range, from, id, wake }
+        let mut state = mirror.state();
+        let State { history, watchers, .. } = &mut *state;
+        let (start, latest) = (from.max(history.oldest()), history.latest().revision());
+        let before = if from < start { history.without_deletions(&range, from) } else { None };
+        let id = (from == start || before.is_some()).then(|| {
+            let first = history.events(start..=latest, &range).next();
+            let position = first.map_or(Position::Idle(start), |event| Position::Due(event.revision));
+            watchers.add(&range, position, Arc::clone(&wake), latest)
+        });
+        // Others need not wait for the search. The watch is listed already, so it misses nothing.
+        drop(state);
+        let mut watch = Self { mirror, range, from, id, wake };
+        if before.is_some_and(|before| may_be_written(&before, &watch.range, from)) {
+            watch.unlist();
+        }
+        watch
+    }
+
+    fn unlist(&mut self) {
+        if let Some(id) = self.id.take() {
+            self.mirror.state().watchers.remove(id, &self.range);
+        }
     }
 
     /// Returns the next events, or none if the watch has caught up. They are whole revisions, and
@@ -47,7 +62,7 @@ impl Watch {
     /// # Errors
     /// If the history lacks the next event. Every later call fails too.
     pub fn poll(&mut self, max_bytes: usize) -> Result<Vec<Event>, Compacted> {
-        let State { history, watchers } = &mut *self.mirror.state();
+        let State { history, watchers, .. } = &mut *self.mirror.state();
         let (id, first) = match self.id.and_then(|id| Some((id, watchers.position(id)?))) {
             Some((_, Position::Idle(_))) => return Ok(Vec::new()),
             Some((id, Position::Due(first))) if first >= history.first_with_events() => (id, first),
@@ -98,8 +113,11 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        if let Some(id) = self.id {
-            self.mirror.state().watchers.remove(id, &self.range);
-        }
+        self.unlist();
     }
+}
+
+/// Whether a key of `range` was written at or after the revision `from`, or there are too many to tell.
+fn may_be_written(state: &Snapshot, range: &KeyRange, from: Revision) -> bool {
+    state.range(range).enumerate().any(|(count, item)| item.modified >= from || count == MAX_QUIET_KEYS)
 }

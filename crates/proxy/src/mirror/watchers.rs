@@ -119,9 +119,10 @@ impl Watchers {
         }
     }
 
-    /// Wakes the idle watches that any change in the revisions `first` to `last` could concern.
-    pub(super) fn missed(&mut self, first: Revision, last: Revision) {
-        for group in self.stems.values_mut().flat_map(HashMap::values_mut) {
+    /// Wakes the idle watches that any change in the revisions `first` to `last` could concern, unless
+    /// their range `was_quiet`.
+    pub(super) fn missed(&mut self, first: Revision, last: Revision, was_quiet: impl Fn(&KeyRange) -> bool) {
+        for (_, group) in self.stems.values_mut().flatten().filter(|(range, _)| !was_quiet(range)) {
             group.wake(first, last, &mut self.cursors, &mut self.due);
         }
     }

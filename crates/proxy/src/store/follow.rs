@@ -1,9 +1,10 @@
-//! Fills the mirror from a certified state, and applies the blocks after it.
+//! Applies the blocks to the mirror, and downloads a certified state if they are pruned.
 
+use super::cache::BlockRecord;
 use super::ledger::{Block, Executed, Feed, Gap, Ledger, Point, State};
 use super::patience::Patience;
-use super::{Shared, StartError, lock};
-use quorate_types::coord::{Head, Request};
+use super::{Shared, lock};
+use quorate_types::coord::Request;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -12,29 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// The pause after no gateway has sent a block.
 const BLOCK_PAUSE: Duration = Duration::from_millis(100);
 /// The pause after a download has failed.
-const DOWNLOAD_PAUSE: Duration = Duration::from_secs(1);
-/// How many downloads may fail at the start. Replicas can prune a state while it is being fetched.
-const FIRST_DOWNLOADS: usize = 3;
-
-/// Gives the mirror its first state.
-pub(super) async fn begin(shared: &Shared, ledger: &impl Ledger) -> Result<(), StartError> {
-    let current = ledger.current().await.map_err(StartError::Ledger)?;
-    shared.note_proven(current.height);
-    if current.head == Head::EMPTY {
-        shared.applied.send_replace(current);
-        return Ok(());
-    }
-    // A younger ledger may have no certified state yet, so the mirror begins at block 1.
-    let not_before @ 1.. = current.height.saturating_sub(shared.facts.window) else { return Ok(()) };
-    let mut state = ledger.download(not_before).await;
-    for _ in 1..FIRST_DOWNLOADS {
-        if state.is_err() {
-            sleep(DOWNLOAD_PAUSE).await;
-            state = ledger.download(not_before).await;
-        }
-    }
-    install(shared, state.map_err(StartError::Ledger)?).await.map_err(StartError::Diverged)
-}
+pub(super) const DOWNLOAD_PAUSE: Duration = Duration::from_secs(1);
 
 /// Makes a revision if the history lacks the newest one. Go's `Mutex` and `Election` watch from the
 /// newest revision, and would be told that it is compacted.
@@ -53,14 +32,13 @@ pub(super) async fn begin_history(shared: &Shared) {
 pub(super) async fn follow(shared: Arc<Shared>, ledger: impl Ledger) -> String {
     let mut skips = JoinSet::new();
     loop {
-        if let Err(why) = follow_until_pruned(&shared, &ledger).await {
+        if let Err(why) = follow_up_to(&shared, &ledger, u64::MAX).await {
             return why;
         }
         let next = shared.applied.borrow().height + 1;
         tracing::warn!("the replicas have pruned block {next}; the proxy downloads a later state");
         let state = loop {
-            let not_before = next.max(shared.proven.borrow().saturating_sub(shared.facts.window));
-            match ledger.download(not_before).await {
+            match download(&shared, &ledger, next).await {
                 Ok(state) => break state,
                 Err(why) => tracing::warn!("the download has failed, and begins again: {why}"),
             }
@@ -78,12 +56,28 @@ pub(super) async fn follow(shared: Arc<Shared>, ledger: impl Ledger) -> String {
     }
 }
 
-async fn follow_until_pruned(shared: &Shared, ledger: &impl Ledger) -> Result<(), String> {
+/// Downloads a state whose height is at least `least`.
+///
+/// Replicas that are sending two states to others offer no newer one, so an old state must do. But a
+/// lying gateway could offer the oldest of all. So the allowed age grows only step by step.
+pub(super) async fn download(shared: &Shared, ledger: &impl Ledger, least: u64) -> Result<State, String> {
+    let mut age = shared.facts.window.max(1);
+    loop {
+        let not_before = least.max(shared.proven.borrow().saturating_sub(age));
+        match ledger.download(not_before).await {
+            Err(_) if not_before > least => age = age.saturating_mul(4),
+            last => return last,
+        }
+    }
+}
+
+/// Applies blocks up to the height `last`. Returns earlier if the next one is pruned.
+pub(super) async fn follow_up_to(shared: &Shared, ledger: &impl Ledger, last: u64) -> Result<(), String> {
     let mut height = shared.applied.borrow().height;
     let mut feed = ledger.follow(height + 1);
     let mut patience = Patience::new(shared.facts.gateways);
     let mut proven = shared.proven.subscribe();
-    loop {
+    while height < last {
         let now = Instant::now();
         let deadline = patience.deadline(height, *proven.borrow_and_update(), now);
         tokio::select! {
@@ -113,10 +107,17 @@ async fn follow_until_pruned(shared: &Shared, ledger: &impl Ledger) -> Result<()
             }
         }
     }
+    Ok(())
 }
 
 /// Applies a block, starts and stops the timers of its leases, and answers its writers.
 fn apply(shared: &Shared, block: Block) -> Result<(), String> {
+    let record = shared.recorder.is_open().then(|| {
+        let bundles = block.bundles.iter();
+        let committed =
+            bundles.filter_map(|one| Some((one.id, &one.payload[..], one.output.as_deref().ok()?)));
+        BlockRecord { height: block.height, bundles: committed.collect() }.to_bytes()
+    });
     for Executed { id, payload, output } in block.bundles {
         let output = match output {
             Ok(output) => output,
@@ -140,11 +141,14 @@ fn apply(shared: &Shared, block: Block) -> Result<(), String> {
         shared.flights.answer(id, results.into_iter().map(|(_, result)| result), &shared.queue);
     }
     shared.applied.send_replace(Point { height: block.height, head: shared.mirror.latest().head() });
+    if let Some(record) = record {
+        shared.recorder.record(&shared.mirror, block.height, record);
+    }
     Ok(())
 }
 
 /// Replaces the mirror's state. Writes in the blocks that this skips time out.
-async fn install(shared: &Shared, State { height, leaves }: State) -> Result<(), String> {
+pub(super) async fn install(shared: &Shared, State { height, leaves }: State) -> Result<(), String> {
     let mirror = shared.mirror.clone();
     let reset =
         tokio::task::spawn_blocking(move || mirror.reset_to(leaves).map_err(|error| error.to_string()));
@@ -152,6 +156,7 @@ async fn install(shared: &Shared, State { height, leaves }: State) -> Result<(),
     reset.map_err(|why| format!("in the state after block {height}: {why}"))?;
     shared.timers.restart(&shared.mirror);
     shared.applied.send_replace(Point { height, head: shared.mirror.latest().head() });
+    shared.recorder.replace(&shared.mirror, height);
     shared.metrics.downloads.inc();
     Ok(())
 }

@@ -17,6 +17,7 @@ pub(super) struct Metrics {
     pub(super) barriers: Counter,
     pub(super) gateway_changes: Counter,
     pub(super) downloads: Counter,
+    pub(super) cache_failures: Counter,
     pub(super) expiries: Counter,
 }
 
@@ -36,6 +37,7 @@ pub(super) fn render(shared: &Shared) -> String {
             &metrics.gateway_changes,
         ),
         ("downloads", "Certified states that the mirror has loaded", &metrics.downloads),
+        ("cache_failures", "Times that the cache could not be written", &metrics.cache_failures),
         ("expired_leases", "Expired leases that this proxy has revoked", &metrics.expiries),
     ] {
         registry.register(name, help, counter.clone());

@@ -2,7 +2,7 @@
 
 use super::receipts::proven_put;
 use super::{ONE_REPLICA, Proxy, ask, base64, words};
-use crate::support::harness::{Net, Place, all_equal, until};
+use crate::support::harness::{Net, Place, until};
 use crate::support::scrape;
 use serde_json::json;
 
@@ -101,7 +101,10 @@ fn a_large_value_is_old_or_new_after_a_crash_and_travels_with_the_state() {
     std::fs::remove_dir_all(net.dir().join(format!("node{primary}/data"))).unwrap();
     net.succeed(&words(&format!("node recover --dir node{primary}")));
     net.succeed(&["testnet", "start", &primary.to_string()]);
-    until("the wiped replica has the state", || all_equal(&net));
+    until("the wiped replica has the state", || {
+        let executed = |node: usize| net.status().1["nodes"][node]["executed"].as_u64();
+        executed(primary).is_some_and(|height| Some(height) == executed((primary + 1) % 4))
+    });
     let later = Proxy::start(&net, "");
     assert!(later.has("a", &new) && later.metric("downloads_total") == 1.0);
 }

@@ -1,5 +1,7 @@
 //! `quorate proxy`: serves the clients of etcd, Consul and Kubernetes Leases until it is stopped.
 
+mod cache;
+
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::runtime;
@@ -29,6 +31,9 @@ pub(crate) struct Proxy {
     /// Delete in steps what is too much for one transaction, although that is not atomic
     #[arg(long)]
     split_deletes: bool,
+    /// Keep no copy of the keys and their history on disk; a restart can then end watches
+    #[arg(long)]
+    no_cache: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -90,10 +95,13 @@ impl Running {
         context: &Context,
         protocols: &Protocols,
         options: Options,
+        keeps_cache: bool,
         (shared, split_deletes): (bool, bool),
     ) -> Result<Self> {
         let client = context.client_of_proxy().await?;
-        let store = Store::start(client.clone(), options).await.map_err(not_started)?;
+        let cache = if keeps_cache { cache::claim(context, &client, protocols).await } else { None };
+        let store =
+            Store::start_with_cache(client.clone(), options, cache.clone()).await.map_err(not_started)?;
         let store = store.with_split_deletes(split_deletes);
         let receipts = receipts(store.clone(), client);
         let mut addresses = Vec::new();
@@ -111,6 +119,7 @@ impl Running {
                 shared,
             ));
         }
+        cache::serves(context, cache, &addresses);
         Ok(Self { store, addresses })
     }
 
@@ -154,8 +163,14 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
 async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let history_bytes = proxy.history_mib.saturating_mul(1 << 20);
     let options = Options { scope: proxy.scope.clone(), history_bytes };
-    let running =
-        Running::start(context, &proxy.protocols, options, (proxy.shared, proxy.split_deletes)).await?;
+    let running = Running::start(
+        context,
+        &proxy.protocols,
+        options,
+        !proxy.no_cache,
+        (proxy.shared, proxy.split_deletes),
+    )
+    .await?;
     if !context.has_key() {
         context.output.note("warning: without --key, the proxy can only read");
     }

@@ -118,6 +118,24 @@ async fn ids_are_unique_and_free_again_after_a_cancellation() {
 }
 
 #[tokio::test]
+async fn bounds_may_be_longer_than_every_key() {
+    let store = testing::store().await;
+    let (longest, longer) = ("k".repeat(RULES.max_key_bytes), "k".repeat(9_000));
+    for key in [&longest, "l"] {
+        write(&store, vec![put(key, "")]).await;
+    }
+    let (longer, after) = (longer.as_str(), format!("{longer}z"));
+    let mut client = Client::new(&store, NEVER);
+    for (key, end, expected) in [(longer, "", 0), (longer, &after, 0), ("k", longer, 2), (longer, "m", 3)] {
+        let request = pb::WatchCreateRequest { key: key.into(), range_end: end.into(), ..all_from(1) };
+        assert!(!client.create(request).await.canceled);
+        if expected != 0 {
+            assert_eq!(revisions(&client.next().await), [expected]);
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_stream_has_a_limited_number_of_watches() {
     let mut client = Client::new(&testing::store().await, NEVER);
     for number in 0..=MAX_WATCHES {

@@ -1,10 +1,11 @@
 //! The start, the stream of blocks, and the barrier.
 
 use super::{MOMENT, eventually, metric, put, value};
-use crate::Error;
 use crate::testing::Memory;
+use crate::{Error, Options, Snapshot, Store};
 use quorate_types::roles::KeyRange;
 use std::pin::pin;
+use std::time::Duration;
 use tokio::time::timeout;
 
 #[tokio::test(start_paused = true)]
@@ -76,6 +77,37 @@ async fn after_a_download_a_watch_can_start_at_the_newest_revision() {
     assert_eq!((value(&latest, "a"), latest.revision()), (Some(vec![19]), 22));
     assert_eq!(metric(&store, "downloads_total"), 1);
     assert!(store.mirror().watch(KeyRange::ALL, 22).poll(1_000).is_ok());
+}
+
+/// A ledger of 200 blocks, and its states after the blocks 2 and 150.
+async fn with_old_states() -> (Memory, Vec<(u64, Snapshot)>) {
+    let memory = Memory::new();
+    let store = memory.other().store().await;
+    (0..200).for_each(|n| _ = memory.execute(&put("a", [n])));
+    store.current().await.unwrap();
+    let state = |height: u64| (height, store.mirror().at(height.cast_signed() + 1).unwrap());
+    (memory, vec![state(2), state(150)])
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_takes_an_old_state_but_not_one_far_older_than_it_must() {
+    let (memory, states) = with_old_states().await;
+    for (offered, oldest) in [(&states[..], 152), (&states[..1], 4)] {
+        memory.switch(|now| now.offered = offered.to_vec());
+        let store = memory.store().await;
+        assert_eq!((store.mirror().oldest(), store.mirror().latest().revision()), (oldest, 201));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_waits_for_a_state_whose_later_blocks_are_kept() {
+    let (memory, states) = with_old_states().await;
+    memory.switch(|now| (now.offered, now.pruned) = (states[..1].to_vec(), 100));
+    assert!(Store::start_on(memory.clone(), Options::default()).await.is_err());
+    let mut start = pin!(memory.store());
+    assert!(timeout(Duration::from_secs(30), &mut start).await.is_err());
+    memory.switch(|now| now.offered = states);
+    assert_eq!(start.await.mirror().latest().revision(), 201);
 }
 
 #[tokio::test(start_paused = true)]

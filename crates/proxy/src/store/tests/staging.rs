@@ -103,11 +103,10 @@ async fn an_advance_compacts_older_watches_and_needs_an_empty_store() {
     store.write(put("a", noise(300_000))).await.unwrap();
     assert_eq!(store.advance(1_000).await, Err(Error::Refused(Code::NotEmpty)));
     store.write(Op::Delete(KeyRange::ALL).into()).await.unwrap();
-    let mut old = store.mirror().watch(KeyRange::ALL, 4);
     assert_eq!(store.advance(3).await, Err(Error::Refused(Code::BadAdvance)));
     store.advance(1_000).await.unwrap();
     assert_eq!(store.write(put("b", "1")).await.unwrap().after.item(b"b").unwrap().created, 1_001);
-    assert!(matches!(old.poll(usize::MAX), Err(Compacted { .. })));
+    assert_eq!(store.mirror().watch(KeyRange::ALL, 4).poll(usize::MAX), Err(Compacted(1_000)));
     assert_eq!(store.mirror().at(999).err(), Some(Code::Compacted));
     let events = store.mirror().watch(KeyRange::ALL, 1_001).poll(usize::MAX).unwrap();
     assert_eq!(Vec::from_iter(events.iter().map(|event| event.revision)), [1_001]);
