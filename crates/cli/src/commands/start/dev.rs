@@ -156,7 +156,9 @@ async fn start_proxy(
 ) -> Result<Running> {
     let context = own_context(context, dir, KeyUse::Signs);
     threads
-        .spawn(async move { Running::start(&context, &protocols, Options::default(), false, false).await })
+        .spawn(async move {
+            Running::start(&context, &protocols, Options::default(), false, (false, false)).await
+        })
         .await
         .expect("the proxy must not panic")
 }
