@@ -7,6 +7,8 @@ import { createServer } from "node:net";
 import { test } from "node:test";
 import { MemberSet } from "../src/format/members.js";
 import { Addresses } from "../src/ledger/addresses.js";
+import { Feeds } from "../src/streams/feeds.js";
+import { NoAnswerError } from "../src/wire/grpc.js";
 import { Proxy } from "./support/proxy.js";
 import { Testnet, until } from "./support/testnet.js";
 
@@ -26,6 +28,20 @@ for (const { name, given, founders, fetched, forced, steps } of JSON.parse(await
     }
   });
 }
+
+test("a stream that has outlived its gateway reports what the present ones say", async () => {
+  const failing = (fail) => ({ falseAnswers: 0, stream: fail });
+  const joined = failing(() => {
+    throw Object.assign(new NoAnswerError("NOT_FOUND", "it lacks the block"), { reason: "BLOCK_PRUNED" });
+  });
+  const former = failing(() => {
+    core.gateways = [joined];
+    throw new NoAnswerError("UNAVAILABLE", "it has left");
+  });
+  const core = { gateways: [former], faults: 0, timeoutMs: 60_000, transport: {} };
+  const feeds = new Feeds(core, 5n, new AbortController().signal);
+  await assert.rejects(feeds.receive(), { name: "BlocksError", isRemoved: true });
+});
 
 test("an idle client outlives all first members, and a gateway plants no address", async (t) => {
   const net = await Testnet.start({ options: words("--standby --private --checkpoint-every 4") });
@@ -47,6 +63,8 @@ test("an idle client outlives all first members, and a gateway plants no address
     await run(`node init --dir ${name} --join`);
     nodes.push(spawn(net.program, words(`node run --dir ${name}`), { cwd: net.directory, stdio: "ignore" }));
     await run(`-e ${gateway} member add --dir ${name} --peer ${address} --replace ${replaced} --wait`);
+    // A member joins with a state, and fetches the earlier blocks afterwards. The watch still needs some.
+    await until(() => run(`-e http://${address} block show 1`).catch(() => false));
     return `http://${address}`;
   }
 

@@ -182,9 +182,12 @@ export class Feeds {
    * fail briefly at once. They get further chances until the client's timeout.
    */
   async #replace() {
-    const { gateways, faults, timeoutMs } = this.#core;
-    if (gateways.every((gateway) => this.#failures.has(gateway))) {
-      const failures = [...this.#failures.values()];
+    for (;;) {
+      // The gateways change with the members, and the failure of a former one says nothing about the block.
+      const { gateways, faults, timeoutMs } = this.#core;
+      const next = honestFirst(gateways).find((gateway) => !this.#failures.has(gateway));
+      if (next) return this.#open(next);
+      const failures = gateways.flatMap((gateway) => this.#failures.get(gateway) ?? []);
       const isRemoved = isAgreed(failures.filter(saysRemoved).length, failures.length, faults);
       const limitMs = isRemoved ? Math.min(timeoutMs, REMOVED_GRACE_MS) : timeoutMs;
       if (!failures.some(mayPass) || performance.now() > this.#served + limitMs) {
@@ -193,7 +196,6 @@ export class Feeds {
       await sleep(RETRY_DELAY_MS, this.#signal);
       for (const [gateway, failure] of this.#failures) if (mayPass(failure)) this.#failures.delete(gateway);
     }
-    this.#open(honestFirst(gateways).filter((gateway) => !this.#failures.has(gateway))[0]);
   }
 
   /** Ends a period, and with it a race that has a winner. */
