@@ -163,6 +163,17 @@ impl Client {
         self.pool.clock.ahead_ms
     }
 
+    /// Dates new transactions and access tokens as if the local clock were `millis` later, by at most
+    /// ten minutes either way. This replaces the offset that the client has measured when it connected,
+    /// which is too coarse for a [`crate::Builder::valid_for`] of seconds, and grows stale in a program
+    /// that runs for long. [`Client::status`] has the gateways' clocks.
+    pub fn set_clock_ahead_ms(&self, millis: i64) {
+        let millis = self.pool.clock.set_signing_ahead(millis);
+        for gateway in self.pool.gateways().iter() {
+            gateway.credentials.set_clock_ahead(millis);
+        }
+    }
+
     /// The current Unix time in milliseconds. Lying gateways cannot shift this time, so use it for
     /// decisions that they must not influence (N11, X2).
     pub(crate) fn now_ms(&self) -> u64 {

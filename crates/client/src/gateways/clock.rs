@@ -2,7 +2,7 @@
 
 use crate::error::ClientError;
 use quorate_types::LedgerTime;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The largest clock offset that the client ignores. The offset is the difference between the local
@@ -26,6 +26,8 @@ pub(crate) struct Clock {
     /// Whether at least a quorum of gateways reported their clocks. With fewer reports, lying
     /// gateways could control the median.
     pub(crate) from_quorum: bool,
+    /// The offset for signing. It begins as `ahead_ms`, and follows [`Clock::set_signing_ahead`].
+    signing_ahead_ms: AtomicI64,
     /// The latest ledger time that the client knows, in milliseconds. It never decreases.
     ledger_ms: AtomicU64,
 }
@@ -48,7 +50,15 @@ impl Clock {
                 if *median > own { apart } else { -apart }
             }
         };
-        Ok(Self { ahead_ms, from_quorum, ledger_ms: AtomicU64::default() })
+        Ok(Self { ahead_ms, from_quorum, signing_ahead_ms: ahead_ms.into(), ledger_ms: AtomicU64::default() })
+    }
+
+    /// Signs by a time that is `ahead_ms` ahead of the local clock, within the limit. Returns the offset.
+    pub(crate) fn set_signing_ahead(&self, ahead_ms: i64) -> i64 {
+        let limit = CLOCK_LIMIT_MS.cast_signed();
+        let ahead_ms = ahead_ms.clamp(-limit, limit);
+        self.signing_ahead_ms.store(ahead_ms, Ordering::Relaxed);
+        ahead_ms
     }
 
     /// Records `time`, the ledger time that the gateways report, but only if it is ahead of the
@@ -77,7 +87,7 @@ impl Clock {
     /// clocks. That is safe, because a wrong correction affects only the validity period.
     pub(crate) fn signing_ms(&self) -> u64 {
         let ledger_ms = self.ledger_ms.load(Ordering::Relaxed);
-        wall_ms().saturating_add_signed(self.ahead_ms).max(ledger_ms)
+        wall_ms().saturating_add_signed(self.signing_ahead_ms.load(Ordering::Relaxed)).max(ledger_ms)
     }
 
     /// Returns the current time in a way that lying gateways cannot influence (N11, X2). If at

@@ -37,6 +37,14 @@ fn a_gateways_clock_counts_until_a_transaction_has_expired() {
 }
 
 #[test]
+fn a_later_offset_moves_only_the_time_of_signing_and_within_the_limit() {
+    let (clock, before) = (Clock::default(), wall_ms());
+    assert_eq!(clock.set_signing_ahead(i64::MAX), 600_000);
+    assert!(clock.signing_ms() >= before + 600_000);
+    assert!(clock.trusted_ms() <= wall_ms());
+}
+
+#[test]
 fn a_lying_gateway_cannot_move_the_ledgers_time() {
     assert_eq!(ledger_time([10, u64::MAX, 12, 3].into_iter(), 1), LedgerTime(12));
     assert_eq!(ledger_time([10].into_iter(), 1), LedgerTime(10));
