@@ -3,6 +3,7 @@
 
 mod barrier;
 mod bundles;
+mod delivery;
 mod error;
 mod follow;
 mod gateways;
@@ -12,9 +13,12 @@ mod limits;
 mod metrics;
 mod mutants;
 mod patience;
+mod pulse;
 mod queue;
 mod receipts;
 mod staging;
+pub(crate) mod standing;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -80,6 +84,7 @@ struct Shared {
     flights: bundles::Flights,
     terms: limits::KnownTerms,
     stagings: staging::Stagings,
+    standing: standing::Standing,
     timers: timers::Timers,
     metrics: metrics::Metrics,
     stopped: watch::Sender<Option<String>>,
@@ -122,7 +127,7 @@ impl Store {
     pub(crate) async fn start_on(ledger: impl Ledger, options: Options) -> Result<Self, StartError> {
         let shared = Arc::new(Shared {
             facts: ledger.facts(),
-            scope: options.scope,
+            scope: options.scope.clone(),
             mirror: Mirror::new(options.history_bytes),
             applied: watch::Sender::new(Point { height: 0, head: Head::EMPTY }),
             proven: watch::Sender::new(0),
@@ -133,7 +138,8 @@ impl Store {
             flights: bundles::Flights::default(),
             terms: limits::KnownTerms::read(ledger.clone()).await.map_err(StartError::Ledger)?,
             stagings: staging::Stagings::new(&ledger.facts()),
-            timers: timers::Timers::default(),
+            standing: standing::Standing::default(),
+            timers: timers::Timers::new(options.scope),
             metrics: metrics::Metrics::default(),
             stopped: watch::Sender::new(None),
         });
@@ -234,12 +240,18 @@ impl Store {
         Some(self.shared.timers.remaining(id, &lease))
     }
 
-    /// Whether the mirror has been proven current within the last 3 s.
+    /// Whether the ledger works for this proxy: the mirror has been proven current within the last 3 s,
+    /// and writes have not stalled.
     pub fn quorum(&self) -> watch::Receiver<bool> {
         self.shared.quorum.subscribe()
     }
 
-    /// Checks that the store can do its work.
+    /// How long ago the ledger last worked for this proxy. With a quorum, that is about a second at most.
+    pub fn last_contact(&self) -> Duration {
+        self.shared.last_contact()
+    }
+
+    /// Checks that the store can read and, if it has a key, write.
     ///
     /// # Errors
     /// What is wrong.
@@ -251,12 +263,15 @@ impl Store {
         if !*shared.quorum.borrow() {
             return Err(shared.why_no_quorum());
         }
+        if let Some(bar) = shared.standing.bar() {
+            return Err(bar.explain(&shared.scope));
+        }
         shared.timers.denied().map_or(Ok(()), |id| Err(leases::missing_right(id, &shared.scope)))
     }
 
     /// The store's metrics in the OpenMetrics text format, with the final `# EOF`.
     pub fn metrics(&self) -> String {
-        metrics::render(&self.shared)
+        metrics::render(&self.shared, self.health().is_ok())
     }
 
     /// Waits until the store cannot go on, and says why. The proxy must then exit.
@@ -283,8 +298,13 @@ async fn run(shared: Arc<Shared>, ledger: impl Ledger) {
     tasks.spawn(barrier::ask_rounds(shared.clone(), ledger.clone()));
     tasks.spawn(barrier::watch_quorum(shared.clone()));
     if shared.facts.has_key {
+        tasks.spawn(pulse::heed_gateways(shared.clone(), ledger.clone()));
+        tasks.spawn(pulse::probe_after_losses(shared.clone()));
+        tasks.spawn(standing::watch_key(shared.clone(), ledger.clone()));
+        for kind in [timers::Kind::Own, timers::Kind::Narrower] {
+            tasks.spawn(leases::end_expired(shared.clone(), ledger.clone(), kind));
+        }
         tasks.spawn(bundles::send(shared.clone(), ledger));
-        tasks.spawn(leases::end_expired(shared.clone()));
     }
     let Some(ended) = tasks.join_next().await else { return };
     let why =

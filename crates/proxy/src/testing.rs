@@ -3,6 +3,7 @@
 
 use crate::mirror::Loading;
 use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms};
+use crate::store::standing::{Bar, Verdict};
 use crate::{Error, Options, Store};
 use quorate_ledger::coord::Coord;
 use quorate_ledger::{Execution, TestLedger};
@@ -10,6 +11,7 @@ use quorate_types::TransactionId;
 use quorate_types::coord::{
     Code, HEAD_KEY, Head, Request, WIDER_RULES, encode_requests, part_keys, split_length,
 };
+use quorate_types::roles::KeyRange;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
@@ -31,12 +33,22 @@ pub(crate) struct Switches {
     pub(crate) slow_gateway: bool,
     /// Bundles wait before they are executed.
     pub(crate) hold_bundles: bool,
+    /// So many of them pass all the same.
+    pub(crate) passing: u32,
     /// Barriers have read the head, but their answers wait.
     pub(crate) hold_answers: bool,
     /// Barriers and bundles wait.
     pub(crate) no_quorum: bool,
     /// Every bundle fails with this error.
     pub(crate) failure: Option<Error>,
+    /// Gateways report that the ledger cannot commit.
+    pub(crate) trouble: bool,
+    /// Gateways refuse the key's bundles, for this reason.
+    pub(crate) bar: Option<Bar>,
+    /// The key's budget. Each bundle takes its length, and nothing drains.
+    pub(crate) budget: Option<u64>,
+    /// So many of the next bundles expire.
+    pub(crate) expiring: u32,
     /// The blocks up to this height are gone.
     pub(crate) pruned: u64,
 }
@@ -57,6 +69,8 @@ pub(crate) struct Memory {
     signed: Arc<AtomicU64>,
     /// How many barriers have read the head through this connection.
     reads: Arc<AtomicU64>,
+    /// The length of the bundles that were executed through this connection.
+    spent: Arc<AtomicU64>,
 }
 
 impl Memory {
@@ -75,12 +89,18 @@ impl Memory {
             switches: watch::Sender::default(),
             signed: Arc::default(),
             reads: Arc::default(),
+            spent: Arc::default(),
         }
     }
 
     /// Another connection to the same ledger, with switches of its own.
     pub(crate) fn other(&self) -> Self {
-        Self { switches: watch::Sender::default(), reads: Arc::default(), ..self.clone() }
+        Self {
+            switches: watch::Sender::default(),
+            reads: Arc::default(),
+            spent: Arc::default(),
+            ..self.clone()
+        }
     }
 
     pub(crate) async fn store(&self) -> Store {
@@ -102,6 +122,10 @@ impl Memory {
 
     pub(crate) fn reads(&self) -> u64 {
         self.reads.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn spent(&self) -> u64 {
+        self.spent.load(Ordering::SeqCst)
     }
 
     /// Executes a request of a client that bypasses all proxies. Returns the height.
@@ -203,14 +227,36 @@ impl Ledger for Memory {
         Ok((id, (id, payload)))
     }
 
+    fn sign_again(&self, (_, payload): &Self::Signed) -> Result<(TransactionId, Self::Signed), String> {
+        self.sign_bundle(payload.clone())
+    }
+
+    async fn standing(&self, _: &KeyRange) -> Result<Verdict, String> {
+        let now = self.pass(|now| !now.no_quorum).await;
+        Ok(Verdict { bar: now.bar, budget: now.budget.map(|budget| (budget, self.spent())) })
+    }
+
+    async fn survey(&self) -> Option<String> {
+        self.switches.borrow().trouble.then(|| "too few members are reachable".to_owned())
+    }
+
     async fn send(&self, (id, payload): &Self::Signed) -> Fate {
-        let switches = self.pass(|now| !now.no_quorum && !now.hold_bundles).await;
+        let expires = self.switches.borrow().expiring > 0;
+        self.switch(|now| now.expiring -= u32::from(expires));
+        let switches = self.pass(|now| !now.no_quorum && (!now.hold_bundles || now.passing > 0)).await;
+        self.switch(|now| now.passing = now.passing.saturating_sub(1));
+        match switches.bar {
+            Some(Bar::Removed | Bar::Suspended) => return Fate::Unregistered,
+            Some(Bar::OverBudget) => return Fate::Refused(Error::Throttled),
+            _ if expires => return Fate::Void,
+            _ => {}
+        }
+        self.spent.fetch_add(payload.len() as u64, Ordering::SeqCst);
         Fate::Executed(self.commit(*id, payload.clone(), switches.failure))
     }
 
-    async fn give_up(&self, _: &Self::Signed) {
-        unreachable!("the ledger in memory executes every bundle");
-    }
+    /// The ledger in memory has no numbers.
+    async fn give_up(&self, _: &Self::Signed) {}
 }
 
 pub(crate) struct MemoryFeed {

@@ -19,11 +19,19 @@ import (
 	"quorate/tests/compat/harness"
 )
 
+// isProbe recognises the bundle by which a proxy sees that writes commit. Apart from zeros, it has only
+// the kinds of the bundle and of two empty txns.
+func isProbe(tx message) bool {
+	return bytes.Equal(bytes.ReplaceAll(tx.bytes(txPayload), []byte{0}, nil), []byte{1, 1, 1})
+}
+
 // trap catches a proxy's submissions on their way to all gateways.
 type trap struct {
 	// reason is the refusal with which the gateways answer. If it is nil, they do not answer.
 	reason message
 	isSet  atomic.Bool
+	// sparesProbes lets the proxy believe that its writes commit.
+	sparesProbes atomic.Bool
 	// passed holds the transactions that the gateways got before. A repetition of one is not caught.
 	passed sync.Map
 	// caught gets the first transaction that the gateways do not forward.
@@ -46,7 +54,8 @@ func (trap *trap) request(c *call, m message) message {
 		return m
 	}
 	tx := m.bytes(submitTx)
-	if _, hasPassed := trap.passed.Load(string(tx)); hasPassed || !trap.isSet.Load() {
+	isSpared := trap.sparesProbes.Load() && isProbe(tx)
+	if _, hasPassed := trap.passed.Load(string(tx)); hasPassed || isSpared || !trap.isSet.Load() {
 		trap.passed.Store(string(tx), nil)
 		return m
 	}
@@ -85,6 +94,7 @@ func TestARenewalOvertakesALateRevocation(t *testing.T) {
 		_, err = ender.Put(ctx, "lock", "", clientv3.WithLease(lease.ID))
 		harness.Check(t, err)
 	})
+	trap.sparesProbes.Store(true)
 	revocation := receive(t, "the revocation", trap.caught)
 	_, err := renewer.KeepAliveOnce(ctx, lease.ID)
 	harness.Check(t, err)

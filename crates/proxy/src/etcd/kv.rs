@@ -57,6 +57,10 @@ impl kv_server::Kv for Kv {
         } else {
             store.current().await.map_err(status)?
         };
+        if !request.serializable && request.key == b"health" && request.range_end.is_empty() {
+            // `etcdctl endpoint health` reads this key. Other reads work even while writes cannot.
+            store.health().map_err(|why| Status::failed_precondition(format!("quorate: {why}")))?;
+        }
         let state = range::state_at(store.mirror(), &now, request.revision)?;
         let response = range::bounded(move |budget| range::answer(&request, &state, budget)).await?;
         Ok(Response::new(pb::RangeResponse { header: header(store, now.revision()), ..response }))

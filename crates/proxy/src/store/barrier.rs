@@ -29,6 +29,8 @@ pub(super) struct Rounds {
     answered: watch::Sender<(u64, Point)>,
     /// Why the last round has failed, if it has.
     failure: Mutex<Option<String>>,
+    /// When the mirror was last known to be current.
+    contact: Mutex<Instant>,
 }
 
 impl Default for Rounds {
@@ -38,6 +40,7 @@ impl Default for Rounds {
             wanted: Notify::new(),
             answered: watch::Sender::new((0, Point { height: 0, head: Head::EMPTY })),
             failure: Mutex::default(),
+            contact: Mutex::new(Instant::now()),
         }
     }
 }
@@ -52,7 +55,16 @@ impl Shared {
         until(&self.applied, |at| at.height >= goal.height || at.head == goal.head).await;
     }
 
+    pub(super) fn last_contact(&self) -> Duration {
+        let read = *lock(&self.rounds.contact);
+        self.flights.pulse.overdue_since().map_or(read, |since| since.min(read)).elapsed()
+    }
+
     pub(super) fn why_no_quorum(&self) -> String {
+        let reads_work = lock(&self.rounds.contact).elapsed() < QUORUM_TIMEOUT;
+        if let Some(why) = self.flights.pulse.why_stalled().filter(|_| reads_work) {
+            return why;
+        }
         let (applied, proven) = (self.applied.borrow().height, *self.proven.borrow());
         let why = match lock(&self.rounds.failure).clone() {
             Some(why) => why,
@@ -85,24 +97,51 @@ pub(super) async fn ask_rounds(shared: Arc<Shared>, ledger: impl Ledger) -> Stri
     }
 }
 
-/// Runs a barrier every second, and publishes whether they succeed.
+/// Publishes whether the ledger works for this proxy: barriers succeed, and its bundles commit.
 pub(super) async fn watch_quorum(shared: Arc<Shared>) -> String {
-    shared.barrier().await;
-    loop {
-        // Holders could not renew without a quorum. So the timers restart before anyone acts on them.
-        shared.timers.restart(&shared.mirror);
-        shared.quorum.send_replace(true);
+    let (reads, writes) = (watch::Sender::new(false), watch::Sender::new(true));
+    let publish = |side: &watch::Sender<bool>, works: bool| {
+        side.send_replace(works);
+        let has_quorum = *reads.borrow() && *writes.borrow();
+        if has_quorum {
+            // Holders could not renew meanwhile. So the timers restart before anyone acts on them.
+            shared.timers.restart(&shared.mirror);
+        }
+        shared.quorum.send_replace(has_quorum);
+        if !works {
+            tracing::warn!("{}", shared.why_no_quorum());
+        }
+    };
+    let watch_reads = async {
+        shared.barrier().await;
         loop {
-            let deadline = Instant::now() + QUORUM_TIMEOUT;
-            sleep(HEARTBEAT).await;
-            let mut barrier = pin!(shared.barrier());
-            if timeout_at(deadline, &mut barrier).await.is_err() {
-                shared.quorum.send_replace(false);
-                tracing::warn!("{}", shared.why_no_quorum());
-                barrier.await;
-                tracing::info!("the mirror is current again");
-                break;
+            publish(&reads, true);
+            *lock(&shared.rounds.contact) = Instant::now();
+            loop {
+                let deadline = *lock(&shared.rounds.contact) + QUORUM_TIMEOUT;
+                sleep(HEARTBEAT).await;
+                let mut barrier = pin!(shared.barrier());
+                if timeout_at(deadline, &mut barrier).await.is_err() {
+                    publish(&reads, false);
+                    barrier.await;
+                    tracing::info!("the mirror is current again");
+                    break;
+                }
+                *lock(&shared.rounds.contact) = Instant::now();
             }
         }
+    };
+    let watch_writes = async {
+        loop {
+            let since = shared.flights.pulse.stalled().await;
+            publish(&writes, false);
+            shared.flights.pulse.resumed(since).await;
+            tracing::info!("writes commit again");
+            publish(&writes, true);
+        }
+    };
+    tokio::select! {
+        never = watch_reads => never,
+        never = watch_writes => never,
     }
 }

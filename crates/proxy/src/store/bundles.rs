@@ -1,6 +1,8 @@
 //! Weighs requests, sends them in bundles, and answers them when the mirror has applied those.
 
-use super::ledger::{Fate, Ledger};
+use super::delivery::deliver;
+use super::ledger::Ledger;
+use super::pulse::{Pulse, Ticket};
 use super::queue::{Queue, Reply, Waiting};
 use super::{Error, REQUEST_TIMEOUT, Shared, lock};
 use crate::Written;
@@ -12,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// How many bundles may be signed but unanswered. Whatever arrives meanwhile forms the next.
 pub(super) const MAX_FLIGHTS: usize = 4;
@@ -27,13 +29,17 @@ const MAX_LOST: usize = 64;
 struct Flight {
     replies: Vec<Reply>,
     left: Instant,
+    ticket: Ticket,
     _place: OwnedSemaphorePermit,
     /// Tells the bundle's task when the flight is dropped.
     _landed: oneshot::Sender<()>,
 }
 
 #[derive(Default)]
-pub(super) struct Flights(Mutex<HashMap<TransactionId, Flight>>);
+pub(super) struct Flights {
+    all: Mutex<HashMap<TransactionId, Flight>>,
+    pub(super) pulse: Pulse,
+}
 
 impl Flights {
     /// Answers the requests of the bundle `id`, if this proxy has sent it. Nobody waits for the
@@ -44,7 +50,8 @@ impl Flights {
         results: impl Iterator<Item = Result<Written, Code>>,
         queue: &Queue,
     ) {
-        let Some(flight) = lock(&self.0).remove(&id) else { return };
+        let Some(flight) = lock(&self.all).remove(&id) else { return };
+        self.pulse.committed(flight.ticket);
         // Most callers write again at once. If the next bundle left without them, they would split into
         // two groups that take turns, and need twice the blocks.
         queue.expect(flight.replies.len(), GATHER.min(flight.left.elapsed() / 2));
@@ -54,14 +61,29 @@ impl Flights {
     }
 
     pub(super) fn fail(&self, id: TransactionId, error: Error) {
-        let flight = lock(&self.0).remove(&id);
+        let flight = lock(&self.all).remove(&id);
         for reply in flight.into_iter().flat_map(|flight| flight.replies) {
             let _ = reply.send(Err(error));
         }
     }
 
+    /// Whether all callers of the bundle `id` still wait for it.
+    pub(super) fn is_awaited(&self, id: TransactionId) -> bool {
+        lock(&self.all).get(&id).is_some_and(|flight| !flight.replies.iter().any(Reply::is_closed))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        lock(&self.all).is_empty()
+    }
+
+    /// Lets the flight of the bundle `old` wait for `new`. Returns false if it has ended.
+    pub(super) fn rename(&self, old: TransactionId, new: TransactionId) -> bool {
+        let mut all = lock(&self.all);
+        all.remove(&old).map(|flight| all.insert(new, flight)).is_some()
+    }
+
     pub(super) fn clear(&self) {
-        lock(&self.0).clear();
+        lock(&self.all).clear();
     }
 }
 
@@ -91,6 +113,9 @@ impl Shared {
         if needs_upgrade {
             self.need_upgrade().await?;
         }
+        if self.standing.refuses_writes().await {
+            return Err(Error::Refused(Code::Denied));
+        }
         loop {
             let bytes = request.to_bytes();
             if bytes.len() > self.facts.max_request_bytes() {
@@ -119,9 +144,21 @@ impl Shared {
         }
     }
 
+    /// Sends a short `request` once, and pays for no more than `units`.
+    pub(super) async fn write_paying(&self, request: &Request, units: u64) -> Result<Written, Error> {
+        let (reply, answer) = oneshot::channel();
+        self.queue.push(
+            Waiting { bytes: request.to_bytes(), units, needs_upgrade: request.needs_upgrade(), reply },
+            false,
+            &self.facts,
+        )?;
+        let answer = timeout_at(Instant::now() + REQUEST_TIMEOUT, answer).await;
+        answer.map_or(Err(Error::Timeout), |answer| answer.unwrap_or(Err(Error::Stopped)))
+    }
+
     /// The units of work that `request` would take in the mirror's state. Stops counting once that
     /// is more than any bundle has.
-    fn weigh(&self, request: &Request) -> u64 {
+    pub(super) fn weigh(&self, request: &Request) -> u64 {
         let state = self.mirror.latest();
         let mut limits = Limits::up_to(self.facts.max_units()).priced_by(self.terms.known().rules);
         // Only the ledger may refuse the request, since the mirror may be behind.
@@ -155,28 +192,11 @@ pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
         shared.metrics.bundles.inc();
         shared.metrics.requests.inc_by(replies.len() as u64);
         let (landed, has_landed) = oneshot::channel();
-        lock(&shared.flights.0)
-            .insert(id, Flight { replies, left: last_left, _place: place, _landed: landed });
+        let ticket = shared.flights.pulse.signed();
+        lock(&shared.flights.all)
+            .insert(id, Flight { replies, left: last_left, ticket, _place: place, _landed: landed });
 
         while tasks.try_join_next().is_some() {}
-        let (shared, ledger, lost) = (shared.clone(), ledger.clone(), lost.clone());
-        tasks.spawn(async move {
-            let expire = async {
-                if timeout(REQUEST_TIMEOUT, has_landed).await.is_err() {
-                    shared.flights.fail(id, Error::Timeout);
-                }
-            };
-            let submit = async {
-                match ledger.send(&bundle).await {
-                    Fate::Executed(height) => return shared.note_proven(height),
-                    Fate::Refused(error) => shared.flights.fail(id, error),
-                    Fate::Unknown => {}
-                }
-                if let Ok(_place) = lost.try_acquire() {
-                    ledger.give_up(&bundle).await;
-                }
-            };
-            tokio::join!(expire, submit);
-        });
+        tasks.spawn(deliver(shared.clone(), ledger.clone(), (id, bundle, ticket), has_landed, lost.clone()));
     }
 }

@@ -1,13 +1,14 @@
 //! The [`Ledger`] behind the gateways of a [`Client`].
 
 use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms};
-use super::{Error, StartError, Store};
+use super::standing::{Bar, Verdict};
+use super::{Error, StartError, Store, survey};
 use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, transaction_id};
 use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head};
-use quorate_types::roles::{KeyRange, Rights, RoleKey};
+use quorate_types::roles::{Allowance, KeyRange, Rights, RoleKey};
 use quorate_types::{
-    ErrorCode, Seq, Signature, SignedTransaction, StateKey, Transaction, TransactionId, TransactionResult,
-    raise, rules,
+    ErrorCode, LedgerTime, Seq, Signature, SignedTransaction, StateKey, Transaction, TransactionId,
+    TransactionResult, raise, rules,
 };
 use std::time::Duration;
 
@@ -96,8 +97,46 @@ impl Ledger for Client {
         Ok((transaction_id(&signed.transaction), signed))
     }
 
+    fn sign_again(&self, bundle: &SignedTransaction) -> Result<(TransactionId, SignedTransaction), String> {
+        self.sign_bundle(bundle.transaction.payload.clone())
+    }
+
+    async fn standing(&self, scope: &KeyRange) -> Result<Verdict, String> {
+        let Some(key) = self.public_key() else { return Ok(Verdict::default()) };
+        let mut registered = self.access().rights(key).await.map_err(|error| error.to_string())?;
+        // The time of an idle ledger stands still.
+        registered.time = registered.time.max(LedgerTime(survey::wall_ms().cast_unsigned()));
+        if !registered.may_send() {
+            let is_removed = registered.record.is_some_and(|record| record.removed);
+            return Ok(Verdict {
+                bar: Some(if is_removed { Bar::Removed } else { Bar::Suspended }),
+                budget: None,
+            });
+        }
+        let rights = self.access().since(registered.height.get()).client_rights(key).await;
+        let rights = rights.map_err(|error| error.to_string())?;
+        let bar = if rights.may(APP, Rights::Write, &scope.behind(ENTRY)) {
+            rights.allowance.as_ref().is_some_and(Allowance::is_exhausted).then_some(Bar::OverBudget)
+        } else {
+            Some(Bar::NoRight)
+        };
+        Ok(Verdict { bar, budget: rights.allowance.map(|limit| (limit.budget.0, limit.usage.bytes())) })
+    }
+
+    async fn survey(&self) -> Option<String> {
+        survey::survey(self).await
+    }
+
     async fn send(&self, bundle: &SignedTransaction) -> Fate {
-        match self.submit_within(bundle.clone(), Store::VALID_FOR).await {
+        let mut outcome = self.submit_within(bundle.clone(), Store::VALID_FOR).await;
+        if matches!(outcome, Ok(Outcome::Refused { code: ErrorCode::Expired, .. })) {
+            // The clock has jumped. With the right time, the client can prove the bundle void.
+            survey::survey(self).await;
+            outcome = self.submit_within(bundle.clone(), Store::VALID_FOR).await;
+        }
+        match outcome {
+            Ok(Outcome::Expired(_) | Outcome::Superseded(_)) => Fate::Void,
+            Ok(Outcome::Refused { code: ErrorCode::Unregistered, .. }) => Fate::Unregistered,
             Ok(Outcome::Committed(proven) | Outcome::Failed(proven)) => {
                 Fate::Executed(proven.verified.height.get())
             }

@@ -2,9 +2,11 @@
 
 use super::Error;
 use super::queue::OPENING;
+use super::standing::Verdict;
 use crate::mirror::Loading;
 use quorate_types::TransactionId;
 use quorate_types::coord::{CoordRules, Head, RULES};
+use quorate_types::roles::KeyRange;
 
 /// What does not change while the store runs.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +80,10 @@ pub(crate) enum Gap {
 pub(crate) enum Fate {
     /// The block at this height has executed it.
     Executed(u64),
+    /// A proof shows that no block has executed it, and none ever will.
+    Void,
+    /// Gateways say that its key may not send.
+    Unregistered,
     /// Waiting for it is pointless. Its requests get this error.
     Refused(Error),
     Unknown,
@@ -101,6 +107,15 @@ pub(crate) trait Ledger: Clone + Send + Sync + 'static {
     fn follow(&self, from: u64) -> Self::Feed;
 
     fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String>;
+
+    /// Signs the payload of a void bundle anew.
+    fn sign_again(&self, bundle: &Self::Signed) -> Result<(TransactionId, Self::Signed), String>;
+
+    /// Whether the key may write all of `scope` now, and what is left of its budget.
+    fn standing(&self, scope: &KeyRange) -> impl Future<Output = Result<Verdict, String>> + Send;
+
+    /// Why gateways think that the ledger cannot commit, if they do. This alone has no proof.
+    fn survey(&self) -> impl Future<Output = Option<String>> + Send;
 
     fn send(&self, bundle: &Self::Signed) -> impl Future<Output = Fate> + Send;
 

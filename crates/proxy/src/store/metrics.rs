@@ -20,7 +20,7 @@ pub(super) struct Metrics {
     pub(super) expiries: Counter,
 }
 
-pub(super) fn render(shared: &Shared) -> String {
+pub(super) fn render(shared: &Shared, is_healthy: bool) -> String {
     let (mut registry, metrics) = (Registry::with_prefix("quorate_proxy"), &shared.metrics);
     for (name, help, counter) in [
         ("bundles", "Bundles that this proxy has signed", &metrics.bundles),
@@ -44,7 +44,8 @@ pub(super) fn render(shared: &Shared) -> String {
     let (applied, proven) = (shared.applied.borrow().height, *shared.proven.borrow());
     let quorum = *shared.quorum.borrow();
     for (name, help, value) in [
-        ("quorum", "1 if the mirror was proven current within 3 s", u64::from(quorum)),
+        ("healthy", "1 if /health passes", u64::from(is_healthy)),
+        ("quorum", "1 if the mirror was proven current within 3 s, and writes commit", u64::from(quorum)),
         ("height", "The last block that the mirror has applied", applied),
         ("blocks_behind", "Proven blocks that the mirror lacks", proven.saturating_sub(applied)),
         ("revision", "The newest revision in the mirror", head.revision.cast_unsigned()),

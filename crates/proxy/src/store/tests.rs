@@ -1,5 +1,6 @@
 //! Tests of the store over the ledger in memory.
 
+mod health;
 mod leases;
 mod reads;
 mod staging;

@@ -2,13 +2,14 @@
 
 use super::{MOMENT, eventually, fill_flights, metric, put};
 use crate::store::leases::promise;
+use crate::store::timers::HEAD_START;
 use crate::testing::{self, Memory};
 use crate::{Error, Options, Store};
-use quorate_types::coord::{Code, Ending, LeaseGrant, LeaseId, Request};
+use quorate_types::coord::{Code, Ending, LeaseGrant, LeaseId, Op, Put, Request};
 use quorate_types::roles::KeyRange;
 use std::pin::pin;
 use std::time::Duration;
-use tokio::time::{Instant, interval, timeout};
+use tokio::time::{Instant, interval, sleep, timeout};
 
 const TTL: Duration = Duration::from_secs(2);
 
@@ -16,7 +17,7 @@ pub(super) fn grant(id: LeaseId, scope: KeyRange) -> Request {
     Request::Grant(LeaseGrant { id, ttl_s: 2, scope, ending: Ending::Delete, note: Vec::new() })
 }
 
-fn lives(store: &Store, id: LeaseId) -> bool {
+pub(super) fn lives(store: &Store, id: LeaseId) -> bool {
     store.mirror().latest().lease(id).is_some()
 }
 
@@ -56,9 +57,12 @@ async fn a_renewal_that_overtakes_the_revocation_saves_the_lease() {
     store.write(grant(1, KeyRange::ALL)).await.unwrap();
     memory.switch(|now| now.hold_bundles = true);
     eventually(|| memory.signed() == 2).await;
+    // The probe commits, and the revocation waits.
+    memory.switch(|now| now.passing = 1);
+    eventually(|| memory.signed() == 3).await;
     memory.execute(&Request::Renew(1));
     memory.switch(|now| now.hold_bundles = false);
-    eventually(|| metric(&store, "height") == 3).await;
+    eventually(|| metric(&store, "height") == 4).await;
     assert!(lives(&store, 1));
     eventually(|| !lives(&store, 1)).await;
 }
@@ -120,4 +124,66 @@ async fn the_longest_ttl_has_a_timer() {
     store.write(Request::Grant(longest)).await.unwrap();
     assert!(store.renew(1).await.unwrap() > ttl_s - 10);
     assert!(store.remaining(1).unwrap().as_secs() > 8_999_999_000);
+}
+
+/// Grants the lease `id` for `acme/`, and puts `keys` keys into it.
+fn tenants_lease(memory: &Memory, id: LeaseId, keys: usize) {
+    memory.execute(&grant(id, KeyRange::prefix(b"acme/")));
+    fill(memory, id, keys);
+}
+
+fn fill(memory: &Memory, id: LeaseId, keys: usize) {
+    for n in 0..keys {
+        let key = format!("acme/{id}/{n}").into_bytes();
+        memory.execute(&Op::Put(Put { key, value: Some(Vec::new()), lease: Some(id) }).into());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_narrower_lease_is_left_to_its_own_proxy_at_first() {
+    let (memory, narrow) = (Memory::new(), KeyRange::prefix(b"acme/"));
+    let wide = memory.store().await;
+    let own = Store::start_on(memory.other(), Options { scope: narrow, ..Options::default() }).await.unwrap();
+    (1..=20).for_each(|id| tenants_lease(&memory, id, 2));
+    sleep(TTL + 2 * HEAD_START).await;
+    assert_eq!((metric(&own, "expired_leases_total"), memory.spent()), (20, 0));
+
+    drop(own);
+    tenants_lease(&memory, 21, 2);
+    eventually(|| metric(&wide, "expired_leases_total") == 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn narrower_leases_get_at_most_half_of_the_budget() {
+    const BUDGET: u64 = 32 << 10;
+    let memory = Memory::new();
+    memory.switch(|now| now.budget = Some(BUDGET));
+    let (store, _same_key) = (memory.store().await, [memory.store().await, memory.store().await]);
+    (1..=20).for_each(|id| tenants_lease(&memory, id, 30));
+    // All three read the budget before any of them has paid.
+    memory.switch(|now| now.hold_bundles = true);
+    eventually(|| metric(&store, "bundles_total") == 1).await;
+    sleep(4 * MOMENT).await;
+    memory.switch(|now| now.hold_bundles = false);
+    sleep(Duration::from_secs(600)).await;
+    assert!((BUDGET / 8..=BUDGET / 2).contains(&memory.spent()), "{}", memory.spent());
+    assert!(metric(&store, "leases") > 0);
+
+    store.write(grant(99, KeyRange::ALL)).await.unwrap();
+    eventually(|| !lives(&store, 99)).await;
+    memory.switch(|now| now.budget = Some(100 * BUDGET));
+    eventually(|| metric(&store, "leases") == 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_that_grows_at_the_last_moment_gets_no_more_padding() {
+    let memory = Memory::new();
+    memory.switch(|now| (now.budget, now.hold_bundles) = (Some(16 << 10), true));
+    let store = memory.store().await;
+    tenants_lease(&memory, 1, 0);
+    eventually(|| metric(&store, "bundles_total") == 1).await;
+    fill(&memory, 1, 200);
+    memory.switch(|now| now.hold_bundles = false);
+    sleep(Duration::from_secs(60)).await;
+    assert!(lives(&store, 1) && memory.spent() < 1 << 10, "{}", memory.spent());
 }

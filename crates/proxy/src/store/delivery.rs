@@ -1,0 +1,75 @@
+//! Sees one signed bundle through to its end.
+
+use super::ledger::{Fate, Ledger};
+use super::pulse::Ticket;
+use super::standing::Bar;
+use super::{Error, REQUEST_TIMEOUT, Shared, lock};
+use quorate_types::TransactionId;
+use quorate_types::coord::Code;
+use std::sync::{Arc, Mutex};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+/// Submits `bundle`, and fails its flight if no block answers it. `has_landed` ends with the flight.
+/// `lost` limits for how many bundles at once the store tries to use up their numbers.
+pub(super) async fn deliver<L: Ledger>(
+    shared: Arc<Shared>,
+    ledger: L,
+    (id, mut bundle, ticket): (TransactionId, L::Signed, Ticket),
+    has_landed: oneshot::Receiver<()>,
+    lost: Arc<Semaphore>,
+) {
+    let (flights, current) = (&shared.flights, Mutex::new(id));
+    let fail = |error| flights.fail(*lock(&current), error);
+    let expire = async {
+        if timeout(REQUEST_TIMEOUT, has_landed).await.is_err() {
+            fail(Error::Timeout);
+        }
+    };
+    let submit = async {
+        loop {
+            match ledger.send(&bundle).await {
+                Fate::Executed(height) => {
+                    flights.pulse.committed(ticket);
+                    return shared.note_proven(height);
+                }
+                Fate::Void => {
+                    let old = *lock(&current);
+                    // A write that has timed out must not get a new period of validity.
+                    if !flights.is_awaited(old) {
+                        return fail(Error::Timeout);
+                    }
+                    let Ok((id, again)) = ledger.sign_again(&bundle) else { return };
+                    (*lock(&current), bundle) = (id, again);
+                    if flights.rename(old, id) {
+                        continue;
+                    }
+                }
+                Fate::Unregistered => {
+                    shared.standing.doubt();
+                    let bar = ledger.standing(&shared.scope).await.ok().and_then(|verdict| verdict.bar);
+                    if matches!(bar, Some(Bar::Removed | Bar::Suspended)) {
+                        flights.pulse.barred(ticket);
+                    }
+                    // After the removal no block can execute the bundle, and the barrier shows all before.
+                    let is_final =
+                        bar == Some(Bar::Removed) && timeout(REQUEST_TIMEOUT, shared.barrier()).await.is_ok();
+                    fail(if is_final { Error::Refused(Code::Denied) } else { Error::Timeout });
+                }
+                Fate::Refused(error) => {
+                    if error == Error::Throttled {
+                        shared.standing.doubt();
+                        flights.pulse.barred(ticket);
+                    }
+                    fail(error);
+                }
+                Fate::Unknown => {}
+            }
+            break;
+        }
+        if let Ok(_place) = lost.try_acquire() {
+            ledger.give_up(&bundle).await;
+        }
+    };
+    tokio::join!(expire, submit);
+}
