@@ -8,7 +8,9 @@ mod params;
 mod query;
 mod record;
 mod session;
+mod txn;
 
+use std::str::FromStr;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -25,11 +27,35 @@ use crate::Store;
 
 /// All proxies of a ledger appear as one node, so a session can move between them.
 const NODE: &str = "quorate";
-const DATACENTER: &str = "dc1";
+
+/// The name of the one datacenter that a proxy serves. The default is `dc1`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Datacenter(String);
+
+impl Default for Datacenter {
+    fn default() -> Self {
+        Self("dc1".to_owned())
+    }
+}
+
+impl FromStr for Datacenter {
+    type Err = &'static str;
+
+    /// Like Consul, turns the name into lower case.
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        if (1..=64).contains(&name.len()) && name.bytes().all(is_allowed) {
+            Ok(Self(name.to_ascii_lowercase()))
+        } else {
+            Err("give 1 to 64 letters, digits, `-` or `_`, such as eu-west")
+        }
+    }
+}
 
 /// What the handlers share.
 struct Consul {
     store: Store,
+    datacenter: Datacenter,
     delays: Arc<Delays>,
     /// One permit for each session without a TTL that this proxy may keep alive.
     keepers: Arc<Semaphore>,
@@ -44,12 +70,20 @@ impl Drop for Consul {
 
 type Shared = State<Arc<Consul>>;
 
-/// Serves `/v1/kv`, `/v1/session`, `/v1/agent/self` and `/v1/status`. Other paths get status 501,
-/// since Consul's clients take 404 for an empty answer.
+/// Serves `/v1/kv`, `/v1/txn`, `/v1/session`, `/v1/agent/self` and `/v1/status`. Other paths get status
+/// 501, since Consul's clients take 404 for an empty answer.
 ///
 /// # Panics
 /// Outside a Tokio runtime: a task notes when sessions end.
 pub fn router(store: Store) -> Router {
+    router_in(store, Datacenter::default())
+}
+
+/// Like [`router`], for clients that name another datacenter.
+///
+/// # Panics
+/// As [`router`].
+pub fn router_in(store: Store, datacenter: Datacenter) -> Router {
     let delays = Arc::new(Delays::new(store.mirror().clone()));
     let follower = tokio::spawn(Arc::clone(&delays).follow()).abort_handle();
     let keepers = Arc::new(Semaphore::new(session::MAX_KEPT));
@@ -58,6 +92,7 @@ pub fn router(store: Store) -> Router {
         .route("/v1/kv", keys.clone())
         .route("/v1/kv/", keys.clone())
         .route("/v1/kv/{*key}", keys)
+        .route("/v1/txn", put(txn::run))
         .route("/v1/session/create", put(session::create))
         .route("/v1/session/destroy/{id}", put(session::destroy))
         .route("/v1/session/renew/{id}", put(session::renew))
@@ -72,13 +107,13 @@ pub fn router(store: Store) -> Router {
             Failure(StatusCode::METHOD_NOT_ALLOWED, format!("method {method} not allowed"))
         })
         .fallback(refuse)
-        .with_state(Arc::new(Consul { store, delays, keepers, follower }))
+        .with_state(Arc::new(Consul { store, datacenter, delays, keepers, follower }))
 }
 
-async fn agent() -> Json<Value> {
+async fn agent(State(consul): Shared) -> Json<Value> {
     Json(json!({
         "Config": {
-            "Datacenter": DATACENTER,
+            "Datacenter": consul.datacenter.0,
             "NodeName": NODE,
             "Server": false,
             "SessionTTLMin": session::MIN_TTL.as_nanos(),
@@ -105,7 +140,6 @@ async fn refuse(uri: Uri) -> Failure {
         (Some("agent"), Some("service" | "services")) => "services",
         (Some("acl"), _) => "ACLs",
         (Some("event"), _) => "events",
-        (Some("txn"), _) => "transactions (/v1/txn)",
         _ => uri.path(),
     })
 }

@@ -110,7 +110,8 @@ func refusalsAreErrors(t *testing.T, clients [2]*api.Client) {
 	refused(err, http.StatusNotImplemented, "the catalog")
 	_, _, err = clients[0].Session().Create(&api.SessionEntry{NodeChecks: []string{"disk"}}, nil)
 	refused(err, http.StatusNotImplemented, "other checks")
-	if _, _, _, err = clients[0].KV().Txn(api.KVTxnOps{{Verb: api.KVGet, Key: "a"}}, nil); err == nil {
-		t.Error("a transaction was not refused")
+	_, _, _, err = clients[0].Txn().Txn(api.TxnOps{{Node: &api.NodeTxnOp{Verb: api.NodeGet}}}, nil)
+	if err == nil || !strings.Contains(err.Error(), "transactions on nodes") {
+		t.Errorf("a transaction on a node got: %v", err)
 	}
 }

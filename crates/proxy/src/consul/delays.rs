@@ -90,12 +90,14 @@ impl Delays {
     /// The delay, if `event` comes from the end of a session.
     fn delay_after(&self, event: &Event) -> Option<Duration> {
         let held = event.previous.as_ref().filter(|item| item.lease != 0)?;
-        let ended = match &event.item {
+        let looks_ended = match &event.item {
             // A release always changes the value, and the end of a session never does.
             Some(item) => item.lease == 0 && item.value == held.value,
-            // A deletion just before the end may look like the end. That errs on the safe side.
-            None => held.lease & DELETES != 0 && self.mirror.latest().lease(held.lease).is_none(),
+            None => held.lease & DELETES != 0,
         };
+        // A deletion, or a transaction that deletes and sets the key, can look alike. If it comes just
+        // before the end, it counts as the end. That errs on the safe side.
+        let ended = looks_ended && self.mirror.latest().lease(held.lease).is_none();
         ended.then(|| Duration::from_millis((held.lease & DELAY_MS).cast_unsigned().min(MAX_DELAY_MS)))
     }
 }

@@ -19,21 +19,21 @@ use tokio::time::Instant;
 use super::failure::Failure;
 use super::listing::Listing;
 use super::params::{self, Params};
-use super::query::{Query, answer};
+use super::query::Query;
 use super::record::{self, PREFIX, Session, Stored};
 use super::{Consul, Shared};
 use crate::{Error, Item, Snapshot, Store};
 
 /// How long a write starts again while others keep changing its key.
-const PATIENCE: Duration = Duration::from_secs(7);
+pub(super) const PATIENCE: Duration = Duration::from_secs(7);
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Entry {
+pub(super) struct Entry {
     lock_index: u64,
     key: String,
     flags: u64,
-    value: Option<String>,
+    pub(super) value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<String>,
     create_index: Revision,
@@ -41,7 +41,7 @@ struct Entry {
 }
 
 impl Entry {
-    fn new(snapshot: &Snapshot, item: &Item) -> Result<Self, Failure> {
+    pub(super) fn new(snapshot: &Snapshot, item: &Item) -> Result<Self, Failure> {
         let Stored { flags, lock_index, value, .. } = Stored::of(item)?;
         Ok(Self {
             lock_index,
@@ -57,7 +57,10 @@ impl Entry {
 
 /// The key in `coord`. Only a prefix may be empty.
 fn full_key(path: Option<Path<String>>, is_prefix: bool) -> Result<Vec<u8>, Failure> {
-    let name = path.map(|path| path.0).unwrap_or_default();
+    key_named(&path.map(|path| path.0).unwrap_or_default(), is_prefix)
+}
+
+pub(super) fn key_named(name: &str, is_prefix: bool) -> Result<Vec<u8>, Failure> {
     let longest = RULES.max_key_bytes - PREFIX.len();
     if name.is_empty() && !is_prefix {
         return Err(Failure::bad("Missing key name"));
@@ -65,7 +68,7 @@ fn full_key(path: Option<Path<String>>, is_prefix: bool) -> Result<Vec<u8>, Fail
     if name.len() > longest {
         return Err(Failure::bad(format!("Key name too long: it may have {longest} bytes")));
     }
-    Ok([PREFIX, &name].concat().into_bytes())
+    Ok([PREFIX, name].concat().into_bytes())
 }
 
 fn range_of(key: &[u8], is_prefix: bool) -> KeyRange {
@@ -102,7 +105,7 @@ pub(super) async fn get(
             None if is_prefix => entries(snapshot, range).await?,
             None => StatusCode::NOT_FOUND.into_response(),
         };
-        return Ok(answer(store, index, body));
+        return Ok(query.answer(store, index, body));
     }
 }
 

@@ -65,6 +65,14 @@ impl Listing {
         self.json == other.json
     }
 
+    /// The answer whose JSON has the list between `head` and `tail`.
+    pub(super) fn within(mut self, head: &str, tail: &str) -> Response {
+        self.json.splice(..0, head.bytes());
+        self.json.push(b']');
+        self.json.extend(tail.bytes());
+        ([(header::CONTENT_TYPE, "application/json")], self.json).into_response()
+    }
+
     fn exceed(&mut self) -> Failure {
         self.exceeded = true;
         let text = format!("The listing exceeds {} MiB: ask for a part of it", MAX_BYTES >> 20);
@@ -73,9 +81,8 @@ impl Listing {
 }
 
 impl IntoResponse for Listing {
-    fn into_response(mut self) -> Response {
-        self.json.push(b']');
-        ([(header::CONTENT_TYPE, "application/json")], self.json).into_response()
+    fn into_response(self) -> Response {
+        self.within("", "")
     }
 }
 

@@ -1,6 +1,7 @@
 //! Reads a request: its query string, its body, and durations as Go writes them.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,23 +10,26 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use bytes::Bytes;
 
-use super::DATACENTER;
+use super::Consul;
 use super::failure::Failure;
 
 /// The query string of a request to our one datacenter.
 pub(super) struct Params(HashMap<String, String>);
 
-impl<S: Sync> FromRequestParts<S> for Params {
+impl FromRequestParts<Arc<Consul>> for Params {
     type Rejection = Failure;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Failure> {
+    async fn from_request_parts(parts: &mut Parts, consul: &Arc<Consul>) -> Result<Self, Failure> {
         let Query(pairs) =
             Query::try_from_uri(&parts.uri).map_err(|error| Failure::bad(error.body_text()))?;
         let params = Self(pairs);
         // Ignoring these would merge keys that the client takes for separate.
         let differs = |name, own| params.text(name).is_some_and(|text| !text.is_empty() && text != own);
-        if differs("dc", DATACENTER) {
-            return Err(Failure::internal(format!("No path to datacenter: there is only {DATACENTER}")));
+        let datacenter = consul.datacenter.0.as_str();
+        if differs("dc", datacenter) {
+            return Err(Failure::internal(format!(
+                "No path to datacenter: there is only {datacenter}; to rename it: quorate proxy --datacenter NAME"
+            )));
         }
         if differs("ns", "default") || differs("partition", "default") {
             return Err(Failure::missing("namespaces and partitions"));

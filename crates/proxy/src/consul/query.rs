@@ -43,23 +43,25 @@ impl Query {
     }
 
     /// Waits for `change` or the deadline. Fails without a quorum, so that the holder of a lock
-    /// learns that it can no longer be sure of it.
+    /// learns that it can no longer be sure of it. A stale query has asked for no such assurance.
     pub(super) async fn wait(&self, store: &Store, change: impl Future<Output = ()>) -> Result<(), Failure> {
         let mut quorum = store.quorum();
         tokio::select! {
             biased;
-            _ = quorum.wait_for(|has_quorum| !has_quorum) => Err(Error::NoQuorum.into()),
+            _ = quorum.wait_for(|has_quorum| !has_quorum), if !self.stale => Err(Error::NoQuorum.into()),
             _ = timeout_at(self.deadline, change) => Ok(()),
         }
     }
-}
 
-/// Adds the headers that Go's client demands of every read.
-pub(super) fn answer(store: &Store, index: u64, body: impl IntoResponse) -> Response {
-    let headers = [
-        ("x-consul-index", index.to_string()),
-        ("x-consul-knownleader", store.quorum().borrow().to_string()),
-        ("x-consul-lastcontact", "0".to_owned()),
-    ];
-    (headers, body).into_response()
+    /// Adds the headers that Go's client demands of every read. Clients limit the age of stale answers
+    /// by the last contact.
+    pub(super) fn answer(&self, store: &Store, index: u64, body: impl IntoResponse) -> Response {
+        let last_contact = if self.stale { store.last_contact() } else { Duration::ZERO };
+        let headers = [
+            ("x-consul-index", index.to_string()),
+            ("x-consul-knownleader", store.quorum().borrow().to_string()),
+            ("x-consul-lastcontact", last_contact.as_millis().to_string()),
+        ];
+        (headers, body).into_response()
+    }
 }

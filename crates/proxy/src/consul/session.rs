@@ -19,7 +19,7 @@ use super::delays::lease_id;
 use super::failure::Failure;
 use super::listing::Listing;
 use super::params::{self, Params, duration};
-use super::query::{Query, answer};
+use super::query::Query;
 use super::record::{PREFIX, Session};
 use super::{NODE, Shared};
 use crate::{Error, Snapshot, Store};
@@ -282,7 +282,7 @@ async fn read(
     if snapshot.head() != first {
         known = index(snapshot).await?;
     }
-    Ok(answer(store, known, sessions))
+    Ok(query.answer(store, known, sessions))
 }
 
 fn describe(session: &Session) -> Value {

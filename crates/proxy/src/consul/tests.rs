@@ -2,6 +2,7 @@
 
 mod keys;
 mod sessions;
+mod txns;
 
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ struct Client {
 struct Reply {
     status: u16,
     index: u64,
+    last_contact_ms: u64,
     text: String,
 }
 
@@ -55,9 +57,10 @@ impl Client {
         let response = self.router.clone().call(request.body(Body::from(body.to_owned())).unwrap());
         let response = tokio::time::timeout(Duration::from_secs(60), response).await.unwrap().unwrap();
         let (parts, body) = response.into_parts();
-        let index = parts.headers.get("x-consul-index").map_or(0, |i| i.to_str().unwrap().parse().unwrap());
+        let number = |name| parts.headers.get(name).map_or(0, |text| text.to_str().unwrap().parse().unwrap());
+        let (index, last_contact_ms) = (number("x-consul-index"), number("x-consul-lastcontact"));
         let text = String::from_utf8(to_bytes(body, usize::MAX).await.unwrap().into()).unwrap();
-        Reply { status: parts.status.as_u16(), index, text }
+        Reply { status: parts.status.as_u16(), index, last_contact_ms, text }
     }
 
     async fn get(&self, path: &str) -> Reply {
@@ -128,7 +131,6 @@ async fn refusals_name_what_is_missing() {
         ("agent/service/register", "services"),
         ("acl/tokens", "ACLs"),
         ("event/list", "events"),
-        ("txn", "/v1/txn"),
         ("snapshot", "/v1/snapshot"),
         ("kv/a?ns=team", "namespaces"),
     ] {
@@ -136,4 +138,32 @@ async fn refusals_name_what_is_missing() {
     }
     client.call("PUT", "kv/a?dc=dc2", "").await.refused(500, "No path to datacenter");
     assert!(client.put("a?dc=dc1", "").await);
+}
+
+#[tokio::test]
+async fn a_named_datacenter_is_the_only_one() {
+    let store = testing::store().await;
+    let client = Client { router: super::router_in(store.clone(), "EU-west".parse().unwrap()), store };
+    assert_eq!(client.get("agent/self").await.json()["Config"]["Datacenter"], "eu-west");
+    assert!(client.put("a?dc=eu-west", "").await && client.put("a", "").await);
+    client.get("kv/a?dc=dc1").await.refused(500, "there is only eu-west");
+    for name in ["", "a b", "a.b", &"a".repeat(65)] {
+        assert!(name.parse::<super::Datacenter>().is_err(), "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_an_outage_stale_queries_wait_as_usual_and_tell_their_age() {
+    for reads_work in [false, true] {
+        let memory = testing::Memory::new();
+        let client = Client::on(memory.store().await);
+        assert!(client.put("a", "1").await);
+        assert!(client.get("kv/a?stale").await.last_contact_ms <= 1_000);
+        memory.switch(|now| (now.no_quorum, now.hold_bundles, now.trouble) = (!reads_work, true, true));
+        for path in ["kv/a", "session/list"] {
+            let reply = client.get(&format!("{path}?stale&index=999&wait=8s")).await;
+            assert!(reply.status == 200 && reply.last_contact_ms >= 6_000, "{reply:?}");
+        }
+        client.get("kv/a?index=999").await.refused(500, "No cluster leader");
+    }
 }

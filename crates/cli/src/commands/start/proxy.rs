@@ -42,17 +42,22 @@ pub(super) struct Protocols {
     /// Serve Kubernetes Leases at IP:PORT or unix:PATH
     #[arg(long, value_name = "ADDRESS")]
     kubernetes: Option<Address>,
+    /// The datacenter that Consul's clients name [default: dc1]
+    #[arg(long, value_name = "NAME", requires = "consul")]
+    datacenter: Option<consul::Datacenter>,
 }
 
-type Routes = fn(Store) -> Router;
+type Routes = fn(Store, &Protocols) -> Router;
 
 impl Protocols {
     /// The name, address and routes of each protocol to serve.
     fn chosen(&self) -> impl Iterator<Item = (&'static str, &Address, Routes)> {
         let all: [(_, _, Routes); 3] = [
-            ("etcd", &self.etcd, etcd::router),
-            ("consul", &self.consul, consul::router),
-            ("kubernetes", &self.kubernetes, kubernetes::router),
+            ("etcd", &self.etcd, |store, _| etcd::router(store)),
+            ("consul", &self.consul, |store, all| {
+                consul::router_in(store, all.datacenter.clone().unwrap_or_default())
+            }),
+            ("kubernetes", &self.kubernetes, |store, _| kubernetes::router(store)),
         ];
         all.into_iter().filter_map(|(name, address, routes)| Some((name, address.as_ref()?, routes)))
     }
@@ -106,7 +111,7 @@ impl Running {
             })?;
             addresses.push((name, listener.address().clone()));
             tokio::spawn(listener.serve(
-                routes(store.clone()).merge(receipts.clone()),
+                routes(store.clone(), protocols).merge(receipts.clone()),
                 store.clone(),
                 shared,
             ));

@@ -179,12 +179,12 @@ async fn only_a_stale_read_misses_a_write_through_another_proxy() {
     assert_eq!(read.await.text, "v");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_loss_of_the_quorum_ends_a_blocking_query() {
     let memory = Memory::new();
     let client = Client::on(memory.store().await);
-    let mut blocked = pin!(client.get("kv/a?stale&index=99"));
-    assert!(blocked.as_mut().now_or_never().is_none());
+    let mut blocked = pin!(client.get("kv/a?index=99"));
+    assert!(tokio::time::timeout(std::time::Duration::from_secs(1), &mut blocked).await.is_err());
     memory.switch(|now| now.no_quorum = true);
     blocked.await.refused(500, "No cluster leader");
     assert_eq!(client.get("status/leader").await.json(), "");
