@@ -30,6 +30,7 @@ pub(crate) mod reads;
 pub(crate) mod receipts;
 pub(crate) mod rules;
 pub(crate) mod server;
+pub(crate) mod server_tls;
 pub(crate) mod service;
 pub(crate) mod serving;
 pub(crate) mod slow_reads;

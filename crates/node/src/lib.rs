@@ -30,6 +30,7 @@ mod startup;
 pub use api::certificate::certificate_warning;
 pub use api::chain::certificate_expiry_ms;
 pub use api::errors::WAITS_TO_JOIN;
+pub use api::server_tls::ServerTls;
 pub use api::status::{LACKS_OPENING, NOT_ADMITTED, TO_ADMIT, VOTES_FROM};
 pub use api::waiting::waiting_at;
 pub use config::FileConfig;

@@ -2,7 +2,7 @@
 //! warns the operator before a certificate expires.
 
 use crate::api::chain::{Chain, authorities_expiry_ms};
-use crate::api::tls_setup::{Served, read_certificates, read_own};
+use crate::api::tls_setup::{Served, Versions, read_certificates, read_own};
 use crate::config::{ApiSection, FileConfig};
 use crate::error::TlsError;
 use crate::pipeline::shared::{Shared, wall_millis};
@@ -21,12 +21,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The node starts to warn this many days before a certificate expires.
 const WARNING_DAYS: u64 = 30;
+/// What a node accepts.
+static ONLY_TLS_13: Versions = &[&rustls::version::TLS13];
 
 /// The TLS settings of the client API, which follow the configured files.
 pub(crate) struct RenewedTls {
     certificate: PathBuf,
     key: PathBuf,
     clients: Option<PathBuf>,
+    versions: Versions,
     served: watch::Sender<Served>,
     /// When the first certificate expires that the node depends on, in milliseconds since 1970.
     /// `u64::MAX` if no date can be read.
@@ -44,10 +47,27 @@ impl RenewedTls {
             (None, None) if api.tls_clients.is_none() => return Ok(None),
             _ => return Err(TlsError::Half),
         };
-        let (own, clients) = (read_own(&certificate, &key)?, api.tls_clients.clone());
+        Self::of_files(certificate, key, api.tls_clients.clone(), ONLY_TLS_13).map(Some)
+    }
+
+    /// Reads a certificate, its key, and the authorities of which clients need a certificate.
+    pub(crate) fn of_files(
+        certificate: PathBuf,
+        key: PathBuf,
+        clients: Option<PathBuf>,
+        versions: Versions,
+    ) -> Result<Arc<Self>, TlsError> {
+        let own = read_own(&certificate, &key)?;
         let expires_ms = AtomicU64::new(Chain::of(&own.cert).map_or(u64::MAX, |chain| chain.expires_ms()));
-        let served = Served::new(own, clients.as_deref().map(read_certificates).transpose()?)?;
-        Ok(Some(Arc::new(Self { certificate, key, clients, served: watch::Sender::new(served), expires_ms })))
+        let served = Served::new(own, clients.as_deref().map(read_certificates).transpose()?, versions)?;
+        Ok(Arc::new(Self {
+            certificate,
+            key,
+            clients,
+            versions,
+            served: watch::Sender::new(served),
+            expires_ms,
+        }))
     }
 
     /// The current settings, and later ones.
@@ -72,7 +92,8 @@ impl RenewedTls {
         if let Some(why) = chains.and_then(|(new, old)| objection(&new, &old)) {
             return Err(why);
         }
-        self.served.send_replace(Served::new(own, served.authorities).map_err(|error| error.to_string())?);
+        let renewed = Served::new(own, served.authorities, self.versions);
+        self.served.send_replace(renewed.map_err(|error| error.to_string())?);
         Ok(())
     }
 
@@ -81,7 +102,7 @@ impl RenewedTls {
         let served = self.served.borrow().clone();
         let authorities = Some(read_certificates(clients)?);
         if authorities != served.authorities {
-            self.served.send_replace(Served::new(served.own, authorities)?);
+            self.served.send_replace(Served::new(served.own, authorities, self.versions)?);
         }
         Ok(())
     }
@@ -101,7 +122,7 @@ enum Note {
 }
 
 impl Note {
-    fn log(&self, file: &Path) {
+    fn log(&self, file: &Path, server: &str) {
         let (file, time) = (file.display(), |ms: &u64| time_text(LedgerTime(*ms)));
         match self {
             Self::Valid(ms) => {
@@ -114,7 +135,7 @@ impl Note {
             Self::Ignored(error) => tracing::warn!(
                 event = "old_certificate",
                 error,
-                "{file} cannot be used, so the node keeps the certificates that it has: {error}"
+                "{file} cannot be used, so the {server} keeps the certificates that it has: {error}"
             ),
             Self::Refused(why) => tracing::warn!(
                 event = "certificate_refused",
@@ -127,6 +148,8 @@ impl Note {
 
 /// Watches all certificate files of a node.
 struct Watcher {
+    /// What the log calls the owner of the files.
+    server: &'static str,
     tls: Option<Arc<RenewedTls>>,
     gateways_cert: Option<(PathBuf, PathBuf)>,
     gateways_trust: Option<PathBuf>,
@@ -141,6 +164,7 @@ impl Watcher {
         let peer = config.peer.clone();
         let gateways_cert = peer.gateways_cert.zip(peer.gateways_key);
         Self {
+            server: "node",
             tls,
             gateways_cert,
             gateways_trust: peer.gateways_trust,
@@ -241,6 +265,14 @@ pub(crate) async fn run_outside(tls: Option<Arc<RenewedTls>>, config: &FileConfi
     std::future::pending().await
 }
 
+/// Watches the certificate files of a `server` that is no node.
+pub(crate) async fn run_for(server: &'static str, tls: Arc<RenewedTls>) {
+    let (tls, logged) = (Some(tls), BTreeMap::new());
+    let watcher =
+        Watcher { server, tls, gateways_cert: None, gateways_trust: None, is_member: false, logged };
+    watch_files(watcher, String::new).await;
+}
+
 /// Checks the files every `CHECK_INTERVAL`. `api` returns the URL at which clients reach this node,
 /// or an empty string if that is not known.
 async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String) {
@@ -249,7 +281,7 @@ async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String) {
         ticks.tick().await;
         let api = api();
         let checked = tokio::task::spawn_blocking(move || {
-            watcher.check(&api, wall_millis()).iter().for_each(|(file, note)| note.log(file));
+            watcher.check(&api, wall_millis()).iter().for_each(|(file, note)| note.log(file, watcher.server));
             watcher
         });
         let Ok(checked) = checked.await else { return };

@@ -62,30 +62,60 @@ async fn accept(
             tokio::time::sleep(ACCEPT_RETRY_PAUSE).await;
             continue;
         };
-        set_options(&tcp);
-        let mut served = tls.served();
-        let shake = served.borrow_and_update().acceptor.accept(tcp).into_fallible();
-        let (done, log) = (done.clone(), log.clone());
+        let (tls, done, log) = (tls.clone(), done.clone(), log.clone());
         tokio::spawn(async move {
             let _permit = permit;
-            match tokio::time::timeout(HANDSHAKE_TIMEOUT, shake).await {
-                Ok(Ok(stream)) => {
-                    let presented = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
-                    let refusal = async move {
-                        let Some(presented) = presented else { return std::future::pending().await };
-                        let why = refused(presented, served).await;
-                        record(log.as_ref(), from, &format!("the node closed the open connection: {why}"));
-                    };
-                    drop(done.send((Admitted::until(stream, refusal), from)).await);
-                }
-                Ok(Err((error, tcp))) => {
-                    record(log.as_ref(), from, &error.to_string());
-                    let _ = tokio::time::timeout(LINGER, linger(tcp)).await;
-                }
-                Err(_) => record(log.as_ref(), from, "the handshake took too long"),
+            if let Some(secured) =
+                handshake(tcp, &tls, move |why| record(log.as_ref(), from, &why.text())).await
+            {
+                drop(done.send((secured, from)).await);
             }
         });
     }
+}
+
+/// Why a connection ends.
+pub(crate) enum Ending {
+    /// The handshake has failed.
+    Handshake(io::Error),
+    /// The client's certificate was accepted at first, but is no longer.
+    Certificate(String),
+}
+
+impl Ending {
+    fn text(&self) -> String {
+        match self {
+            Self::Handshake(error) => error.to_string(),
+            Self::Certificate(why) => format!("the node closed the open connection: {why}"),
+        }
+    }
+}
+
+/// Secures `tcp`. Calls `report` if the client is refused, now or later.
+pub(crate) async fn handshake(
+    tcp: TcpStream,
+    tls: &RenewedTls,
+    report: impl FnOnce(Ending) + Send + 'static,
+) -> Option<Secured> {
+    set_options(&tcp);
+    let mut served = tls.served();
+    let shake = served.borrow_and_update().acceptor.accept(tcp).into_fallible();
+    match tokio::time::timeout(HANDSHAKE_TIMEOUT, shake).await {
+        Ok(Ok(stream)) => {
+            let presented = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
+            let refusal = async move {
+                let Some(presented) = presented else { return std::future::pending().await };
+                report(Ending::Certificate(refused(presented, served).await));
+            };
+            return Some(Admitted::until(stream, refusal));
+        }
+        Ok(Err((error, tcp))) => {
+            report(Ending::Handshake(error));
+            let _ = tokio::time::timeout(LINGER, linger(tcp)).await;
+        }
+        Err(_) => report(Ending::Handshake(io::Error::other("the handshake took too long"))),
+    }
+    None
 }
 
 /// Logs why the client at `from` was refused.

@@ -2,15 +2,18 @@
 
 use crate::error::TlsError;
 use quorate_api::{certificates, private_key, usable};
-use rustls::RootCertStore;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{RootCertStore, SupportedProtocolVersion};
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
+
+/// The versions of TLS that a server accepts.
+pub(crate) type Versions = &'static [&'static SupportedProtocolVersion];
 
 /// The settings for new connections.
 #[derive(Clone)]
@@ -48,10 +51,11 @@ impl Served {
     pub(crate) fn new(
         own: Arc<CertifiedKey>,
         authorities: Option<Vec<CertificateDer<'static>>>,
+        versions: Versions,
     ) -> Result<Self, TlsError> {
         let clients = authorities.as_deref().map(verifier).transpose()?;
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(default_provider()))
-            .with_protocol_versions(&[&rustls::version::TLS13])
+            .with_protocol_versions(versions)
             .map_err(refused)?
             .with_client_cert_verifier(clients.clone().unwrap_or_else(WebPkiClientVerifier::no_client_auth))
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
