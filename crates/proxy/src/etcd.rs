@@ -1,5 +1,6 @@
 //! The protocol of etcd 3.6.
 
+mod auth;
 mod checks;
 mod cluster;
 mod deleting;
@@ -20,47 +21,84 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{CONTENT_TYPE, HOST};
-use axum::http::{HeaderValue, StatusCode};
-use axum::middleware::map_request;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::middleware::{from_fn_with_state, map_request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use quorate_types::coord::Revision;
 use quorate_types::roles::KeyRange;
 use tonic::Status;
+use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataMap;
 
 use self::errors::status;
-use crate::{Error, Item, Store};
+use crate::{Error, Item, Store, Users};
 
 /// The term in every header. The proxy hides the ledger's view changes.
 const TERM: u64 = 2;
 
-/// The id of the only member that clients see.
+/// The id by which every proxy calls itself and the leader.
 const MEMBER_ID: u64 = 1;
+
+/// Requests may be compressed. The limit on a message then also holds for its unpacked size.
+const GZIP: CompressionEncoding = CompressionEncoding::Gzip;
+
+/// The settings of [`router_with`].
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Settings {
+    /// If set, clients must log in.
+    pub users: Option<Users>,
+    /// The URLs of all proxies, for `MemberList`. Without any, it names the one that the client dialled.
+    pub advertised: Vec<String>,
+}
 
 /// Serves etcd's gRPC services, their JSON form and `/version`. gRPC needs a listener that accepts
 /// HTTP/2.
 pub fn router(store: Store) -> Router {
-    let kv = kv::service(store.clone());
+    router_with(store, Settings::default(), Router::new())
+}
+
+/// Like [`router`], and also serves `more`. With users, every route needs a token, except the few that
+/// clients ask before they log in. Routes that are merged in later are not guarded.
+pub fn router_with(store: Store, settings: Settings, more: Router) -> Router {
+    let kv = kv::service(store.clone()).accept_compressed(GZIP);
+    let cluster = cluster::Cluster { store: store.clone(), advertised: settings.advertised.into() };
+    let maintenance = cluster.maintenance().accept_compressed(GZIP);
+    let auth = auth::service(store.clone(), settings.users.clone()).accept_compressed(GZIP);
     let mut router = Router::new()
-        .route_service("/etcdserverpb.Cluster/MemberList", cluster::members(store.clone()))
-        .route_service("/etcdserverpb.Maintenance/Status", cluster::maintenance(store.clone()))
-        .route_service("/etcdserverpb.Maintenance/Alarm", cluster::maintenance(store.clone()))
-        .route_service("/etcdserverpb.Watch/Watch", watch::service(store.clone()))
-        .route_service("/etcdserverpb.Lease/{method}", lease::service(store.clone()))
-        .route_service("/v3lockpb.Lock/{method}", lock::service(store.clone()))
-        .route_service("/v3electionpb.Election/{method}", election::service(store.clone()))
+        .route_service("/etcdserverpb.Auth/Authenticate", auth.clone())
+        .route_service("/etcdserverpb.Auth/AuthStatus", auth)
+        .route_service("/etcdserverpb.Cluster/MemberList", cluster.members().accept_compressed(GZIP))
+        .route_service("/etcdserverpb.Maintenance/Status", maintenance.clone())
+        .route_service("/etcdserverpb.Maintenance/Alarm", maintenance.clone())
+        .route_service("/etcdserverpb.Maintenance/Defragment", maintenance)
+        .route_service("/etcdserverpb.Watch/Watch", watch::service(store.clone()).accept_compressed(GZIP))
+        .route_service("/etcdserverpb.Lease/{method}", lease::service(store.clone()).accept_compressed(GZIP))
+        .route_service("/v3lockpb.Lock/{method}", lock::service(store.clone()).accept_compressed(GZIP))
+        .route_service(
+            "/v3electionpb.Election/{method}",
+            election::service(store.clone()).accept_compressed(GZIP),
+        )
         .route("/version", get(cluster::version));
     for method in ["Range", "Put", "DeleteRange", "Txn", "Compact"] {
         router = router.route_service(&format!("/etcdserverpb.KV/{method}"), kv.clone());
     }
-    router.clone().merge(json::routes(&store, router)).fallback(missing).layer(map_request(name_host))
+    let all = router.clone().merge(json::routes(&store, router)).merge(more);
+    let all = all.fallback(missing).layer(map_request(name_host));
+    match settings.users {
+        Some(users) => all.layer(from_fn_with_state(users, auth::guard)),
+        None => all,
+    }
+}
+
+fn is_grpc(headers: &HeaderMap) -> bool {
+    headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// Answers every path that has no route.
 async fn missing(request: Request) -> Response {
-    let kind = request.headers().get(CONTENT_TYPE);
-    if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+    if is_grpc(request.headers()) {
         return errors::unimplemented(request.uri().path()).into_http::<Body>();
     }
     let text = "This port speaks etcd's API v3: gRPC, JSON under /v3/, and /version.\n";
@@ -120,5 +158,7 @@ fn require_leader(store: &Store, metadata: &MetadataMap) -> Result<(), Status> {
 
 #[cfg(test)]
 mod fixtures;
+#[cfg(test)]
+mod router_tests;
 #[cfg(test)]
 mod tests;

@@ -15,10 +15,12 @@ mod store;
 #[cfg(any(test, feature = "fuzzing"))]
 #[cfg_attr(not(test), expect(dead_code, reason = "only tests inject faults"))]
 mod testing;
+mod users;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
-pub use serve::{Address, Listener};
+pub use serve::{Address, Handshake, Health, Listener, Stream};
 pub use store::{Cache, Error, Limits, Options, StartError, Store, receipts};
+pub use users::{Users, UsersError, UsersFile};
 
 /// A store on an empty ledger in memory.
 #[cfg(feature = "fuzzing")]

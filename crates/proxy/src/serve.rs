@@ -1,7 +1,13 @@
-//! Listens for the clients of one protocol, over HTTP/1 and HTTP/2 without TLS. Adds `/health` and
-//! `/metrics`, and turns web pages away.
+//! Listens for the clients of one protocol, over HTTP/1 and HTTP/2. Adds the routes for health and
+//! metrics, and turns web pages away.
 
+mod authority;
+mod connection;
+mod health;
 mod unsent;
+
+pub(crate) use connection::{Connection, Refusals};
+pub use health::Health;
 
 use crate::Store;
 use axum::Router;
@@ -11,14 +17,12 @@ use axum::http::uri::Authority;
 use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
-use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
@@ -27,7 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use unsent::Unsent;
 
@@ -35,6 +39,9 @@ use unsent::Unsent;
 const MAX_CONNECTIONS: usize = 16_384;
 /// A client of etcd sends all its calls, watches and keepalives over one connection.
 const MAX_STREAMS: u32 = 16_384;
+/// How many bytes of requests may be unread on one connection. `h2` derives from this how many small
+/// messages may wait, and closes the connection beyond that: here 32,000 renewals, but by default 2,000.
+const CONNECTION_WINDOW: u32 = 16 << 20;
 /// How long a connection may be silent before the proxy pings it, and how long the answer may take.
 const PING_EVERY: Duration = Duration::from_secs(60);
 /// How long a connection of HTTP/1 may wait for a request's headers. Go's clients close an idle
@@ -91,13 +98,31 @@ impl fmt::Display for Address {
 }
 
 /// An open socket.
-#[derive(Debug)]
 pub struct Listener {
     socket: Socket,
     address: Address,
+    tls: Option<Handshake>,
 }
 
-#[derive(Debug)]
+impl fmt::Debug for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Listener").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+/// A connection. As a trait object, it lets all kinds share one copy of hyper's code.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// Runs a server's side of TLS on a new connection, within a limited time. If it refuses the client, it
+/// gives the reason to its second argument.
+pub type Handshake = Arc<
+    dyn Fn(TcpStream, Box<dyn FnOnce(String) + Send>) -> BoxFuture<'static, Option<Box<dyn Stream>>>
+        + Send
+        + Sync,
+>;
+
 enum Socket {
     Tcp(TcpListener),
     Unix(UnixListener),
@@ -112,13 +137,21 @@ impl Listener {
         match address {
             Address::Tcp(address) => {
                 let socket = TcpListener::bind(address).await?;
-                Ok(Self { address: Address::Tcp(socket.local_addr()?), socket: Socket::Tcp(socket) })
+                Ok(Self {
+                    address: Address::Tcp(socket.local_addr()?),
+                    socket: Socket::Tcp(socket),
+                    tls: None,
+                })
             }
             Address::Unix(path) => {
                 if is_abandoned(path).await {
                     tokio::fs::remove_file(path).await?;
                 }
-                Ok(Self { socket: Socket::Unix(UnixListener::bind(path)?), address: address.clone() })
+                Ok(Self {
+                    socket: Socket::Unix(UnixListener::bind(path)?),
+                    address: address.clone(),
+                    tls: None,
+                })
             }
         }
     }
@@ -128,20 +161,54 @@ impl Listener {
         &self.address
     }
 
-    /// Serves the routes of `protocol` for ever. Whoever reaches the socket writes with the key of
-    /// `store`. Unless `is_shared`, HTTP requests must name this machine as their host.
+    /// Makes a TCP port accept only TLS. Leaves a Unix socket as it is.
+    #[must_use]
+    pub fn with_tls(self, handshake: Handshake) -> Self {
+        Self { tls: matches!(self.socket, Socket::Tcp(_)).then_some(handshake), ..self }
+    }
+
+    /// Serves the routes of `protocol` for ever. Whoever reaches them writes with the key of `store`.
+    /// Unless `is_shared`, plain HTTP requests must name this machine as their host.
     pub fn serve(self, protocol: Router, store: Store, is_shared: bool) -> BoxFuture<'static, ()> {
-        let own = Router::new().route("/health", get(health)).route("/metrics", get(metrics));
-        // A web page cannot reach a Unix socket, and clients put any name into `Host` there.
-        let any_host = is_shared || matches!(self.socket, Socket::Unix(_));
-        let routes = protocol.merge(own.with_state(store)).layer(from_fn_with_state(any_host, guard));
-        match self.socket {
+        let health = Health::default();
+        health.report_on(store);
+        self.serve_routes(protocol.merge(health.routes()), is_shared)
+    }
+
+    /// Serves only health and metrics, for ever.
+    pub fn serve_health(self, health: Health) -> BoxFuture<'static, ()> {
+        let is_shared = !self.address.is_local();
+        self.serve_routes(health.routes(), is_shared)
+    }
+
+    fn serve_routes(self, routes: Router, is_shared: bool) -> BoxFuture<'static, ()> {
+        // A web page cannot reach a Unix socket, and clients put any name into `Host` there. With TLS,
+        // the browser refuses a name that the certificate lacks.
+        let any_host = is_shared || self.tls.is_some() || matches!(self.socket, Socket::Unix(_));
+        Box::pin(accept(self, routes.layer(from_fn_with_state(any_host, guard)), MAX_UNSENT))
+    }
+
+    /// Waits for a client. The handshake is left to the returned future, so that it delays nobody else.
+    async fn next(&mut self) -> (Connection, BoxFuture<'static, Option<Box<dyn Stream>>>) {
+        static REFUSALS: Refusals = Refusals::new();
+        let mut connection =
+            Connection { client: None, local: self.address.clone(), has_tls: self.tls.is_some() };
+        let stream: Box<dyn Stream> = match &mut self.socket {
+            Socket::Unix(socket) => Box::new(axum::serve::Listener::accept(socket).await.0),
             Socket::Tcp(socket) => {
-                use axum::serve::ListenerExt;
-                Box::pin(accept(socket.tap_io(|tcp| drop(tcp.set_nodelay(true))), routes, MAX_UNSENT))
+                let (tcp, from) = axum::serve::Listener::accept(socket).await;
+                drop(tcp.set_nodelay(true));
+                let client = Some(from.ip().to_canonical());
+                connection.client = client;
+                connection.local = tcp.local_addr().map_or(connection.local, Address::Tcp);
+                if let Some(handshake) = &self.tls {
+                    let refused = move |why| REFUSALS.log(client, &format!("TLS: {why}"));
+                    return (connection, handshake(tcp, Box::new(refused)));
+                }
+                Box::new(tcp)
             }
-            Socket::Unix(socket) => Box::pin(accept(socket, routes, MAX_UNSENT)),
-        }
+        };
+        (connection, Box::pin(async { Some(stream) }))
     }
 }
 
@@ -152,35 +219,38 @@ async fn is_abandoned(path: &Path) -> bool {
             .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
-async fn accept(mut listener: impl axum::serve::Listener, routes: Router, max_unsent: usize) {
+async fn accept(mut listener: Listener, routes: Router, max_unsent: usize) {
     let (places, unsent) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), Unsent::new(max_unsent));
     while let Ok(place) = places.clone().acquire_owned().await {
-        let connection = converse(Box::new(listener.accept().await.0), routes.clone(), unsent.clone());
+        let ((connection, stream), routes, unsent) = (listener.next().await, routes.clone(), unsent.clone());
         tokio::spawn(async move {
-            connection.await;
+            if let Some(stream) = stream.await {
+                converse(stream, connection, routes, unsent).await;
+            }
             drop(place);
         });
     }
 }
 
-/// A TCP or Unix connection. As a trait object, it lets both share one copy of hyper's code.
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
-async fn converse(stream: Box<dyn Stream>, routes: Router, unsent: Arc<Unsent>) {
+async fn converse(stream: Box<dyn Stream>, connection: Connection, routes: Router, unsent: Arc<Unsent>) {
     let (routes, (account, closed)) = (TowerToHyperService::new(routes), unsent.open());
-    let service = service_fn(move |request| {
+    let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         let account = account.clone();
+        request.extensions_mut().insert(connection.clone());
         routes.call(request).map_ok(|response: Response| response.map(|body| account.count(body)))
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIME);
     let mut http2 = builder.http2();
     http2.timer(TokioTimer::new()).max_concurrent_streams(MAX_STREAMS);
+    // A client may cancel all its calls while the proxy is slow. By default, 20 end the connection. So do
+    // 1,024 late messages for calls that the proxy has ended.
+    http2.max_pending_accept_reset_streams(MAX_STREAMS as usize);
+    http2.max_local_error_reset_streams(MAX_STREAMS as usize);
+    http2.initial_connection_window_size(CONNECTION_WINDOW);
     http2.keep_alive_interval(PING_EVERY).keep_alive_timeout(PING_EVERY);
     tokio::select! {
-        served = builder.serve_connection(TokioIo::new(stream), service) => if let Err(error) = served {
+        served = builder.serve_connection(TokioIo::new(authority::Mended::new(stream)), service) => if let Err(error) = served {
             tracing::debug!(%error, "a client's connection failed");
         },
         _ = closed => {}
@@ -211,20 +281,6 @@ fn is_this_machine(authority: &Authority) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host.eq_ignore_ascii_case("localhost")
         || address.is_ok_and(|address| address.to_canonical().is_loopback())
-}
-
-/// Has the form of etcd's answer.
-async fn health(State(store): State<Store>) -> Response {
-    let (status, health, reason) = match store.health() {
-        Ok(()) => (StatusCode::OK, "true", String::new()),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, "false", why),
-    };
-    (status, axum::Json(json!({ "health": health, "reason": reason }))).into_response()
-}
-
-async fn metrics(State(store): State<Store>) -> Response {
-    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], store.metrics())
-        .into_response()
 }
 
 #[cfg(test)]

@@ -125,6 +125,9 @@ fn every_command_runs_against_a_live_testnet() {
         ("key token", ""),
         ("tls new", "--host 127.0.0.1 --out eve"),
         ("tls add", "--host 127.0.0.1 --out eve"),
+        ("password set", "shop --users users.toml"),
+        ("password list", "--users users.toml"),
+        ("password remove", "shop --users users.toml"),
         (
             "genesis new",
             "--name solo --member eve/member.toml@127.0.0.1:1 --allow-crash-only --out solo.toml",
@@ -283,6 +286,9 @@ fn documents_match_their_schemas() {
         vec!["key", "show", "keys/client.pem"],
         vec!["tls", "new", "--host", "127.0.0.1"],
         vec!["tls", "add", "--host", "127.0.0.1"],
+        vec!["password", "set", "shop", "--users", "users.toml"],
+        vec!["password", "list", "--users", "users.toml"],
+        vec!["password", "remove", "shop", "--users", "users.toml"],
         vec!["key", "token"],
         vec!["key", "new", "--role", "replica", "--name", "eve", "--out", "eve"],
         "genesis new --name solo --member eve/member.toml@127.0.0.1:1 --allow-crash-only --out solo.toml"

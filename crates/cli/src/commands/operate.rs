@@ -8,6 +8,7 @@ mod health;
 mod key;
 pub(crate) mod member;
 mod node;
+pub(crate) mod password;
 mod proposal;
 pub(crate) mod reopen;
 mod reopened_stores;
@@ -40,6 +41,9 @@ pub(crate) enum Command {
     /// Create TLS certificates for the client APIs of nodes
     #[command(subcommand)]
     Tls(Tls),
+    /// Set the passwords with which clients log in at a proxy
+    #[command(subcommand, alias = "passwords")]
+    Password(password::Command),
     /// Create, show and check a genesis: what the members agree on before block 1
     #[command(subcommand)]
     Genesis(genesis::Command),
@@ -113,6 +117,7 @@ pub(crate) enum Command {
 pub(super) const DOCUMENTS: &[&[Document]] = &[
     key::DOCUMENTS,
     tls::DOCUMENTS,
+    password::DOCUMENTS,
     genesis::DOCUMENTS,
     node::DOCUMENTS,
     member::DOCUMENTS,
@@ -158,6 +163,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
     let done = match command {
         Command::Key(command) => key::run(context, &command),
         Command::Tls(command) => tls::run(context, &command),
+        Command::Password(command) => password::run(context, &command),
         Command::Genesis(command) => genesis::run(context, command),
         Command::Node(Node::Init { file, join }) => node::init(context, &file, join),
         Command::Node(Node::Check { file }) => node::check(context, &file),

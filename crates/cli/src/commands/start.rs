@@ -32,8 +32,9 @@ pub(crate) enum Command {
     Console(console::Console),
     /// Serve the clients of etcd, Consul and Kubernetes Leases, without trusting any single replica
     #[command(
-        after_help = "Whoever reaches the proxy writes with its key. The ledger must run the application \
-                      coord: quorate app add coord\n\nExamples:\n  quorate proxy --etcd 127.0.0.1:2379\n  \
+        after_help = "Without --tls-clients or --users, whoever reaches the proxy writes with its key. The \
+                      ledger must run the application coord: \
+                      quorate app add coord\n\nExamples:\n  quorate proxy --etcd 127.0.0.1:2379\n  \
                       quorate proxy --consul 127.0.0.1:8500 --kubernetes 127.0.0.1:8001"
     )]
     Proxy(proxy::Proxy),

@@ -1,4 +1,6 @@
-//! What the proxy says about itself. Clients see a cluster of one member, which is always the leader.
+//! What the proxy says about itself. To its clients, it is always the leader.
+
+use std::sync::Arc;
 
 use axum::Json;
 use axum::http::uri::Authority;
@@ -11,6 +13,7 @@ use super::pb::cluster_server::{self, ClusterServer};
 use super::pb::maintenance_server::{self, MaintenanceServer};
 use super::{MEMBER_ID, TERM, header, pb};
 use crate::Store;
+use crate::serve::Connection;
 
 /// Kubernetes decides by this version whether it may ask watches for their progress.
 const VERSION: &str = "3.6.0";
@@ -18,16 +21,21 @@ const VERSION: &str = "3.6.0";
 /// The requests of these services hold a few numbers.
 const MAX_MESSAGE_BYTES: usize = 4096;
 
-/// MemberList, Status and Alarm.
+/// MemberList, Status, Alarm and Defragment.
 #[derive(Clone)]
-pub(crate) struct Cluster(pub(crate) Store);
-
-pub(super) fn members(store: Store) -> ClusterServer<Cluster> {
-    ClusterServer::new(Cluster(store)).max_decoding_message_size(MAX_MESSAGE_BYTES)
+pub(super) struct Cluster {
+    pub(super) store: Store,
+    pub(super) advertised: Arc<[String]>,
 }
 
-pub(super) fn maintenance(store: Store) -> MaintenanceServer<Cluster> {
-    MaintenanceServer::new(Cluster(store)).max_decoding_message_size(MAX_MESSAGE_BYTES)
+impl Cluster {
+    pub(super) fn members(&self) -> ClusterServer<Self> {
+        ClusterServer::new(self.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    pub(super) fn maintenance(&self) -> MaintenanceServer<Self> {
+        MaintenanceServer::new(self.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES)
+    }
 }
 
 /// Answers `GET /version`.
@@ -37,18 +45,26 @@ pub(super) async fn version() -> Json<Value> {
 
 #[tonic::async_trait]
 impl cluster_server::Cluster for Cluster {
-    /// Names the address in the request's `host`. Some clients replace their endpoints with this list,
-    /// and only the address that they dialled is known to work for them.
+    /// Some clients replace their endpoints with this list. Unless the operator has named the proxies,
+    /// only the address that a client dialled is known to work for it.
     async fn member_list(
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Result<Response<pb::MemberListResponse>, Status> {
         let host = request.metadata().get("host").and_then(|host| Authority::try_from(host.as_bytes()).ok());
-        let client_ur_ls = host.iter().map(|host| format!("http://{host}")).collect();
-        let member =
-            pb::Member { id: MEMBER_ID, name: "quorate".into(), client_ur_ls, ..pb::Member::default() };
+        let dialled = match request.extensions().get::<Connection>() {
+            Some(connection) => Some(connection.url(host.as_ref())),
+            None => host.map(|host| format!("http://{host}")),
+        };
+        let member = |id, name, client_ur_ls| pb::Member { id, name, client_ur_ls, ..pb::Member::default() };
+        let members = if self.advertised.is_empty() {
+            vec![member(MEMBER_ID, "quorate".into(), Vec::from_iter(dialled))]
+        } else {
+            let numbered = (MEMBER_ID..).zip(&*self.advertised);
+            numbered.map(|(id, url)| member(id, format!("quorate-{id}"), vec![url.clone()])).collect()
+        };
         // etcd gives no revision here.
-        Ok(Response::new(pb::MemberListResponse { header: header(&self.0, 0), members: vec![member] }))
+        Ok(Response::new(pb::MemberListResponse { header: header(&self.store, 0), members }))
     }
 }
 
@@ -58,21 +74,30 @@ impl maintenance_server::Maintenance for Cluster {
         if request.get_ref().action() == AlarmAction::Activate {
             return Err(unimplemented("/etcdserverpb.Maintenance/Alarm"));
         }
-        let header = header(&self.0, self.0.mirror().latest().revision());
+        let header = header(&self.store, self.store.mirror().latest().revision());
         Ok(Response::new(pb::AlarmResponse { header, ..pb::AlarmResponse::default() }))
+    }
+
+    /// The proxy has no file that needs it, but operators run it on a schedule.
+    async fn defragment(
+        &self,
+        _: Request<pb::DefragmentRequest>,
+    ) -> Result<Response<pb::DefragmentResponse>, Status> {
+        let header = header(&self.store, self.store.mirror().latest().revision());
+        Ok(Response::new(pb::DefragmentResponse { header }))
     }
 
     /// Needs no quorum, so that it can report the lack of one.
     async fn status(&self, _: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
-        let head = self.0.mirror().latest().head();
-        let has_quorum = *self.0.quorum().borrow();
+        let head = self.store.mirror().latest().head();
+        let has_quorum = *self.store.quorum().borrow();
         let signed = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
         // `etcdctl endpoint status` divides by the size.
         let size = signed(head.bytes.max(1));
         let index = head.revision.cast_unsigned().saturating_add(head.serial);
         let no_leader = (!has_quorum).then(|| "etcdserver: no leader".to_owned());
         Ok(Response::new(pb::StatusResponse {
-            header: header(&self.0, head.revision),
+            header: header(&self.store, head.revision),
             version: VERSION.into(),
             storage_version: VERSION.into(),
             db_size: size,
@@ -82,7 +107,7 @@ impl maintenance_server::Maintenance for Cluster {
             raft_index: index,
             raft_applied_index: index,
             raft_term: TERM,
-            errors: no_leader.into_iter().chain(self.0.health().err()).collect(),
+            errors: no_leader.into_iter().chain(self.store.health().err()).collect(),
             ..pb::StatusResponse::default()
         }))
     }

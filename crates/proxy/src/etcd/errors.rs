@@ -82,11 +82,12 @@ pub(super) fn invalid(text: &str) -> Status {
 pub(crate) fn unimplemented(path: &str) -> Status {
     let path = path.trim_start_matches('/');
     let (what, instead) = match path.strip_prefix("etcdserverpb.").and_then(|path| path.split_once('/')) {
-        Some(("Auth", _)) => ("etcd's users and roles", "give the proxy's key a role with `quorate role`"),
+        Some(("Auth", _)) => {
+            ("etcd's users and roles", "use `quorate password` for users, and `quorate role` for rights")
+        }
         Some(("Cluster", _)) => ("changes of members", "the ledger's operators change its replicas"),
         Some(("KV", "RangeStream")) => ("streamed ranges", "read pages with Range and a limit"),
         Some(("Maintenance", "Snapshot")) => ("snapshots", "use `quorate backup`"),
-        Some(("Maintenance", "Defragment")) => ("defragmentation", "the proxy has no file that needs it"),
         Some(("Maintenance", "Hash" | "HashKV")) => {
             ("hashes of the store", "the proxy already checks its state against every block")
         }

@@ -20,10 +20,10 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::MetadataMap;
-use tonic::{Code, Extensions, Status};
+use tonic::{Code, Status};
 
 use super::errors::{status, unimplemented};
-use super::pb;
+use super::{auth, max_message_bytes, pb};
 use crate::{Error, Store};
 
 /// Each path under `/v3/`, and its gRPC method. A method that the proxy lacks is listed so that its
@@ -50,6 +50,8 @@ const METHODS: &[(&str, &str)] = &[
     ("election/leader", "/v3electionpb.Election/Leader"),
     ("election/observe", "/v3electionpb.Election/Observe"),
     ("election/resign", "/v3electionpb.Election/Resign"),
+    ("auth/authenticate", "/etcdserverpb.Auth/Authenticate"),
+    ("auth/status", "/etcdserverpb.Auth/AuthStatus"),
     ("cluster/member/list", "/etcdserverpb.Cluster/MemberList"),
     ("cluster/member/add", "/etcdserverpb.Cluster/MemberAdd"),
     ("cluster/member/remove", "/etcdserverpb.Cluster/MemberRemove"),
@@ -76,13 +78,22 @@ struct Gateway {
 pub(super) fn routes(store: &Store, grpc: Router) -> Router {
     let descriptors = DescriptorPool::decode(pb::DESCRIPTORS).expect("a test checks the descriptors");
     // Base64 and field names make a request longer.
-    let max_body_bytes = store.max_staged_bytes().saturating_mul(2).saturating_add(64 << 10);
+    let max_body_bytes = max_message_bytes(store).saturating_mul(2);
     let calls = post(answer).fallback(async || {
         let error = Status::unimplemented("Method Not Allowed: requests under /v3/ must use POST");
         failure(&error, false)
     });
     let router = Router::new().route("/v3/{*path}", calls.clone()).route("/v3beta/{*path}", calls);
     router.with_state(Gateway { grpc, descriptors, max_body_bytes })
+}
+
+/// The gRPC method behind `path`, if that is one of these routes.
+pub(super) fn grpc_path(path: &str) -> Option<&'static str> {
+    method_of(path.strip_prefix("/v3/").or(path.strip_prefix("/v3beta/"))?)
+}
+
+fn method_of(path: &str) -> Option<&'static str> {
+    METHODS.iter().find(|(json, _)| *json == path).map(|(_, grpc)| *grpc)
 }
 
 async fn answer(State(gateway): State<Gateway>, Path(path): Path<String>, request: Request) -> Response {
@@ -96,11 +107,10 @@ async fn answer(State(gateway): State<Gateway>, Path(path): Path<String>, reques
 
 impl Gateway {
     fn method(&self, path: &str) -> Result<(&'static str, MethodDescriptor), Status> {
-        if let Some(rest) = path.strip_prefix("auth/") {
-            return Err(unimplemented(&format!("/etcdserverpb.Auth/{rest}")));
-        }
-        let (_, grpc) =
-            METHODS.iter().find(|(json, _)| *json == path).ok_or(Status::not_found("Not Found"))?;
+        let grpc = method_of(path).ok_or_else(|| match path.strip_prefix("auth/") {
+            Some(rest) => unimplemented(&format!("/etcdserverpb.Auth/{rest}")),
+            None => Status::not_found("Not Found"),
+        })?;
         let method = grpc[1..].split_once('/').and_then(|(service, name)| {
             self.descriptors.get_service_by_name(service)?.methods().find(|method| method.name() == name)
         });
@@ -115,10 +125,11 @@ impl Gateway {
         request: Request,
     ) -> Result<Response, Status> {
         let (head, body) = request.into_parts();
-        let body = to_bytes(body, self.max_body_bytes).await.map_err(|_| status(Error::TooLarge))?;
+        let most = if auth::is_open(path) { auth::MAX_OPEN_BYTES } else { self.max_body_bytes };
+        let body = to_bytes(body, most).await.map_err(|_| status(Error::TooLarge))?;
         let asked = method.clone();
         let requests = stream::iter(convert(body, move |body| requests(&asked, &body)).await?);
-        let request = tonic::Request::from_parts(metadata(&head.headers), Extensions::new(), requests);
+        let request = tonic::Request::from_parts(metadata(&head.headers), head.extensions, requests);
         // The services limit their own answers.
         let mut client = tonic::client::Grpc::new(self.grpc).max_decoding_message_size(usize::MAX);
         let mut responses =
@@ -201,7 +212,7 @@ fn metadata(headers: &HeaderMap) -> MetadataMap {
 }
 
 /// Clients of etcd before 3.6 read `error`, and later ones read `message`.
-fn failure(error: &Status, streams: bool) -> Response {
+pub(super) fn failure(error: &Status, streams: bool) -> Response {
     let (code, text) = (i32::from(error.code()), error.message());
     let body =
         if streams { stream_error(error) } else { json!({ "error": text, "code": code, "message": text }) };
@@ -217,6 +228,7 @@ fn stream_error(error: &Status) -> Value {
 fn http_status(code: Code) -> StatusCode {
     match code {
         Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
         Code::NotFound => StatusCode::NOT_FOUND,
         Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,

@@ -393,11 +393,10 @@ async fn the_proxy_describes_itself_as_one_member_of_version_3_6() {
 async fn refusals_name_what_is_missing() {
     let store = testing::store().await;
     for (method, missing) in [
-        ("Auth/Authenticate", "users and roles"),
+        ("Auth/UserAdd", "users and roles"),
         ("Cluster/MemberAdd", "changes of members"),
         ("KV/RangeStream", "streamed ranges"),
         ("Maintenance/Snapshot", "snapshots"),
-        ("Maintenance/Defragment", "defragmentation"),
         ("Maintenance/HashKV", "hashes"),
         ("Maintenance/MoveLeader", "moving the leader"),
         ("Other/Thing", "etcdserverpb.Other/Thing"),

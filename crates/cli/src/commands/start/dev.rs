@@ -1,6 +1,6 @@
 //! `quorate dev`: runs a temporary network of replicas, and deletes its files on exit.
 
-use super::proxy::{Protocols, Running};
+use super::proxy::{Protocols, Running, Settings};
 use crate::colour::{Line, Tone};
 use crate::console::{self, Console};
 use crate::context::{Context, cache_dir};
@@ -12,7 +12,7 @@ use crate::output::to_stderr;
 use crate::safe_files;
 use clap::Args;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
-use quorate_proxy::{Address, Options};
+use quorate_proxy::Address;
 use quorate_testnet::supervisor::{Ended, Supervisor};
 use quorate_testnet::{DEV_MARKER, Plan, Testnet, control, create};
 use quorate_types::{ErrorCode, RegistryMode};
@@ -156,9 +156,7 @@ async fn start_proxy(
 ) -> Result<Running> {
     let context = own_context(context, dir, KeyUse::Signs);
     threads
-        .spawn(async move {
-            Running::start(&context, &protocols, Options::default(), false, (false, false)).await
-        })
+        .spawn(async move { Running::start(&context, &protocols, Settings::default()).await })
         .await
         .expect("the proxy must not panic")
 }

@@ -1,14 +1,16 @@
 //! `quorate proxy`: serves the clients of etcd, Consul and Kubernetes Leases until it is stopped.
 
 mod cache;
+mod ports;
 
+use self::ports::Ports;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::runtime;
 use crate::schema::Document;
 use axum::Router;
 use clap::Args;
-use quorate_proxy::{Address, Listener, Options, StartError, Store, consul, etcd, kubernetes, receipts};
+use quorate_proxy::{Address, Options, StartError, Store, consul, etcd, kubernetes, receipts};
 use quorate_types::ErrorCode;
 use quorate_types::roles::KeyRange;
 use serde_json::{Value, json};
@@ -19,9 +21,8 @@ use tokio::signal::unix::{SignalKind, signal};
 pub(crate) struct Proxy {
     #[command(flatten)]
     protocols: Protocols,
-    /// Allow addresses that other machines can reach
-    #[arg(long)]
-    shared: bool,
+    #[command(flatten)]
+    ports: ports::PortOptions,
     /// The keys that this proxy's leases may hold: KEY, PREFIX* or FROM..TO
     #[arg(long, value_name = "RANGE", default_value = "*", value_parser = KeyRange::parse)]
     scope: KeyRange,
@@ -49,15 +50,16 @@ pub(super) struct Protocols {
     kubernetes: Option<Address>,
 }
 
-type Routes = fn(Store) -> Router;
+/// Makes the routes of a protocol, and adds those that all protocols share.
+type Routes = fn(Store, &Ports, Router) -> Router;
 
 impl Protocols {
     /// The name, address and routes of each protocol to serve.
     fn chosen(&self) -> impl Iterator<Item = (&'static str, &Address, Routes)> {
         let all: [(_, _, Routes); 3] = [
-            ("etcd", &self.etcd, etcd::router),
-            ("consul", &self.consul, consul::router),
-            ("kubernetes", &self.kubernetes, kubernetes::router),
+            ("etcd", &self.etcd, |store, ports, more| etcd::router_with(store, ports.etcd.clone(), more)),
+            ("consul", &self.consul, |store, _, more| consul::router(store).merge(more)),
+            ("kubernetes", &self.kubernetes, |store, _, more| kubernetes::router(store).merge(more)),
         ];
         all.into_iter().filter_map(|(name, address, routes)| Some((name, address.as_ref()?, routes)))
     }
@@ -82,6 +84,15 @@ fn exposure(address: &Address) -> String {
     format!("whoever reaches {address} reads all of coord, and writes with the proxy's key")
 }
 
+/// How a proxy runs. By default it keeps nothing on disk, and serves every program on this machine.
+#[derive(Default)]
+pub(super) struct Settings {
+    options: Options,
+    keeps_cache: bool,
+    splits_deletes: bool,
+    ports: Ports,
+}
+
 /// A proxy that serves on the runtime that started it.
 pub(super) struct Running {
     store: Store,
@@ -91,35 +102,24 @@ pub(super) struct Running {
 
 impl Running {
     /// Returns once the mirror is current and all addresses are open.
-    pub(super) async fn start(
-        context: &Context,
-        protocols: &Protocols,
-        options: Options,
-        keeps_cache: bool,
-        (shared, split_deletes): (bool, bool),
-    ) -> Result<Self> {
+    pub(super) async fn start(context: &Context, protocols: &Protocols, settings: Settings) -> Result<Self> {
+        let Settings { options, keeps_cache, splits_deletes, ports } = settings;
         let client = context.client_of_proxy().await?;
         let cache = if keeps_cache { cache::claim(context, &client, protocols).await } else { None };
         let store =
             Store::start_with_cache(client.clone(), options, cache.clone()).await.map_err(not_started)?;
-        let store = store.with_split_deletes(split_deletes);
+        let store = store.with_split_deletes(splits_deletes);
         let receipts = receipts(store.clone(), client);
         let mut addresses = Vec::new();
         for (name, address, routes) in protocols.chosen() {
-            let listener = Listener::bind(address).await.map_err(|error| match address {
-                Address::Tcp(address) => Failure::listen("tcp", *address, &error),
-                _ => Failure::new(ErrorCode::Io)
-                    .what(format!("cannot listen on {address}"))
-                    .why(error.to_string()),
-            })?;
+            let listener = ports.listen(address).await?;
             addresses.push((name, listener.address().clone()));
-            tokio::spawn(listener.serve(
-                routes(store.clone()).merge(receipts.clone()),
-                store.clone(),
-                shared,
-            ));
+            let routes = routes(store.clone(), &ports, receipts.clone());
+            tokio::spawn(listener.serve(routes, store.clone(), ports.is_shared));
         }
         cache::serves(context, cache, &addresses);
+        ports.health.report_on(store.clone());
+        addresses.extend(ports.metrics.map(|address| ("metrics", address)));
         Ok(Self { store, addresses })
     }
 
@@ -138,14 +138,7 @@ impl Running {
 }
 
 pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
-    if !options.shared {
-        options
-            .protocols
-            .need_local("listen on 127.0.0.1 or unix:PATH; or pass --shared, behind a firewall")?;
-    }
-    for (_, address, _) in options.protocols.chosen().filter(|(_, address, _)| !address.is_local()) {
-        context.output.note(format!("warning: {}", exposure(address)));
-    }
+    options.ports.check(context, &options.protocols)?;
     let log = tracing_subscriber::fmt().with_ansi(context.output.colours_stderr()).with_target(false);
     drop(log.with_writer(std::io::stderr).try_init());
     runtime::online(async {
@@ -162,15 +155,13 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
 
 async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let history_bytes = proxy.history_mib.saturating_mul(1 << 20);
-    let options = Options { scope: proxy.scope.clone(), history_bytes };
-    let running = Running::start(
-        context,
-        &proxy.protocols,
-        options,
-        !proxy.no_cache,
-        (proxy.shared, proxy.split_deletes),
-    )
-    .await?;
+    let settings = Settings {
+        options: Options { scope: proxy.scope.clone(), history_bytes },
+        keeps_cache: !proxy.no_cache,
+        splits_deletes: proxy.split_deletes,
+        ports: proxy.ports.open().await?,
+    };
+    let running = Running::start(context, &proxy.protocols, settings).await?;
     if !context.has_key() {
         context.output.note("warning: without --key, the proxy can only read");
     }
@@ -205,5 +196,8 @@ fn stopped(why: String) -> Failure {
         .only_fix("run the version that the replicas run; if this is that version, report the error")
 }
 
-pub(super) const DOCUMENTS: &[Document] =
-    &[("proxy", &[("etcd?", "string"), ("consul?", "string"), ("kubernetes?", "string")], &[])];
+pub(super) const DOCUMENTS: &[Document] = &[(
+    "proxy",
+    &[("etcd?", "string"), ("consul?", "string"), ("kubernetes?", "string"), ("metrics?", "string")],
+    &[],
+)];

@@ -48,7 +48,8 @@ async fn errors_have_a_code_and_change_nothing() {
         ("kv/put", &large, 400, 3, "etcdserver: request is too large"),
         ("kv/txn", &deep, 400, 3, "recursion limit"),
         ("lease/revoke", r#"{"ID": 1}"#, 404, 5, "etcdserver: requested lease not found"),
-        ("auth/authenticate", "{}", 501, 12, "users and roles"),
+        ("auth/user/add", "{}", 501, 12, "users and roles"),
+        ("auth/authenticate", "{}", 400, 9, "etcdserver: authentication is not enabled"),
         ("maintenance/snapshot", "{}", 501, 12, "snapshots"),
         ("nothing", "{}", 404, 5, "Not Found"),
     ] {

@@ -41,6 +41,7 @@ fn read(field: &FieldDescriptor, json: &Value) -> Result<Field, String> {
         Kind::Bool => (json.as_bool().map(Field::Bool), "true or false"),
         Kind::Int64 => (integer(json).map(Field::I64), "a whole number of 64 bits"),
         Kind::Uint64 => (integer(json).map(Field::U64), "a whole number of 64 bits, without a sign"),
+        Kind::String => (json.as_str().map(|text| Field::String(text.into())), "a string"),
         Kind::Bytes => {
             let bytes =
                 json.as_str().and_then(|text| LENIENT.decode(text.replace('-', "+").replace('_', "/")).ok());
