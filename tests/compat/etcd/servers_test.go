@@ -1,9 +1,6 @@
 package etcd
 
 import (
-	"net"
-	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -29,32 +26,14 @@ func connect(t testing.TB, address string) *clientv3.Client {
 // realEtcd starts the program in ETCD_BINARY as a cluster of one, and returns its address.
 func realEtcd(t testing.TB) string {
 	t.Helper()
-	var listeners [2]net.Listener
-	for i := range listeners {
-		var err error
-		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
-		harness.Check(t, err)
-	}
-	address := listeners[0].Addr().String()
-	clients, peers := "http://"+address, "http://"+listeners[1].Addr().String()
-	for _, listener := range listeners {
-		listener.Close()
-	}
-	command := exec.Command(harness.Program(t, "ETCD_BINARY"), "--data-dir", t.TempDir(),
-		"--listen-client-urls", clients, "--advertise-client-urls", clients,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
-		"--initial-cluster", "default="+peers, "--logger", "zap", "--log-level", "error")
-	// etcd reads settings from the environment.
-	command.Env = []string{}
-	harness.Start(t, command)
-	return address
+	return harness.Etcd(t, nil, "--logger", "zap", "--log-level", "error")
 }
 
 // servers returns the addresses of `count` proxies of a new ledger, and a function that kills its
 // primary. With COMPAT_CONTROL=1 all addresses lead to one real etcd, which tests the tests.
 func servers(t testing.TB, count int) (addresses []string, killPrimary func()) {
 	t.Helper()
-	if os.Getenv("COMPAT_CONTROL") == "1" {
+	if harness.IsControl() {
 		address := realEtcd(t)
 		for range count {
 			addresses = append(addresses, address)

@@ -36,6 +36,7 @@ type Proxy struct {
 	Etcd       string `json:"etcd"`
 	Consul     string `json:"consul"`
 	Kubernetes string `json:"kubernetes"`
+	Metrics    string `json:"metrics"`
 	*Process   `json:"-"`
 }
 
@@ -51,6 +52,22 @@ func Program(t testing.TB, variable string) string {
 
 // Ledger starts a ledger with the newest rules. It stops when the test ends.
 func Ledger(t testing.TB) *Network {
+	t.Helper()
+	return startLedger(t)
+}
+
+// DistantLedger is a Ledger with a round trip of 80 ms between its members.
+func DistantLedger(t testing.TB) *Network {
+	t.Helper()
+	n := startLedger(t, "--links")
+	for number := range 4 {
+		n.Run(t, "testnet", "net", strconv.Itoa(number), "--delay", "40ms")
+	}
+	return n
+}
+
+// startLedger gives the options in `more` to `testnet up`.
+func startLedger(t testing.TB, more ...string) *Network {
 	t.Helper()
 	// The name of t.TempDir can be too long for the testnet's Unix socket.
 	home, err := os.MkdirTemp("", "compat")
@@ -75,7 +92,7 @@ func Ledger(t testing.TB) *Network {
 			t.Errorf("the testnet did not stop: %v\n%s", err, output)
 		}
 	})
-	n.Run(t, "testnet", "up", "--detach", "--wait", "90s")
+	n.Run(t, append([]string{"testnet", "up", "--detach", "--wait", "90s"}, more...)...)
 	return n
 }
 

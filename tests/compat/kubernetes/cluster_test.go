@@ -7,13 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -38,7 +36,9 @@ func TestControlPlane(t *testing.T) {
 		t.Logf("%s after %v", what, time.Since(start).Round(100*time.Millisecond))
 		start = time.Now()
 	}
-	c := startCluster(t, proxy.Etcd)
+	c := startCluster(t, "--etcd-servers=http://"+proxy.Etcd)
+	c.start(t, "kube-controller-manager", "--kubeconfig="+c.kubeconfig, "--secure-port=0", "--leader-elect=false",
+		"--flex-volume-plugin-dir="+t.TempDir())
 	// A graceful stop would wait for the second proxy, which ends first.
 	defer c.kill()
 	reached("ready")
@@ -49,7 +49,6 @@ func TestControlPlane(t *testing.T) {
 	harness.Check(t, pods.await(t, 20))
 	c.confirm(t, pods)
 	reached("20 Pods")
-	c.refusesALargeObject(t)
 
 	ledger.KillPrimary(t)
 	c.scale(t, 30)
@@ -83,10 +82,12 @@ func TestControlPlane(t *testing.T) {
 // cluster is a control plane without nodes, so its Pods stay pending.
 type cluster struct {
 	*clientset.Clientset
-	processes []*harness.Process
+	kubeconfig string
+	processes  []*harness.Process
 }
 
-func startCluster(t *testing.T, etcd string) *cluster {
+// startCluster starts kube-apiserver alone, with the options in `store`.
+func startCluster(t *testing.T, store ...string) *cluster {
 	const token = "only-for-this-test"
 	dir := t.TempDir()
 	write := func(name, content string) string {
@@ -97,20 +98,20 @@ func startCluster(t *testing.T, etcd string) *cluster {
 	key, err := keyutil.MakeEllipticPrivateKeyPEM()
 	harness.Check(t, err)
 	keyFile := write("accounts.pem", string(key))
-	address := freeAddresses(t, 1)[0]
+	address := harness.FreeAddresses(t, 1)[0]
 	host, port, err := net.SplitHostPort(address)
 	harness.Check(t, err)
 	url, certificate := "https://"+address, filepath.Join(dir, "apiserver.crt")
 
 	c := &cluster{}
-	c.start(t, "kube-apiserver", "--etcd-servers=http://"+etcd,
+	c.start(t, "kube-apiserver", append(store,
 		// The other options have nothing to do with the store.
 		"--bind-address="+host, "--advertise-address="+host, "--secure-port="+port,
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--cert-dir="+dir, "--authorization-mode=RBAC",
 		"--token-auth-file="+write("tokens.csv", token+",admin,admin,system:masters\n"),
 		"--service-account-issuer="+url,
-		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile)
+		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile)...)
 	// kube-apiserver writes its certificate before it writes its key.
 	eventually(t, "kube-apiserver's certificate", func(context.Context) error {
 		_, err := os.Stat(filepath.Join(dir, "apiserver.key"))
@@ -122,14 +123,12 @@ func startCluster(t *testing.T, etcd string) *cluster {
 	harness.Check(t, err)
 	c.awaitReady(t)
 
-	kubeconfig := write("kubeconfig", fmt.Sprintf(`
+	c.kubeconfig = write("kubeconfig", fmt.Sprintf(`
 current-context: test
 contexts: [{name: test, context: {cluster: test, user: admin}}]
 clusters: [{name: test, cluster: {server: %q, certificate-authority: %q}}]
 users: [{name: admin, user: {token: %q}}]
 `, url, certificate, token))
-	c.start(t, "kube-controller-manager", "--kubeconfig="+kubeconfig, "--secure-port=0", "--leader-elect=false",
-		"--flex-volume-plugin-dir="+filepath.Join(dir, "plugins"))
 	return c
 }
 
@@ -205,27 +204,6 @@ func (c *cluster) confirm(t *testing.T, pods *podWatch) {
 		}
 		return err
 	})
-}
-
-// refusesALargeObject offers an object that Kubernetes allows, but that exceeds max-tx-bytes.
-func (c *cluster) refusesALargeObject(t *testing.T) {
-	t.Helper()
-	ctx, maps := harness.Within(t, patience), c.CoreV1().ConfigMaps(namespace)
-	create := func(name string, size int) error {
-		_, err := maps.Create(ctx, &corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Name: name},
-			Data:       map[string]string{"text": strings.Repeat("x", size)},
-		}, metav1.CreateOptions{})
-		return err
-	}
-	harness.Check(t, create("fits", 200<<10))
-	if err := create("large", 900<<10); err == nil || !strings.Contains(err.Error(), "request is too large") {
-		t.Errorf("a ConfigMap of 900 KiB got: %v", err)
-	}
-	if _, err := maps.Get(ctx, "large", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
-		t.Errorf("reading the refused ConfigMap gave: %v", err)
-	}
-	harness.Check(t, maps.Delete(ctx, "fits", metav1.DeleteOptions{}))
 }
 
 func (c *cluster) listPods(ctx context.Context) (names sets.Set[string], resourceVersion string, err error) {

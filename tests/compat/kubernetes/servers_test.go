@@ -2,9 +2,6 @@ package kubernetes
 
 import (
 	"context"
-	"net"
-	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -31,32 +28,36 @@ func eventually(t testing.TB, what string, attempt func(context.Context) error) 
 	}
 }
 
-// freeAddresses returns different addresses on loopback, for programs that cannot listen on port 0.
-func freeAddresses(t testing.TB, count int) (addresses []string) {
-	t.Helper()
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		harness.Check(t, err)
-		defer listener.Close()
-		addresses = append(addresses, listener.Addr().String())
-	}
-	return addresses
-}
-
 // etcdAddress starts a ledger and a proxy, or a real etcd as the control.
 func etcdAddress(t testing.TB) string {
 	t.Helper()
-	if os.Getenv("COMPAT_CONTROL") != "1" {
-		return harness.Ledger(t).Proxy(t).Etcd
+	if harness.IsControl() {
+		return harness.Etcd(t, nil, "--watch-progress-notify-interval", "5s")
 	}
-	addresses := freeAddresses(t, 2)
-	clients, peers := "http://"+addresses[0], "http://"+addresses[1]
-	command := exec.Command(harness.Program(t, "ETCD_BINARY"), "--data-dir", t.TempDir(),
-		"--listen-client-urls", clients, "--advertise-client-urls", clients,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
-		"--initial-cluster", "default="+peers, "--watch-progress-notify-interval", "5s")
-	// etcd reads settings from the environment.
-	command.Env = []string{}
-	harness.Start(t, command)
-	return addresses[0]
+	return harness.Ledger(t).Proxy(t).Etcd
+}
+
+// A secureStore is a proxy, or a real etcd as the control, that demands client certificates.
+type secureStore struct {
+	address   string
+	authority *harness.Authority
+	identity  harness.Identity
+}
+
+// startSecureStore calls `ledger` unless this is the control.
+func startSecureStore(t testing.TB, ledger func(testing.TB) *harness.Network) *secureStore {
+	t.Helper()
+	s := &secureStore{authority: harness.NewAuthority(t)}
+	s.identity = s.authority.Issue(t, "store")
+	if harness.IsControl() {
+		s.address = harness.Etcd(t, &s.identity, "--watch-progress-notify-interval", "5s")
+	} else {
+		s.address = ledger(t).Proxy(t, s.identity.ProxyOptions()...).Etcd
+	}
+	return s
+}
+
+// options point kube-apiserver at the store, with a new certificate.
+func (s *secureStore) options(t testing.TB) []string {
+	return s.authority.Issue(t, "kube-apiserver").KubeOptions(s.address)
 }

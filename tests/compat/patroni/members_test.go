@@ -77,16 +77,22 @@ func freeAddresses(t *testing.T, ip string) (addresses [2]string) {
 
 // start starts a member of the cluster that is named after its kind of store, "etcd3" or "consul".
 func (h *host) start(t *testing.T, name, ip, store, proxy string) *member {
+	return h.startWith(t, name, ip, store, section{"host": proxy})
+}
+
+type section = map[string]any
+
+// startWith takes Patroni's whole section for the store.
+func (h *host) startWith(t *testing.T, name, ip, store string, connection section) *member {
 	dir := filepath.Join(h.dir, store+"-"+name)
 	harness.Check(t, os.Mkdir(dir, 0o700))
 	h.give(t, dir)
 	addresses := freeAddresses(t, ip)
 	m := &member{api: addresses[0], database: addresses[1], data: filepath.Join(dir, "data"), psql: filepath.Join(h.postgres, "psql")}
-	type section = map[string]any
 	settings, err := json.Marshal(section{
 		"scope":    store,
 		"name":     name,
-		store:      section{"host": proxy},
+		store:      connection,
 		"restapi":  section{"listen": m.api, "connect_address": m.api},
 		"watchdog": section{"mode": "off"},
 		"bootstrap": section{
