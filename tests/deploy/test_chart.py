@@ -11,6 +11,7 @@ from support.tools import CHART, ROOT, Failed, block, run
 
 FOUR = block("members: {alice")
 PROXY = block("proxy:\n")
+SECURE = PROXY + block("tlsSecret")
 BACKUP = block("backup: {")
 ALL_PODS = PROXY + "backup: {schedule: '@daily', shell: true}\ntasks: {bob: node recover, carol: shell}\n"
 
@@ -44,6 +45,25 @@ def test_only_the_named_clients_may_reach_the_proxy():
     assert nodes == {"ports": [{"port": 7238, "protocol": "TCP"}, {"port": 7238, "protocol": "UDP"}]}
     assert proxies["from"] == yaml.safe_load(PROXY)["proxy"]["allowFrom"]
     assert {port["port"] for port in proxies["ports"]} == {2379, 8500}
+
+
+def test_only_the_proxy_gets_its_secrets_and_its_probes_need_no_certificate():
+    objects = render(SECURE + "tasks: {alice: shell}")
+    pod = objects["StatefulSet/trade-bob"]["template"]["spec"]
+    node, proxy = pod["containers"]
+    options = dict(arg.split("=") for arg in proxy["args"] if "=" in arg)
+    secrets = {volume["name"]: volume["secret"]["secretName"] for volume in pod["volumes"] if "secret" in volume}
+    mounted = {mount["mountPath"]: secrets.get(mount["name"]) for mount in proxy["volumeMounts"]}
+    values = yaml.safe_load(SECURE)["proxy"]
+    for option, key in [("tls-cert", "tls"), ("tls-key", "tls"), ("tls-clients", "clients"), ("users", "users")]:
+        assert mounted[str(Path(options[f"--{option}"]).parent)] == values[f"{key}Secret"]
+    others = [node] + [spec for name, spec in objects.items() if "shell" in name]
+    assert len(others) == 2 and "proxy-" not in str(others)
+
+    ports = {port["name"]: port["containerPort"] for port in proxy["ports"]}
+    assert {ports[proxy[probe]["httpGet"]["port"]] for probe in ["livenessProbe", "readinessProbe"]} == {2381}
+    assert options["--metrics"] == "0.0.0.0:2381"
+    assert {"port": 2381, "protocol": "TCP"} in objects["NetworkPolicy/trade"]["ingress"][0]["ports"]
 
 
 def test_a_list_of_clients_does_not_part_the_members():
@@ -189,6 +209,11 @@ def test_a_release_needs_members():
         ("proxy: {ports: {etcd: 2379}}", "proxy.allowFrom is empty"),
         (PROXY + "clientSecret: ''", "clientSecret is missing"),
         (PROXY.replace("8500", "7238"), "proxy.ports must differ"),
+        (SECURE.replace("8500", "2381"), "proxy.metricsPort, by default 2381, must differ"),
+        (PROXY + "  clientsSecret: a", "needs proxy.tlsSecret"),
+        (PROXY + "  usersSecret: a", "would bypass proxy.usersSecret"),
+        (PROXY.replace("etcd: 2379, ", "") + "  usersSecret: a", "needs proxy.ports.etcd"),
+        (PROXY + "  tlsSecret: trade-bob", "the proxy has the Secret of bob"),
     ],
 )
 def test_a_bad_value_is_explained(changes, error):

@@ -45,6 +45,7 @@ env: {}
 allowFrom: []
 
 storage:
+  # With a proxy, add twice the sum of its data and its --history-mib.
   size: 20Gi
   # By default the cluster's default class.
   className: ""
@@ -93,6 +94,16 @@ proxy:
   ports: {}
   # Who may reach these ports, as in `from` of a NetworkPolicy. Required with a proxy.
   allowFrom: []
+  # A Secret with tls.crt and tls.key, as `kubectl create secret tls` makes it. The ports then accept
+  # only TLS.
+  tlsSecret: ""
+  # A Secret with ca.crt. Clients then need a certificate from one of its authorities.
+  clientsSecret: ""
+  # A Secret with users.toml, from `quorate password set`. etcd's clients must then log in.
+  usersSecret: ""
+  # A port for probes and metrics alone, without TLS. It is open to the same clients as the nodes.
+  # By default 2381 with tlsSecret, and else none.
+  # metricsPort: 2381
   # More options of `quorate proxy`, such as [--scope, "shop/*"].
   args: []
   resources:

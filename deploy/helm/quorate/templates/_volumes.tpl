@@ -33,6 +33,12 @@ volumes:
   - name: client
     secret: {secretName: {{ quote .Values.clientSecret }}, defaultMode: 288}
   {{- end }}
+  {{- if has "proxy" $wanted }}
+  {{- range $volume, $secret := include "quorate.proxySecrets" . | fromJson }}
+  - name: {{ $volume }}
+    secret: {secretName: {{ quote $secret }}, defaultMode: 288}
+  {{- end }}
+  {{- end }}
   {{- if and (has "backups" $wanted) $backups }}
   - name: backups
     persistentVolumeClaim: {claimName: {{ quote $backups }}}

@@ -47,7 +47,7 @@
 {{- if include "quorate.backupClaim" (list . "") }}{{ $own = append $own "backups" }}{{ end }}
 {{- $extra := list }}
 {{- range .Values.extraVolumes }}
-  {{- if has .name (concat $own $extra) }}
+  {{- if has .name (concat $own $extra (include "quorate.proxySecrets" $ | fromJson | keys)) }}
     {{- fail (printf "extraVolumes: the name %s is taken, so choose another" .name) }}
   {{- end }}
   {{- $extra = append $extra .name }}
@@ -80,5 +80,24 @@
   {{- $ports := append (values .Values.proxy.ports) 7238 | toStrings }}
   {{- if ne (len $ports) (len (uniq $ports)) }}
     {{- fail "proxy.ports must differ from each other, and from the node's port, 7238" }}
+  {{- end }}
+  {{- if has (include "quorate.proxyMetrics" .) $ports }}
+    {{- fail "proxy.metricsPort, by default 2381, must differ from proxy.ports and from the node's port, 7238" }}
+  {{- end }}
+  {{- with .Values.proxy }}
+    {{- if and .clientsSecret (not .tlsSecret) }}
+      {{- fail "proxy.clientsSecret needs proxy.tlsSecret: clients show their certificates only over TLS" }}
+    {{- end }}
+    {{- if and .usersSecret (not .ports.etcd) }}
+      {{- fail "proxy.usersSecret needs proxy.ports.etcd: only etcd's clients can log in" }}
+    {{- end }}
+    {{- if and .usersSecret (gt (len .ports) 1) (not .clientsSecret) }}
+      {{- fail "the other ports would bypass proxy.usersSecret: serve only etcd, or set proxy.clientsSecret" }}
+    {{- end }}
+  {{- end }}
+  {{- range include "quorate.proxySecrets" . | fromJson }}
+    {{- with get $owners . }}
+      {{- fail (printf "the proxy has the Secret of %s: every proxy could read that member's keys" .) }}
+    {{- end }}
   {{- end }}
 {{- end }}

@@ -12,6 +12,9 @@ spec:
     - ports:
         - {port: 7238, protocol: TCP}
         - {port: 7238, protocol: UDP}
+        {{- with include "quorate.proxyMetrics" . }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
       {{- with .Values.allowFrom }}
       from:
         - podSelector:

@@ -1,5 +1,6 @@
 {{- /* Each member has its own StatefulSet, so that no pod can read the keys of another. */}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls }}
+{{- $metrics := include "quorate.proxyMetrics" . }}
 {{- range $name, $_ := .Values.members }}
 {{- $pod := list $ $name (list "data" "config" "keys" "client") }}
 ---
@@ -22,7 +23,7 @@ spec:
       labels: {{- include "quorate.replicas" $ | nindent 8 }}
         quorate/member: {{ quote $name }}
       annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "node") ($.Values.podAnnotations | default dict) | toJson }}
-    spec: {{- include "quorate.pod" $pod | nindent 6 }}
+    spec: {{- include "quorate.pod" (list $ $name (append (last $pod) "proxy")) | nindent 6 }}
       containers:
         - name: node
           args: [node, run]
@@ -53,23 +54,47 @@ spec:
             {{- range $protocol, $port := . }}
             - --{{ $protocol }}=0.0.0.0:{{ $port }}
             {{- end }}
+            {{- if $.Values.proxy.tlsSecret }}
+            - --tls-cert=/proxy-tls/tls.crt
+            - --tls-key=/proxy-tls/tls.key
+            {{- end }}
+            {{- if $.Values.proxy.clientsSecret }}
+            - --tls-clients=/proxy-clients/ca.crt
+            {{- end }}
+            {{- if $.Values.proxy.usersSecret }}
+            - --users=/proxy-users/users.toml
+            {{- end }}
+            {{- with $metrics }}
+            - --metrics=0.0.0.0:{{ . }}
+            {{- end }}
             {{- range $.Values.proxy.args }}
             - {{ quote . }}
             {{- end }}
           {{- include "quorate.container" (list $ dict) | nindent 10 }}
           resources: {{ toJson $.Values.proxy.resources }}
           volumeMounts:
-            # Keeps the proxy's sessions, and hides the node's data.
+            # Keeps the proxy's sessions and history, and hides the node's data.
             - {name: data, mountPath: /data, subPath: proxy}
             - {name: data, mountPath: /tmp, subPath: .proxy-tmp}
             - {name: ledger, mountPath: /ledger, readOnly: true}
             - {name: client, mountPath: /client, readOnly: true}
+            {{- range $volume, $_ := include "quorate.proxySecrets" $ | fromJson }}
+            - {name: {{ $volume }}, mountPath: /{{ $volume }}, readOnly: true}
+            {{- end }}
           ports:
             {{- range $protocol, $port := . }}
             - {name: {{ $protocol }}, containerPort: {{ $port }}, protocol: TCP}
             {{- end }}
+          {{- if $metrics }}
+            - {name: proxy-metrics, containerPort: {{ $metrics }}, protocol: TCP}
+          # This port opens before the proxy loads its state, so a long start needs no probe of its own.
+          livenessProbe:
+            httpGet: {path: /livez, port: proxy-metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          {{- end }}
           readinessProbe:
-            httpGet: {path: /health, port: {{ keys . | sortAlpha | first }}}
+            httpGet: {path: /health, port: {{ if $metrics }}proxy-metrics{{ else }}{{ keys . | sortAlpha | first }}{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
         {{- end }}
