@@ -2,12 +2,14 @@
 
 mod checks;
 mod cluster;
+pub mod copy;
 mod election;
 mod errors;
 mod json;
 mod kv;
 mod lease;
 mod lock;
+mod moving;
 mod pb;
 mod queue;
 mod range;
@@ -49,6 +51,7 @@ pub fn router(store: Store) -> Router {
         .route_service("/etcdserverpb.Lease/{method}", lease::service(store.clone()))
         .route_service("/v3lockpb.Lock/{method}", lock::service(store.clone()))
         .route_service("/v3electionpb.Election/{method}", election::service(store.clone()))
+        .merge(moving::routes(store.clone()))
         .route("/version", get(cluster::version));
     for method in ["Range", "Put", "DeleteRange", "Txn", "Compact"] {
         router = router.route_service(&format!("/etcdserverpb.KV/{method}"), kv.clone());

@@ -216,6 +216,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.insert("console".to_owned());
     // The tests in ledger/proxy.rs cover `proxy`.
     run.insert("proxy".to_owned());
+    // tests/compat/commands covers `etcd copy`.
+    run.insert("etcd copy".to_owned());
     // The tests in ledger/contracts.rs and its folder cover these, and check their documents.
     let contracts = "new build test deploy call query watch list show pause resume".split(' ');
     run.extend(

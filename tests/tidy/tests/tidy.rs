@@ -27,7 +27,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("client", "types crypto codec proof api"),
     ("testnet", "types crypto storage proof node client"),
     ("load", "types client"),
-    ("proxy", "types crypto ledger client"),
+    ("proxy", "types crypto ledger api client"),
     ("console", "types proof client testnet"),
     ("cli", "console testnet load proxy node client proof storage ledger sandbox types crypto"),
     ("examples", "crypto client"),

@@ -5,10 +5,11 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 /// The commands that talk to no ledger of the user's choice, and sign with no key of the user's.
-const SELF_CONTAINED: [&str; 14] = [
+const SELF_CONTAINED: [&str; 15] = [
     "dev",
     "testnet",
     "tls",
+    "etcd",
     "contract new",
     "contract build",
     "contract test",

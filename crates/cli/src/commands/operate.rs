@@ -3,6 +3,7 @@
 pub(crate) mod access;
 mod backup;
 mod debug;
+mod etcd;
 mod genesis;
 mod health;
 mod key;
@@ -70,6 +71,9 @@ pub(crate) enum Command {
     /// Start a new ledger from the last state of one that has lost its quorum, or clone a ledger
     #[command(subcommand)]
     Reopen(reopen::Command),
+    /// Move keys and leases from an etcd to a ledger, or back
+    #[command(subcommand)]
+    Etcd(etcd::Command),
     /// Check the files of a replica's ledger against the genesis, offline
     #[command(after_help = "Exit codes: 0 the ledger is valid, 6 the ledger is not what the members \
                             signed")]
@@ -134,6 +138,7 @@ pub(super) const DERIVED: &[Derived] = &[
     Derived::of::<ProposalList>(),
     Derived::of::<ProposalShown>(),
     Derived::of::<Withdrawn>(),
+    Derived::of::<etcd::Copied>(),
 ];
 
 impl Command {
@@ -186,6 +191,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
             backup::restore(context, &backup, &file)
         }
         Command::Reopen(command) => reopen::run(context, &command),
+        Command::Etcd(command) => online(etcd::run(context, &command)),
         Command::Verify(command) => verify::run(context, &command),
         Command::Status { links } => return online(status::run(context, links)),
         Command::Health { deep } => return online(health::run(context, deep)),

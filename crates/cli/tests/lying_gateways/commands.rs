@@ -20,7 +20,7 @@ use tokio::runtime::Runtime;
 /// lies to `proxy`.
 const OTHERS: &str = "app get, app list, backup, block, client list, client show, completions, console, \
     contract build, contract new, contract query, contract test, contract watch, debug, \
-    dev, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
+    dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
     node check, node downgrade, node init, node run, node set-aside, node status, proxy, receipt, \
     reopen, role list, role show, rules show, schema, status, testnet, tls, topic history, topic list, topic read, \
     topic watch, tx show, verify, version, why";

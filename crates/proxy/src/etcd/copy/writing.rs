@@ -1,0 +1,186 @@
+//! Writes keys in the order of their creation, which decides who holds a lock, who leads, and who is
+//! next in a queue.
+//!
+//! A proxy takes thousands of revisions in one call, and keeps their order. An etcd may reorder
+//! concurrent txns, so it gets one at a time.
+
+use std::collections::{BTreeSet, HashSet};
+use std::io;
+use std::iter::Peekable;
+
+use quorate_types::coord::{LeaseId, RULES};
+
+use super::spool::Spool;
+use super::{Error, Progress, Server, Stage};
+use crate::etcd::moving::{self, Creation, Load, Loaded};
+use crate::etcd::pb::{self, compare, request_op};
+
+/// Up to this many creation revisions, each gets a txn of its own at an etcd.
+const QUICK_REVISIONS: usize = 10_000;
+/// The bytes of a txn with several keys at an etcd, which by default takes 1.5 MiB.
+const ETCD_TXN_BYTES: usize = 1 << 20;
+/// The bytes of one call to a proxy: about the bundles that it keeps in flight.
+const LOAD_BYTES: usize = 768 << 10;
+/// More than a put takes beyond its key and value, in etcd's encoding and in a bundle.
+const PUT_BYTES: usize = 32;
+
+/// Whether an etcd takes the keys in their exact order within a minute or so.
+pub(super) fn is_quick(spool: &Spool) -> bool {
+    let mut seen = HashSet::new();
+    spool.ages().all(|created| !seen.insert(created) || seen.len() <= QUICK_REVISIONS)
+}
+
+/// Writes all keys but those of the leases `ended`.
+pub(super) async fn write(
+    server: &Server,
+    spool: &Spool,
+    ended: &BTreeSet<LeaseId>,
+    is_exact: bool,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    let entries =
+        spool.by_age().filter(|entry| !entry.as_ref().is_ok_and(|entry| ended.contains(&entry.lease)));
+    let bundle_bytes = server.limits.as_ref().map(|limits| usize::try_from(limits.bundle_bytes).unwrap_or(0));
+    let max_bytes = bundle_bytes.map_or(ETCD_TXN_BYTES, |bytes| bytes.min(LOAD_BYTES));
+    let mut creations = Creations { entries: entries.peekable(), max_bytes, is_exact };
+    let mut written = 0;
+    let mut report = |keys: usize| {
+        written += keys as u64;
+        progress(Stage::Writing, written, spool.len());
+    };
+    if bundle_bytes.is_none() {
+        while let Some(Creation { puts }) = creations.next()? {
+            let keys = puts.len();
+            server.txn(&unless_present(puts)).await?;
+            report(keys);
+        }
+        return Ok(());
+    }
+    let (mut load, mut bytes) = (Load::default(), 0);
+    loop {
+        // The pieces of a large value take several blocks, so what follows would overtake it.
+        while load.creations.len() < moving::MAX_CREATIONS
+            && bytes < LOAD_BYTES.min(4 * max_bytes)
+            && load.creations.last().is_none_or(|last| size(&last.puts) <= max_bytes)
+            && let Some(creation) = creations.next()?
+        {
+            bytes += size(&creation.puts);
+            load.creations.push(creation);
+        }
+        if load.creations.is_empty() {
+            return Ok(());
+        }
+        let Loaded { done } = server.call(moving::LOAD, &load).await?;
+        let done = usize::try_from(done).ok().filter(|done| (1..=load.creations.len()).contains(done));
+        for creation in load.creations.drain(..done.ok_or_else(|| server.nonsense("it creates no keys"))?) {
+            bytes -= size(&creation.puts);
+            report(creation.puts.len());
+        }
+    }
+}
+
+/// What a creation takes at most, with the comparisons that guard it.
+fn size(puts: &[pb::PutRequest]) -> usize {
+    let guards = puts.first().map_or(0, |first| 4 * (first.key.len() + PUT_BYTES));
+    guards + puts.iter().map(|put| put.key.len() + put.value.len() + PUT_BYTES).sum::<usize>()
+}
+
+/// Groups keys, which come by age, into txns.
+struct Creations<I: Iterator> {
+    entries: Peekable<I>,
+    max_bytes: usize,
+    /// If not, only keys with leases need revisions of their own.
+    is_exact: bool,
+}
+
+impl<I: Iterator<Item = io::Result<pb::KeyValue>>> Creations<I> {
+    fn next(&mut self) -> io::Result<Option<Creation>> {
+        let Some(first) = self.entries.next().transpose()? else { return Ok(None) };
+        // The revision that later keys must share, if they have a lease.
+        let mut leased = (first.lease != 0).then_some(first.create_revision);
+        let (created, mut puts) = (first.create_revision, vec![put(first)]);
+        // The guards also name the first key of the txn before, which may be the longest.
+        let mut bytes = size(&puts) + 2 * RULES.max_key_bytes;
+        while puts.len() < RULES.max_list {
+            let joins = |next: &pb::KeyValue| {
+                let may_share = match self.is_exact {
+                    true => next.create_revision == created,
+                    false => next.lease == 0 || leased.is_none_or(|leased| leased == next.create_revision),
+                };
+                may_share && bytes + next.key.len() + next.value.len() + PUT_BYTES <= self.max_bytes
+            };
+            let Some(Ok(next)) = self.entries.next_if(|next| next.as_ref().is_ok_and(joins)) else { break };
+            leased = leased.or((next.lease != 0).then_some(next.create_revision));
+            bytes += next.key.len() + next.value.len() + PUT_BYTES;
+            puts.push(put(next));
+        }
+        Ok(Some(Creation { puts }))
+    }
+}
+
+pub(super) fn put(pb::KeyValue { key, value, lease, .. }: pb::KeyValue) -> pb::PutRequest {
+    pb::PutRequest { key, value, lease, ..Default::default() }
+}
+
+/// A txn that runs `ops` if the version of `key` stands in `relation` to 0.
+pub(super) fn guarded(
+    key: Vec<u8>,
+    relation: compare::CompareResult,
+    ops: Vec<request_op::Request>,
+) -> pb::TxnRequest {
+    let compare = pb::Compare {
+        key,
+        result: relation.into(),
+        target: compare::CompareTarget::Version.into(),
+        target_union: Some(compare::TargetUnion::Version(0)),
+        range_end: Vec::new(),
+    };
+    let success = ops.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect();
+    pb::TxnRequest { compare: vec![compare], success, failure: Vec::new() }
+}
+
+/// A txn that can be repeated after a timeout.
+fn unless_present(puts: Vec<pb::PutRequest>) -> pb::TxnRequest {
+    let first = puts[0].key.clone();
+    guarded(
+        first,
+        compare::CompareResult::Equal,
+        puts.into_iter().map(request_op::Request::RequestPut).collect(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each entry is a creation revision, a lease and the length of a value. Returns the length of each txn.
+    fn groups(entries: &[(i64, LeaseId, usize)], is_exact: bool) -> Vec<usize> {
+        let entries = entries.iter().map(|&(create_revision, lease, length)| {
+            Ok(pb::KeyValue {
+                key: vec![1],
+                create_revision,
+                lease,
+                value: vec![0; length],
+                ..Default::default()
+            })
+        });
+        let mut creations = Creations { entries: entries.peekable(), max_bytes: ETCD_TXN_BYTES, is_exact };
+        std::iter::from_fn(|| creations.next().unwrap()).map(|creation| creation.puts.len()).collect()
+    }
+
+    #[test]
+    fn keys_share_a_txn_only_where_their_order_survives() {
+        let entries = [(2, 0, 1), (3, 7, 1), (3, 8, 1), (4, 0, 1), (5, 7, 1), (6, 9, 1)];
+        assert_eq!(groups(&entries, true), [1, 2, 1, 1, 1]);
+        assert_eq!(groups(&entries, false), [4, 1, 1]);
+    }
+
+    #[test]
+    fn a_txn_keeps_the_default_limits_of_etcd() {
+        assert_eq!(groups(&[(2, 0, 1); 300], true), [128, 128, 44]);
+        assert_eq!(
+            groups(&[(2, 0, 400_000), (2, 0, 400_000), (2, 0, 1_500_000), (2, 0, 1)], true),
+            [2, 1, 1]
+        );
+    }
+}
