@@ -20,7 +20,7 @@ type object = map[string]any
 // A store is the address of a proxy. Its methods use etcd's JSON API.
 type store string
 
-type entry struct {
+type agedKey struct {
 	Key, Value []byte
 	Lease      string
 	Created    int64 `json:"create_revision,string"`
@@ -50,11 +50,11 @@ func (s store) put(lease int, value string, keys ...string) error {
 }
 
 // contents returns all keys by age. Each has the rank of its creation in place of the revision.
-func (s store) contents(t *testing.T) []entry {
+func (s store) contents(t *testing.T) []agedKey {
 	t.Helper()
-	var answer struct{ Kvs []entry }
+	var answer struct{ Kvs []agedKey }
 	harness.Check(t, s.post("kv/range", object{"key": []byte{0}, "range_end": []byte{0}}, &answer))
-	slices.SortStableFunc(answer.Kvs, func(a, b entry) int { return cmp.Compare(a.Created, b.Created) })
+	slices.SortStableFunc(answer.Kvs, func(a, b agedKey) int { return cmp.Compare(a.Created, b.Created) })
 	var rank, last int64
 	for at, found := range answer.Kvs {
 		if found.Created != last {
