@@ -107,8 +107,13 @@ func TestCopy(t *testing.T) {
 	move.Refused(t, 4, `has written the key \"empty\"`, "--replace", from, move.Tripwire(t, to, marker, write))
 
 	harness.Check(t, fresh.put(0, "", "only at the target"))
-	end := func() bool { return old.post("lease/revoke", object{"ID": 1}, &object{}) == nil }
+	// Two leases end at the source. One also ends at the target, before its key arrives.
+	revoke := func(at store, id int) bool { return at.post("lease/revoke", object{"ID": id}, &object{}) == nil }
+	end := func() bool { return revoke(old, 1) && revoke(old, 3) && revoke(fresh, 1) }
 	copied = move.Copy(t, "--replace", from, move.Tripwire(t, to, marker, end))
-	same(t, "keys, leases and ended leases", []int{copied.Keys, copied.Leases, copied.EndedLeases}, []int{6, 2, 1})
-	same(t, "the copy after a lease has ended", fresh.contents(t), old.contents(t))
+	same(t, "keys, leases and ended leases", []int{copied.Keys, copied.Leases, copied.EndedLeases}, []int{6, 1, 2})
+	same(t, "the copy after leases have ended", fresh.contents(t), old.contents(t))
+	var left struct{ Leases []struct{ ID string } }
+	harness.Check(t, fresh.post("lease/leases", object{}, &left))
+	same(t, "the leases at the target", left.Leases, []struct{ ID string }{{"2"}})
 }

@@ -156,6 +156,22 @@ func TestAnEtcdIsAskedWhatFits(t *testing.T) {
 	equal(t, contents(t, fresh), contents(t, old))
 }
 
+func TestOthersAtTheTargetFailTheCopy(t *testing.T) {
+	const marker = "the copy is writing"
+	from, old := plainEtcd(t)
+	to, fresh := plainEtcd(t)
+	lease := grant(t, old, 3600)
+	put(t, old, "a", marker, clientv3.WithLease(lease))
+	Refused(t, 4, "the target differs", from, Tripwire(t, to, marker, func() bool {
+		_, err := fresh.Put(t.Context(), "a", "other")
+		return err == nil
+	}))
+	Refused(t, 4, "lease did not last", "--replace", from, Tripwire(t, to, marker, func() bool {
+		_, err := fresh.Revoke(t.Context(), lease)
+		return err == nil
+	}))
+}
+
 func TestPagesShrinkWhereValuesGrow(t *testing.T) {
 	from, old := plainEtcd(t)
 	putMany(t, old, "a", 400, "")

@@ -163,14 +163,12 @@ impl Plan {
                     error = source.guard() => return Err(error),
                 }
                 source.confirm().await?;
-                let ended = source.ended();
-                renewals.forget(&ended);
-                leases::revoke(to, ended).await?;
+                leases::revoke(to, source.ended()).await?;
                 Ok(Summary { to_revision: to.revision().await?, ..self.summary() })
             };
             tokio::select! {
                 copied = copy => copied,
-                error = renewals.keep_alive(to) => Err(error),
+                error = renewals.keep_alive(to, source) => Err(error),
             }
         })
     }
@@ -179,14 +177,13 @@ impl Plan {
         let (source, to) = (&self.source, &self.target.server);
         self.target.empty(progress).await?;
         self.target.advance(source.revision).await?;
-        // Leases that end from now on are copied like the others, and revoked at the end.
-        let ended = source.ended();
-        let live = source.leases.iter().filter(|(id, _)| !ended.contains(id));
+        let live = source.leases.iter().filter(|(id, _)| !source.has_ended(**id));
         renewals.grant(to, live.map(|(id, lease)| (*id, lease.ttl_s))).await?;
-        writing::write(to, &source.spool, &ended, self.is_order_exact, progress).await?;
-        let total = source.spool.len();
+        writing::write(to, source, self.is_order_exact, progress).await?;
+        let (revision, total) = (to.revision().await?, source.spool.len());
+        source.poll().await?;
         let report = |done| progress(Stage::Comparing, done, total);
-        match source.spool.first_difference(to, to.revision().await?, &ended, &report).await? {
+        match source.spool.first_difference(to, revision, &source.ended(), &report).await? {
             Some(key) => Err(Error::Differs(key)),
             None => Ok(()),
         }

@@ -65,7 +65,7 @@ pub enum Error {
     #[error("the ledger's application coord is not upgraded")]
     NotUpgraded,
     /// The target holds something.
-    #[error("keys: {keys}, leases: {leases}")]
+    #[error("the target has {keys} keys and {leases} leases")]
     NotEmpty {
         /// How many keys.
         keys: u64,
@@ -85,8 +85,8 @@ pub enum Error {
     #[error("the target differs from the source")]
     Differs(Vec<u8>),
     /// A copied lease has ended at the target, in spite of the renewals.
-    #[error("the lease {0:016x} has ended at the target")]
-    LostLease(i64),
+    #[error("it has ended at the target, but not at the source")]
+    LostLease,
     /// The temporary file has failed.
     #[error("{0}")]
     Spool(#[from] std::io::Error),

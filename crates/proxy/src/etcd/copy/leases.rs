@@ -1,13 +1,13 @@
 //! Grants, renews and revokes leases, many at a time.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_types::coord::{Code, LeaseId};
 use tokio::time::{Instant, sleep};
 
+use super::source::Source;
 use super::{Error, Server};
 use crate::etcd::errors::refusal;
 use crate::etcd::pb;
@@ -75,37 +75,32 @@ impl Renewals {
         stream::iter(leases).map(Ok).try_for_each_concurrent(AT_ONCE, hold).await
     }
 
-    pub(super) fn forget(&self, ids: &BTreeSet<LeaseId>) {
-        self.0.borrow_mut().retain(|held| !ids.contains(&held.id));
-    }
-
-    /// Renews the leases until that fails.
-    pub(super) async fn keep_alive(&self, server: &Server) -> Error {
+    /// Renews the leases that the source still has, until that fails.
+    pub(super) async fn keep_alive(&self, server: &Server, source: &Source) -> Error {
         loop {
             sleep(RENEW_EVERY).await;
-            let renew = |held: &mut Held| {
-                held.renewed = Instant::now();
-                pb::LeaseKeepAliveRequest { id: held.id }
-            };
-            let due: Vec<_> = self
-                .0
-                .borrow_mut()
-                .iter_mut()
-                .filter(|held| held.renewed.elapsed() >= held.every)
-                .map(renew)
-                .collect();
-            if due.is_empty() {
-                continue;
-            }
-            let answers: Vec<pb::LeaseKeepAliveResponse> =
-                match server.call_all("/etcdserverpb.Lease/LeaseKeepAlive", &due).await {
-                    Ok(answers) => answers,
-                    Err(error) => return error,
-                };
-            let is_held = |id| self.0.borrow().iter().any(|held| held.id == id);
-            if let Some(lost) = answers.iter().find(|answer| answer.ttl <= 0 && is_held(answer.id)) {
-                return Error::LostLease(lost.id);
+            if let Err(error) = self.renew_due(server, source).await {
+                return error;
             }
         }
+    }
+
+    async fn renew_due(&self, server: &Server, source: &Source) -> Result<(), Error> {
+        let is_due = |held: &&mut Held| held.renewed.elapsed() >= held.every && !source.has_ended(held.id);
+        let renew = |held: &mut Held| {
+            held.renewed = Instant::now();
+            pb::LeaseKeepAliveRequest { id: held.id }
+        };
+        let due: Vec<_> = self.0.borrow_mut().iter_mut().filter(is_due).map(renew).collect();
+        if due.is_empty() {
+            return Ok(());
+        }
+        let mut lost: Vec<pb::LeaseKeepAliveResponse> =
+            server.call_all("/etcdserverpb.Lease/LeaseKeepAlive", &due).await?;
+        lost.retain(|answer| answer.ttl <= 0);
+        if !lost.is_empty() {
+            source.poll().await?;
+        }
+        if lost.iter().all(|lost| source.has_ended(lost.id)) { Ok(()) } else { Err(Error::LostLease) }
     }
 }

@@ -142,9 +142,10 @@ mod tests {
 
     #[test]
     fn reading_takes_linear_work_however_the_keys_are_named() {
+        type Name<'a> = &'a dyn Fn(usize) -> Vec<u8>;
         const KEYS: usize = 200_000;
         let scattered = |number: usize| (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let names: [(&str, &dyn Fn(usize) -> Vec<u8>); 5] = [
+        let names: [(&str, Name<'_>); 5] = [
             ("padded", &|number| format!("/keys/{number:07}").into()),
             ("unpadded", &|number| format!("k{number}").into()),
             ("binary", &|number| scattered(number).to_be_bytes().into()),

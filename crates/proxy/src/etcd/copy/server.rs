@@ -230,6 +230,7 @@ impl Server {
 
     fn error(&self, status: &Status) -> Error {
         let text = status.source().map_or_else(|| status.message().to_owned(), causes);
+        let text = text.replace("transport error: ", "").replacen("tcp connect error: tcp", "tcp", 1);
         let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
         let fault = match status.code() {
             _ if status.source().is_some() => match self.has_tls {

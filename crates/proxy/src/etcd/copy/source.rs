@@ -73,6 +73,10 @@ impl Source {
         self.ended.borrow().clone()
     }
 
+    pub(super) fn has_ended(&self, id: LeaseId) -> bool {
+        self.ended.borrow().contains(&id)
+    }
+
     /// Notes which leases have ended, and fails if they do not explain the present revision, which it returns.
     pub(super) async fn poll(&self) -> Result<Revision, Error> {
         // In this order, each lease whose end the revision includes is missing from the list.

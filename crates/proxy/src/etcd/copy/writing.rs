@@ -4,14 +4,16 @@
 //! A proxy takes thousands of revisions in one call, and keeps their order. An etcd may reorder
 //! concurrent txns, so it gets one at a time.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::io;
 use std::iter::Peekable;
 
-use quorate_types::coord::{LeaseId, RULES};
+use quorate_types::coord::{Code, RULES};
 
+use super::source::Source;
 use super::spool::Spool;
 use super::{Error, Progress, Server, Stage};
+use crate::etcd::errors::refusal;
 use crate::etcd::moving::{self, Creation, Load, Loaded};
 use crate::etcd::pb::{self, compare, request_op};
 
@@ -30,36 +32,25 @@ pub(super) fn is_quick(spool: &Spool) -> bool {
     spool.ages().all(|created| !seen.insert(created) || seen.len() <= QUICK_REVISIONS)
 }
 
-/// Writes all keys but those of the leases `ended`.
+/// Writes all keys but those whose leases have ended at the source.
 pub(super) async fn write(
     server: &Server,
-    spool: &Spool,
-    ended: &BTreeSet<LeaseId>,
+    source: &Source,
     is_exact: bool,
     progress: Progress<'_>,
 ) -> Result<(), Error> {
+    let spool = &source.spool;
     let entries =
-        spool.by_age().filter(|entry| !entry.as_ref().is_ok_and(|entry| ended.contains(&entry.lease)));
+        spool.by_age().filter(|entry| !entry.as_ref().is_ok_and(|entry| source.has_ended(entry.lease)));
     let bundle_bytes = server.limits.as_ref().map(|limits| usize::try_from(limits.bundle_bytes).unwrap_or(0));
     let max_bytes = bundle_bytes.map_or(ETCD_TXN_BYTES, |bytes| bytes.min(LOAD_BYTES));
     let mut creations = Creations { entries: entries.peekable(), max_bytes, is_exact };
-    let mut written = 0;
-    let mut report = |keys: usize| {
-        written += keys as u64;
-        progress(Stage::Writing, written, spool.len());
-    };
-    if bundle_bytes.is_none() {
-        while let Some(Creation { puts }) = creations.next()? {
-            let keys = puts.len();
-            server.txn(&unless_present(puts)).await?;
-            report(keys);
-        }
-        return Ok(());
-    }
-    let (mut load, mut bytes) = (Load::default(), 0);
+    let (mut load, mut written) = (Load::default(), 0);
+    let most = if bundle_bytes.is_some() { moving::MAX_CREATIONS } else { 1 };
     loop {
+        let mut bytes: usize = load.creations.iter().map(|creation| size(&creation.puts)).sum();
         // The pieces of a large value take several blocks, so what follows would overtake it.
-        while load.creations.len() < moving::MAX_CREATIONS
+        while load.creations.len() < most
             && bytes < LOAD_BYTES.min(4 * max_bytes)
             && load.creations.last().is_none_or(|last| size(&last.puts) <= max_bytes)
             && let Some(creation) = creations.next()?
@@ -70,13 +61,34 @@ pub(super) async fn write(
         if load.creations.is_empty() {
             return Ok(());
         }
-        let Loaded { done } = server.call(moving::LOAD, &load).await?;
-        let done = usize::try_from(done).ok().filter(|done| (1..=load.creations.len()).contains(done));
-        for creation in load.creations.drain(..done.ok_or_else(|| server.nonsense("it creates no keys"))?) {
-            bytes -= size(&creation.puts);
-            report(creation.puts.len());
+        match send(server, &load).await {
+            Ok(done) => {
+                written += load.creations.drain(..done).map(|done| done.puts.len() as u64).sum::<u64>()
+            }
+            Err(error) if error.says(&refusal(Code::LeaseNotFound)) => {
+                source.poll().await?;
+                if !load.creations[0].puts.iter().any(|put| source.has_ended(put.lease)) {
+                    return Err(Error::LostLease);
+                }
+                load.creations.retain_mut(|Creation { puts }| {
+                    puts.retain(|put| !source.has_ended(put.lease));
+                    !puts.is_empty()
+                });
+            }
+            Err(error) => return Err(error),
         }
+        progress(Stage::Writing, written, spool.len());
     }
+}
+
+/// Returns how many of the first creations exist now: at least one. An error concerns the first.
+async fn send(server: &Server, load: &Load) -> Result<usize, Error> {
+    if server.limits.is_none() {
+        return server.txn(&unless_present(load.creations[0].puts.clone())).await.map(|()| 1);
+    }
+    let Loaded { done } = server.call(moving::LOAD, load).await?;
+    let done = usize::try_from(done).ok().filter(|done| (1..=load.creations.len()).contains(done));
+    done.ok_or_else(|| server.nonsense("it creates no keys"))
 }
 
 /// What a creation takes at most, with the comparisons that guard it.
@@ -154,7 +166,7 @@ mod tests {
     use super::*;
 
     /// Each entry is a creation revision, a lease and the length of a value. Returns the length of each txn.
-    fn groups(entries: &[(i64, LeaseId, usize)], is_exact: bool) -> Vec<usize> {
+    fn groups(entries: &[(i64, i64, usize)], is_exact: bool) -> Vec<usize> {
         let entries = entries.iter().map(|&(create_revision, lease, length)| {
             Ok(pb::KeyValue {
                 key: vec![1],

@@ -15,9 +15,7 @@ pub(super) fn failure(error: Error) -> Failure {
             .fix("start the proxy with this version of the program"),
         Error::NotUpgraded => of(ErrorCode::ChangeRefused, "the target cannot take a copy yet")
             .fix("let the operators run: quorate app upgrade coord --key OPERATOR.pem"),
-        Error::NotEmpty { .. } => Failure::new(ErrorCode::KeyExists)
-            .what("the target is not empty")
-            .why(format!("a copy does not merge, and the target holds {error}"))
+        Error::NotEmpty { .. } => of(ErrorCode::KeyExists, "the target is not empty")
             .fix("check the order of the addresses; to delete all that the target holds, pass --replace"),
         Error::EmptySource => of(ErrorCode::KeyExists, "the copy would only delete the target's keys")
             .fix("check the order of the addresses: the source comes first"),
@@ -32,7 +30,7 @@ pub(super) fn failure(error: Error) -> Failure {
             .what("the target differs from the source after the copy")
             .why(format!("the {} is missing, additional or different", named(key)))
             .fix("keep all clients away from the target until the copy has ended"),
-        Error::LostLease(_) => of(ErrorCode::LeaseLost, "a copied lease did not last").fix(
+        Error::LostLease => of(ErrorCode::LeaseLost, "a copied lease did not last").fix(
             "the target was too slow for its TTL, or a client revoked it; stop its holder at the source",
         ),
         Error::Spool(_) => of(ErrorCode::Io, "the temporary file for the source's contents has failed")
@@ -84,7 +82,9 @@ fn of_server(side: Side, fault: Fault) -> Failure {
         Fault::Denied => (
             ErrorCode::Unregistered,
             format!("the {side} denies access"),
-            "use etcd's user root, or a proxy whose --key may write all keys".to_owned(),
+            format!(
+                "an etcd needs a user with all rights: {option}-user root; a proxy needs a --key that may write all keys"
+            ),
         ),
         Fault::Compacted => (
             ErrorCode::CasMismatch,
