@@ -6,6 +6,7 @@
 
 mod error;
 mod leases;
+mod pace;
 mod pages;
 mod server;
 mod source;

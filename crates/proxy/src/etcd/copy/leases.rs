@@ -96,7 +96,7 @@ impl Renewals {
             return Ok(());
         }
         let mut lost: Vec<pb::LeaseKeepAliveResponse> =
-            server.call_all("/etcdserverpb.Lease/LeaseKeepAlive", &due).await?;
+            server.call_all("/etcdserverpb.Lease/LeaseKeepAlive", &mut || due.clone()).await?;
         lost.retain(|answer| answer.ttl <= 0);
         if !lost.is_empty() {
             source.poll().await?;

@@ -158,15 +158,20 @@ impl Server {
         timeout_at(deadline, exchange).await.map_err(silent)?
     }
 
-    /// Returns one answer for each request. The server may execute them twice.
-    pub(super) async fn call_all<Q, A>(&self, path: &'static str, requests: &[Q]) -> Result<Vec<A>, Error>
+    /// Returns one answer for each request. Each attempt asks for the `requests` anew, and the server
+    /// may execute several attempts.
+    pub(super) async fn call_all<Q, A>(
+        &self,
+        path: &'static str,
+        requests: &mut dyn FnMut() -> Vec<Q>,
+    ) -> Result<Vec<A>, Error>
     where
-        Q: Message + Clone + 'static,
+        Q: Message + 'static,
         A: Message + Default + 'static,
     {
         let deadline = self.deadline();
         loop {
-            let mut status = match self.attempt(path, requests.to_vec(), deadline).await {
+            let mut status = match self.attempt(path, requests(), deadline).await {
                 Ok(answers) => return Ok(answers),
                 Err(status) => status,
             };
@@ -189,7 +194,7 @@ impl Server {
         Q: Message + Clone + 'static,
         A: Message + Default + 'static,
     {
-        Ok(self.call_all(path, std::slice::from_ref(request)).await?.swap_remove(0))
+        Ok(self.call_all(path, &mut || vec![request.clone()]).await?.swap_remove(0))
     }
 
     pub(super) async fn range(&self, request: &pb::RangeRequest) -> Result<pb::RangeResponse, Error> {

@@ -7,9 +7,11 @@
 use std::collections::HashSet;
 use std::io;
 use std::iter::Peekable;
+use std::time::{Duration, Instant};
 
 use quorate_types::coord::{Code, RULES};
 
+use super::pace::{self, Pace};
 use super::source::Source;
 use super::spool::Spool;
 use super::{Error, Progress, Server, Stage};
@@ -21,8 +23,6 @@ use crate::etcd::pb::{self, compare, request_op};
 const QUICK_REVISIONS: usize = 10_000;
 /// The bytes of a txn with several keys at an etcd, which by default takes 1.5 MiB.
 const ETCD_TXN_BYTES: usize = 1 << 20;
-/// The bytes of one call to a proxy: about the bundles that it keeps in flight.
-const LOAD_BYTES: usize = 768 << 10;
 /// More than a put takes beyond its key and value, in etcd's encoding and in a bundle.
 const PUT_BYTES: usize = 32;
 
@@ -43,15 +43,15 @@ pub(super) async fn write(
     let entries =
         spool.by_age().filter(|entry| !entry.as_ref().is_ok_and(|entry| source.has_ended(entry.lease)));
     let bundle_bytes = server.limits.as_ref().map(|limits| usize::try_from(limits.bundle_bytes).unwrap_or(0));
-    let max_bytes = bundle_bytes.map_or(ETCD_TXN_BYTES, |bytes| bytes.min(LOAD_BYTES));
+    let max_bytes = bundle_bytes.map_or(ETCD_TXN_BYTES, |bytes| bytes.min(pace::MAX_BYTES));
     let mut creations = Creations { entries: entries.peekable(), max_bytes, is_exact };
-    let (mut load, mut written) = (Load::default(), 0);
+    let (mut load, mut pace, mut written) = (Load::default(), Pace::default(), 0);
     let most = if bundle_bytes.is_some() { moving::MAX_CREATIONS } else { 1 };
     loop {
         let mut bytes: usize = load.creations.iter().map(|creation| size(&creation.puts)).sum();
         // The pieces of a large value take several blocks, so what follows would overtake it.
         while load.creations.len() < most
-            && bytes < LOAD_BYTES.min(4 * max_bytes)
+            && bytes < pace.bytes()
             && load.creations.last().is_none_or(|last| size(&last.puts) <= max_bytes)
             && let Some(creation) = creations.next()?
         {
@@ -61,7 +61,7 @@ pub(super) async fn write(
         if load.creations.is_empty() {
             return Ok(());
         }
-        match send(server, &load).await {
+        match send(server, &load, &mut pace).await {
             Ok(done) => {
                 written += load.creations.drain(..done).map(|done| done.puts.len() as u64).sum::<u64>()
             }
@@ -82,12 +82,27 @@ pub(super) async fn write(
 }
 
 /// Returns how many of the first creations exist now: at least one. An error concerns the first.
-async fn send(server: &Server, load: &Load) -> Result<usize, Error> {
+async fn send(server: &Server, load: &Load, pace: &mut Pace) -> Result<usize, Error> {
     if server.limits.is_none() {
         return server.txn(&unless_present(load.creations[0].puts.clone())).await.map(|()| 1);
     }
-    let Loaded { done } = server.call(moving::LOAD, load).await?;
-    let done = usize::try_from(done).ok().filter(|done| (1..=load.creations.len()).contains(done));
+    let (mut began, mut sent) = (None, 0);
+    let mut attempt = || {
+        if began.replace(Instant::now()).is_some() {
+            pace.failed();
+        }
+        let mut bytes = 0;
+        let fits = |creation: &&Creation| {
+            bytes += size(&creation.puts);
+            bytes - size(&creation.puts) < pace.bytes()
+        };
+        let creations: Vec<_> = load.creations.iter().take_while(fits).cloned().collect();
+        sent = creations.len();
+        vec![Load { creations }]
+    };
+    let Loaded { done } = server.call_all(moving::LOAD, &mut attempt).await?.swap_remove(0);
+    pace.answered(began.map_or(Duration::ZERO, |began| began.elapsed()), done == sent as u64);
+    let done = usize::try_from(done).ok().filter(|done| (1..=sent).contains(done));
     done.ok_or_else(|| server.nonsense("it creates no keys"))
 }
 
