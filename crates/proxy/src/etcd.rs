@@ -3,6 +3,7 @@
 mod auth;
 mod checks;
 mod cluster;
+pub mod copy;
 mod deleting;
 mod election;
 mod errors;
@@ -10,6 +11,7 @@ mod json;
 mod kv;
 mod lease;
 mod lock;
+mod moving;
 mod pb;
 mod queue;
 mod range;
@@ -80,6 +82,7 @@ pub fn router_with(store: Store, settings: Settings, more: Router) -> Router {
             "/v3electionpb.Election/{method}",
             election::service(store.clone()).accept_compressed(GZIP),
         )
+        .merge(moving::routes(store.clone()))
         .route("/version", get(cluster::version));
     for method in ["Range", "Put", "DeleteRange", "Txn", "Compact"] {
         router = router.route_service(&format!("/etcdserverpb.KV/{method}"), kv.clone());
