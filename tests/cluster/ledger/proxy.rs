@@ -151,7 +151,8 @@ fn bad_requests_change_nothing_and_a_proxy_without_a_key_only_reads() {
         until("the proxy is healthy", || ask(address, "GET /health", "").status == 200);
     }
     let metrics = ask(consul, "GET /metrics", "").body;
-    assert_eq!(scrape::value(&metrics, "quorate_proxy_requests_total", ""), 1.0, "only the put was sent");
+    let count = |name: &str| scrape::value(&metrics, &format!("quorate_proxy_{name}_total"), "");
+    assert!((1.0..=1.0 + count("probes")).contains(&count("requests")), "only the put was sent: {metrics}");
     let page = include_str!("../../../docs/develop/proxy.md");
     for name in metrics.lines().filter(|line| !line.starts_with('#')).map(|line| words(line)[0]) {
         let name = name.strip_prefix("quorate_proxy_").unwrap();

@@ -128,11 +128,14 @@ impl Shared {
     /// # Errors
     /// Why the probe has failed.
     pub(super) async fn prove_writes(&self, since: Instant) -> Result<(), Error> {
-        let probe = Request::Txn(Txn::default());
+        let probe = async {
+            self.metrics.probes.inc();
+            self.write(&Request::Txn(Txn::default())).await
+        };
         tokio::select! {
             biased;
             _ = until(&self.flights.pulse.0, |record| record.proof >= Some(since)) => Ok(()),
-            written = self.write(&probe) => match written {
+            written = probe => match written {
                 // Only a block can refuse a request.
                 Ok(_) | Err(Error::Refused(_) | Error::OverBudget) if !self.standing.lacks_key() => Ok(()),
                 result => result.map(drop),
