@@ -16,7 +16,8 @@ import (
 
 func TestAnyAuthorityAndGzip(t *testing.T) {
 	addresses, _ := servers(t, 1)
-	authorities := []string{"#initially=[http://127.0.0.1:2379;http://127.0.0.1:22379]", "/run/étcd.sock", strings.Repeat("/long", 100)}
+	authorities := []string{"#initially=[http://127.0.0.1:2379;http://127.0.0.1:22379]", "/run/étcd.sock", "/home/zoë/state/sockets/etcd.socket",
+		strings.Repeat("/long", 100)}
 	// The letters make Go choose the Huffman code.
 	for sign := ' '; sign <= '~'; sign++ {
 		authorities = append(authorities, "/aaaaaaaaaaaa"+string(sign)+"a")

@@ -25,7 +25,7 @@ const PRIORITY: u8 = 0x20;
 const FILLER: u8 = b'_';
 
 /// The symbols of HPACK's Huffman code, for each length from 5 bits on. The code is canonical, so their
-/// order gives their bits (RFC 7541, appendix B). Longer codes are not for hosts and usual paths.
+/// order gives their bits (RFC 7541, appendix B).
 const SYMBOLS: [&[u8]; 11] = [
     b"012aceiost",
     b" %-./3456789=A_bdfghlmnpru",
@@ -39,6 +39,9 @@ const SYMBOLS: [&[u8]; 11] = [
     b"^}",
     b"<`{",
 ];
+
+/// How many symbols each further length has. No valid authority has one, so all are read as zero.
+const RARE: [usize; 15] = [0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 3];
 
 /// Whether `authority` stands for one that was not valid.
 pub(super) fn is_replaced(authority: &Authority) -> bool {
@@ -204,7 +207,8 @@ impl Literal<'_> {
         for bit in self.bytes.iter().flat_map(|byte| (0..8).rev().map(move |at| byte >> at & 1)) {
             (bits, rank) = (bits + 1, rank << 1 | usize::from(bit));
             let Some(row) = bits.checked_sub(5) else { continue };
-            let symbols = SYMBOLS.get(row)?;
+            let rare = || RARE.get(row - SYMBOLS.len()).map(|count| &[0; 32][..*count]);
+            let symbols = SYMBOLS.get(row).copied().or_else(rare)?;
             if let Some(symbol) = symbols.get(rank) {
                 text.push(*symbol);
                 (bits, rank) = (0, 0);

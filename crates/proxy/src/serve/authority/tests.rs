@@ -20,6 +20,8 @@ fn huffman_codes_are_read_as_in_the_rfc() {
     for (coded, text) in [
         ("f1e3c2e5f23a6ba0ab90f4ff", "www.example.com"),
         ("d07abe941054d444a8200595040b8166e082a62d1bff", "Mon, 21 Oct 2013 20:13:21 GMT"),
+        // A backslash, an é and a line feed between two letters.
+        ("1ffff0fffe3fffeefffffff91f", "a\0\0\0\0b"),
     ] {
         assert_eq!(
             Literal { is_coded: true, bytes: &hex::decode(coded).unwrap() }.text().unwrap(),
