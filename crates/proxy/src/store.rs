@@ -19,8 +19,8 @@ mod queue;
 mod receipts;
 mod staging;
 pub(crate) mod standing;
-mod survey;
 mod start;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod timers;

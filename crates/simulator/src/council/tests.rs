@@ -116,7 +116,9 @@ fn s11_the_ledger_and_its_model_agree_on_roles_and_budgets() {
     let results: Vec<_> = (0..40).flat_map(|seed| random_results(seed, ROLES_RULES)).collect();
     let failures = || results.iter().filter_map(failure);
     let codes: BTreeSet<&[u8]> = failures().map(|(.., output)| output).collect();
-    for refusal in (0..=u8::MAX).filter_map(RoleRefusal::from_code) {
+    // These rules know no upgrade of an application.
+    let is_possible = |refusal: &RoleRefusal| *refusal != RoleRefusal::NoUpgrade;
+    for refusal in (0..=u8::MAX).filter_map(RoleRefusal::from_code).filter(is_possible) {
         assert!(codes.contains(&[refusal.code()][..]), "no change was refused with {refusal:?}");
     }
     for reason in [FailReason::Application, FailReason::LimitExceeded] {

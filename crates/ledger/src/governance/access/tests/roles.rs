@@ -430,7 +430,7 @@ fn coord_keeps_its_first_prices_and_limits_until_version_7() {
             let TransactionResult::Committed { output } = result else { panic!("{result:?}") };
             coord::Output::from_bytes(&output).unwrap().outcomes[0].code
         };
-        code(Request::Grant(lease.clone()), 0);
+        assert_eq!(code(Request::Grant(lease.clone()), 64), Code::Done);
         (0..10).for_each(|key| assert_eq!(code(put(key), 0), Code::Done));
         let found = [code(put(10), 0), code(Op::Delete(KeyRange::ALL).into(), 50_000)];
         assert_eq!(found, expected, "version {version}");
