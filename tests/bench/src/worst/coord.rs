@@ -58,7 +58,7 @@ const LARGE_READ: Kind = Kind { first: 0xe0_0000, value_bytes: 250_000, ..MEDIUM
 /// The lease with the one piece that all split values consist of, and the first key of those.
 const STAGING: LeaseId = 4 << 32;
 const SPLIT: u32 = 0xf8_0000;
-const PIECE: [u8; RULES.max_piece_bytes] = [7; RULES.max_piece_bytes];
+static PIECE: [u8; RULES.max_piece_bytes] = [7; RULES.max_piece_bytes];
 /// With this many pieces, three values use up the units of a bundle.
 const PIECES: usize = 21;
 /// The units that it takes to read a split value.
