@@ -10,6 +10,8 @@ mod record;
 mod session;
 mod txn;
 
+pub(crate) use record::PREFIX;
+
 use std::str::FromStr;
 use std::sync::Arc;
 

@@ -67,6 +67,8 @@ func (s store) contents(t *testing.T) []agedKey {
 
 func TestCopy(t *testing.T) {
 	const marker = "the copy is writing"
+	// The gRPC message that asks for the TTL of lease 3.
+	const leaseQuestion = "\x00\x00\x00\x00\x02\x08\x03"
 	source, target := harness.Ledger(t), harness.Ledger(t)
 	from, to := source.Proxy(t).Etcd, target.Proxy(t).Etcd
 	old, fresh := store(from), store(to)
@@ -89,6 +91,12 @@ func TestCopy(t *testing.T) {
 	checked := move.Copy(t, "--check", from, to)
 	same(t, "the check", []any{checked.Outcome, checked.Keys, checked.Leases, checked.To.Revision}, []any{"fits", 7, 3, int64(1)})
 	same(t, "the keys at the target", len(fresh.contents(t)), 0)
+
+	// A client writes to the target while the source is being read.
+	early := func() bool { return fresh.put(0, "", "early") == nil }
+	move.Refused(t, 4, "the target is not empty", move.Tripwire(t, from, leaseQuestion, early), to)
+	same(t, "the keys at the target", len(fresh.contents(t)), 1)
+	harness.Check(t, fresh.post("kv/deleterange", object{"key": []byte("early")}, &object{}))
 
 	// The connection breaks once.
 	copied := move.Copy(t, from, move.Tripwire(t, to, marker, func() bool { return false }))
@@ -116,4 +124,12 @@ func TestCopy(t *testing.T) {
 	var left struct{ Leases []struct{ ID string } }
 	harness.Check(t, fresh.post("lease/leases", object{}, &left))
 	same(t, "the leases at the target", left.Leases, []struct{ ID string }{{"2"}})
+
+	// The target was past the source already, as a reopened ledger is, so it was only compacted.
+	err = fresh.post("kv/range", object{"key": []byte("z"), "revision": copied.From.Revision + 1_000_000}, &object{})
+	if err == nil || !strings.Contains(err.Error(), "compacted") {
+		t.Fatalf("reading a revision from before the last copy gave: %v", err)
+	}
+	harness.Check(t, old.put(2, "", "/quorate/consul/held"))
+	move.Refused(t, 5, "a session of Consul holds it", "--replace", from, to)
 }

@@ -8,7 +8,7 @@ use super::failure::Failure;
 use crate::{Item, Snapshot};
 
 /// Consul's keys lie behind this prefix.
-pub(super) const PREFIX: &str = "/quorate/consul/";
+pub(crate) const PREFIX: &str = "/quorate/consul/";
 
 /// Begins the note of a lease that is a session. JSON follows.
 pub(super) const NOTE_TAG: &[u8] = b"consul";

@@ -65,7 +65,7 @@ pub enum Error {
     #[error("the ledger's application coord is not upgraded")]
     NotUpgraded,
     /// The target holds something.
-    #[error("the target has {keys} keys and {leases} leases")]
+    #[error("keys at the target: {keys}; leases: {leases}")]
     NotEmpty {
         /// How many keys.
         keys: u64,

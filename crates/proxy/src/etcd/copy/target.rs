@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::{TryStreamExt, stream};
-use quorate_types::coord::{Ending, Entry, Head, LeaseId, LeaseRecord, Revision};
+use quorate_types::coord::{Code, Ending, Entry, Head, LeaseId, LeaseRecord, Revision};
 use quorate_types::coord::{attached_key, entry_key, lease_key};
 use quorate_types::roles::KeyRange;
 
@@ -11,6 +11,8 @@ use super::pages::Pages;
 use super::source::Source;
 use super::writing::{guarded, put};
 use super::{Error, Fault, Progress, REVISION_GAP, Server, Stage, leases};
+use crate::consul;
+use crate::etcd::errors::refusal;
 use crate::etcd::moving::{self, Advance, Limits};
 use crate::etcd::pb::{self, compare::CompareResult, request_op::Request as Op};
 
@@ -34,6 +36,7 @@ pub(super) struct Target {
     /// Before the copy.
     pub(super) revision: Revision,
     pub(super) keys: u64,
+    may_replace: bool,
 }
 
 impl Target {
@@ -45,21 +48,24 @@ impl Target {
         if server.limits.as_ref().is_some_and(|limits| !limits.is_upgraded) {
             return Err(Error::NotUpgraded);
         }
-        let ((keys, revision), leases) = (server.count().await?, server.leases().await?.len() as u64);
-        if !replace && keys + leases > 0 {
-            return Err(Error::NotEmpty { keys, leases });
+        if !replace {
+            need_empty(&server).await?;
         }
+        let (keys, revision) = server.count().await?;
         // Without the right to write everywhere, `empty` would fail only after it has deleted a part.
         let all = pb::DeleteRangeRequest { key: vec![0], range_end: vec![0], prev_kv: false };
         rehearse(&server, vec![0], Op::RequestDeleteRange(all)).await?;
-        Ok(Self { server, revision, keys })
+        Ok(Self { server, revision, keys, may_replace: replace })
     }
 
     pub(super) async fn misfits(&self, source: &Source) -> Result<Vec<Misfit>, Error> {
-        let Some(limits) = &self.server.limits else { return self.misfits_of_etcd(source).await };
-        let mut misfits = misfits_of_ledger(source, limits)?;
-        let revision = first_revision(source.revision, self.revision);
-        if revision > limits.max_revision {
+        let mut misfits = held_by_sessions(source)?;
+        let Some(limits) = &self.server.limits else {
+            return Ok([misfits, self.misfits_of_etcd(source).await?].concat());
+        };
+        misfits.extend(misfits_of_ledger(source, limits)?);
+        let revision = source.revision.saturating_add(REVISION_GAP);
+        if revision > limits.max_revision.max(self.revision) {
             let why =
                 format!("the copy must begin at revision {revision}; the limit is {}", limits.max_revision);
             misfits.push(Misfit { key: None, lease: None, why });
@@ -116,6 +122,10 @@ impl Target {
     /// Removes all leases and keys. A proxy limits what one request deletes, so this goes page by page.
     pub(super) async fn empty(&self, progress: Progress<'_>) -> Result<(), Error> {
         let server = &self.server;
+        if !self.may_replace {
+            // A client may have written while the source was read.
+            return need_empty(server).await;
+        }
         leases::revoke(server, server.leases().await?).await?;
         let mut done = 0;
         let pages = stream::try_unfold(Pages::at(0), |mut pages| async move {
@@ -136,7 +146,15 @@ impl Target {
         if self.server.limits.is_none() {
             return Ok(());
         }
-        let revision = first_revision(source, self.server.revision().await?);
+        let (revision, present) = (source.saturating_add(REVISION_GAP), self.server.revision().await?);
+        if present >= revision {
+            // A reopened ledger is beyond the reach of an advance, and needs none.
+            let compaction = pb::CompactionRequest { revision: present, ..Default::default() };
+            return match self.server.call("/etcdserverpb.KV/Compact", &compaction).await {
+                Err(error) if error.says(&refusal(Code::Compacted)) => Ok(()),
+                compacted => compacted,
+            };
+        }
         match self.server.call(moving::ADVANCE, &Advance { revision }).await {
             // An attempt that timed out may have taken effect.
             Err(error) if self.server.count().await? != (0, revision) => Err(error),
@@ -145,8 +163,25 @@ impl Target {
     }
 }
 
-fn first_revision(source: Revision, target: Revision) -> Revision {
-    source.saturating_add(REVISION_GAP).max(target.saturating_add(1))
+async fn need_empty(server: &Server) -> Result<(), Error> {
+    let (keys, leases) = (server.count().await?.0, server.leases().await?.len() as u64);
+    if keys + leases == 0 { Ok(()) } else { Err(Error::NotEmpty { keys, leases }) }
+}
+
+/// A session of Consul would arrive as a plain lease, whose end deletes the keys that it should release.
+fn held_by_sessions(source: &Source) -> Result<Vec<Misfit>, Error> {
+    let mut misfits = Vec::new();
+    if source.leases.values().all(|lease| lease.keys == 0) {
+        return Ok(misfits);
+    }
+    for entry in source.spool.by_name() {
+        let pb::KeyValue { key, lease, .. } = entry?;
+        if lease != 0 && key.starts_with(consul::PREFIX.as_bytes()) && !source.has_ended(lease) {
+            let why = "a session of Consul holds it; release it, or end the session".to_owned();
+            misfits.push(Misfit { key: Some(key), lease: None, why });
+        }
+    }
+    Ok(misfits)
 }
 
 /// etcd derives a cluster's id from its settings, so two clusters can share one. A lease, which makes
@@ -210,7 +245,7 @@ fn misfits_of_ledger(source: &Source, limits: &Limits) -> Result<Vec<Misfit>, Er
         } else if value.len() as u64 > limits.max_value_bytes {
             format!("its value has {} bytes; the limit is {}", value.len(), limits.max_value_bytes)
         } else if lease != 0 && !scope.contains(&key) {
-            format!("it has a lease, but lies outside the proxy's --scope '{scope}'")
+            format!("it has a lease, but lies outside the proxy's --scope '{scope}'; use a proxy without one")
         } else {
             continue;
         };

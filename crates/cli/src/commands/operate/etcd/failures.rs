@@ -77,7 +77,7 @@ fn of_server(side: Side, fault: Fault) -> Failure {
         Fault::Login => (
             ErrorCode::Unregistered,
             format!("the {side} refuses the login"),
-            format!("pass a user and its password: {option}-user NAME {option}-password-file FILE"),
+            format!("check the user and its password: {option}-user NAME {option}-password-file FILE"),
         ),
         Fault::Denied => (
             ErrorCode::Unregistered,
@@ -105,5 +105,5 @@ pub(super) fn unfit(first: &str, more: usize) -> Failure {
     Failure::new(ErrorCode::LimitExceeded)
         .what("the source does not fit into the target, so nothing was changed")
         .why(if more == 0 { first.to_owned() } else { format!("{first}; the output lists {more} more") })
-        .fix("delete or shrink these at the source, or raise the limit of a target that is an etcd")
+        .fix("do as each misfit says; delete or shrink what is too large, or raise the limit of an etcd")
 }
