@@ -7,6 +7,7 @@
 #![warn(missing_docs)]
 
 pub mod consul;
+mod convert;
 pub mod etcd;
 pub mod kubernetes;
 mod mirror;

@@ -32,7 +32,8 @@ const MAX_BODY_BYTES: usize = 3 << 20;
 
 pub(super) async fn run(State(consul): Shared, params: Params, body: Body) -> Result<Response, Failure> {
     let store = &consul.store;
-    let ops = ops::read(&params::body(body, MAX_BODY_BYTES).await?)?;
+    let body = params::body(body, MAX_BODY_BYTES).await?;
+    let ops = crate::convert::aside(body, |body| ops::read(&body)).await.map_err(Failure::internal)??;
     let query = Query::new(&params)?;
     let only_reads = ops.iter().all(|op| op.verb.only_reads());
     let deadline = Instant::now() + PATIENCE;

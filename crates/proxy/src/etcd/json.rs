@@ -17,7 +17,6 @@ use futures_util::stream::{self, StreamExt};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
@@ -165,22 +164,13 @@ impl Gateway {
     }
 }
 
-/// Converts a large message on another thread, a few at a time. That takes many times its size in
-/// memory, and long enough to delay the renewals of leases.
 async fn convert<T: Send + 'static>(
     message: Bytes,
     conversion: impl FnOnce(Bytes) -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
-    static LARGE: Semaphore = Semaphore::const_new(2);
-    if message.len() <= 32 << 10 {
-        return conversion(message);
-    }
-    let permit = LARGE.acquire().await;
-    let task = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        conversion(message)
-    });
-    task.await.map_err(|error| Status::internal(format!("quorate: a conversion did not finish: {error}")))?
+    crate::convert::aside(message, conversion)
+        .await
+        .map_err(|why| Status::internal(format!("quorate: {why}")))?
 }
 
 /// The encoded requests in `body`. An empty body is an empty request.

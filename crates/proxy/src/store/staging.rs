@@ -20,7 +20,10 @@ use tokio::time::{sleep, timeout};
 const NOTE: &[u8] = b"quorate/pieces";
 const TTL_S: i64 = 15;
 const RENEWAL_PAUSE: Duration = Duration::from_secs(3);
-/// How long the pieces of one request may take, including the wait for those of others.
+/// How long a request may wait for its turn, and how many bytes of requests may wait or be on their way.
+const TURN_TIMEOUT: Duration = Duration::from_secs(15);
+const MAX_ADMITTED_BYTES: usize = 32 << 20;
+/// How long the pieces of one request may take.
 const STAGING_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many requests may have pieces in the ledger at once.
 const MAX_STAGINGS: usize = 8;
@@ -35,6 +38,8 @@ pub(crate) fn is_staging(lease: &LeaseRecord) -> bool {
 }
 
 pub(super) struct Stagings {
+    /// One permit for each byte of the requests that wait or have a place.
+    admitted: Semaphore,
     places: Arc<Semaphore>,
     /// One permit for each byte of the pieces on their way.
     window: Semaphore,
@@ -47,6 +52,7 @@ impl Stagings {
         let room = facts.max_request_bytes();
         let share = room / room.div_ceil(RULES.max_piece_bytes + AROUND_PIECE).max(1);
         Self {
+            admitted: Semaphore::new(MAX_ADMITTED_BYTES),
             places: Arc::new(Semaphore::new(MAX_STAGINGS)),
             window: Semaphore::new(BUNDLES_AHEAD * room),
             piece_bytes: share.saturating_sub(AROUND_PIECE).max(1),
@@ -61,16 +67,21 @@ pub(super) async fn write(shared: &Arc<Shared>, txn: Txn) -> Result<Written, Err
         Err(Error::TooLarge) => {}
         result => return result,
     }
-    let id = fastrand::i64(1..);
-    let values = shared.take_values(&mut request, id)?;
-    shared.need_upgrade().await?;
-    let stage = async {
-        let place =
-            shared.stagings.places.clone().acquire_owned().await.expect("nobody closes the semaphore");
-        let lease = Revocation { shared: shared.clone(), id, place: Some(place) };
-        shared.stage(id, &values).await.map(|()| lease)
+    let (id, length) = (fastrand::i64(1..), request.to_bytes().len());
+    if length <= shared.facts.max_request_bytes() || length > shared.max_staged_bytes() {
+        return Err(Error::TooLarge);
+    }
+    let busy = || {
+        shared.metrics.busy.inc();
+        Error::Busy
     };
-    let _lease = timeout(STAGING_TIMEOUT, stage).await.unwrap_or(Err(Error::Timeout))?;
+    let bytes = u32::try_from(length).expect("the request is short enough");
+    let _admitted = shared.stagings.admitted.try_acquire_many(bytes).map_err(|_| busy())?;
+    let values = shared.take_values(&mut request, length, id)?;
+    shared.need_upgrade().await?;
+    let turn = timeout(TURN_TIMEOUT, shared.stagings.places.clone().acquire_owned()).await;
+    let _lease = Revocation { shared: shared.clone(), id, place: turn.map_err(|_| busy())?.ok() };
+    timeout(STAGING_TIMEOUT, shared.stage(id, &values)).await.unwrap_or(Err(Error::Timeout))?;
     drop(values);
     match shared.write(&request).await {
         // The client must not take the end of our lease for that of its own.
@@ -105,14 +116,17 @@ impl Shared {
         WIDER_RULES.max_value_bytes(self.facts.max_tx_bytes) + self.facts.max_request_bytes()
     }
 
-    /// Replaces the longest values of `request` by the hashes of their pieces, until it fits into a
-    /// bundle. Returns those values.
-    fn take_values(&self, request: &mut Request, id: LeaseId) -> Result<Vec<Vec<u8>>, Error> {
-        let (mut length, room) = (request.to_bytes().len(), self.facts.max_request_bytes());
-        let (mut ops, mut values) = (Vec::new(), Vec::new());
-        match request {
-            Request::Txn(txn) if length > room && length <= self.max_staged_bytes() => puts(txn, &mut ops),
-            _ => return Err(Error::TooLarge),
+    /// Replaces the longest values of `request`, which has `length` bytes, by the hashes of their pieces,
+    /// until it fits into a bundle. Returns those values.
+    fn take_values(
+        &self,
+        request: &mut Request,
+        mut length: usize,
+        id: LeaseId,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let (mut ops, mut values, room) = (Vec::new(), Vec::new(), self.facts.max_request_bytes());
+        if let Request::Txn(txn) = request {
+            puts(txn, &mut ops);
         }
         ops.sort_by_key(|op| {
             Reverse(if let Op::Put(Put { value: Some(value), .. }) = op { value.len() } else { 0 })

@@ -111,3 +111,22 @@ async fn an_advance_compacts_older_watches_and_needs_an_empty_store() {
     let events = store.mirror().watch(KeyRange::ALL, 1_001).poll(usize::MAX).unwrap();
     assert_eq!(Vec::from_iter(events.iter().map(|event| event.revision)), [1_001]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_so_many_bytes_wait_for_their_turn() {
+    let (memory, store) = upgraded().await;
+    memory.switch(|now| now.hold_bundles = true);
+    let mut waiting = Vec::new();
+    let refusal = loop {
+        let mut write = Box::pin(store.write(put("a", vec![1; 1 << 20])));
+        match futures_util::FutureExt::now_or_never(&mut write) {
+            Some(result) => break result.err(),
+            None => waiting.push(write),
+        }
+        assert!(waiting.len() < 32);
+    };
+    assert_eq!((refusal, waiting.len()), (Some(Error::Busy), 31));
+    drop(waiting);
+    memory.switch(|now| now.hold_bundles = false);
+    store.write(put("a", vec![1; 1 << 20])).await.unwrap();
+}
