@@ -15,7 +15,7 @@ use std::fs::File;
 fn the_released_proxy_works_until_coord_is_upgraded_and_used() {
     let place = Place::new(482);
     let net = place.testnet_with_first_rules(&[]);
-    for line in ["--timeout 60s rules raise", "app add coord", "kv put before 1"] {
+    for line in ["rules raise", "app add coord", "kv put before 1"] {
         net.json(&Vec::from_iter(line.split(' ')));
     }
     let mut command = old_command(&net, &[]);
