@@ -353,6 +353,8 @@ fn roles(net: &Net) {
     let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
     assert!(refused.contains("already has the application kv"), "{refused}");
     net.tested.borrow_mut().push(line);
+    net.agree("app add coord");
+    assert!(net.agree("app upgrade coord").starts_with("the application coord is upgraded for good"));
 }
 
 fn contracts(net: &Net) {
