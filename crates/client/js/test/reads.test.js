@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, before, test } from "node:test";
@@ -151,13 +152,15 @@ test("every result and error has one JSON form, and so has each of its parts", a
 });
 
 test("polling verifies no signature twice", async (t) => {
-  const [poller, wanted] = [await net.connect({ endpoints: net.endpoints[1] }), { from: 1, limit: 5, gateway: 0 }];
-  await poller.headers(wanted);
-  const verify = t.mock.method(crypto.subtle, "verify");
-  assert.equal((await poller.headers(wanted)).headers.length, 5);
-  assert.equal(verify.mock.callCount(), 0);
-  await (await net.connect()).headers({ limit: 5 });
-  assert.ok(verify.mock.callCount() > 0);
+  // Another gateway has other certificates, and other clients verify proofs of the members at any time.
+  const poller = await net.connect({ endpoints: net.endpoints[1], followMembers: false });
+  const [poll, { verify }] = [new AsyncLocalStorage(), crypto.subtle];
+  t.mock.method(crypto.subtle, "verify", (...all) => (poll.getStore()?.push(all), verify.apply(crypto.subtle, all)));
+  const [first, second] = [[], []];
+  for (const verified of [first, second]) {
+    assert.equal((await poll.run(verified, () => poller.headers({ from: 1, limit: 5 }))).headers.length, 5);
+  }
+  assert.deepEqual([first.length > 0, second.length], [true, 0]);
 });
 
 test("bad input is refused before anything is sent", async () => {

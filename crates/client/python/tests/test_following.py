@@ -41,6 +41,10 @@ def test_the_shared_cases(case):
             assert sorted(getattr(book, field)()) == step[field].split(), step
 
 
+def succeeds(net, *words):
+    return subprocess.run([net.program, *words], cwd=net.directory, check=False).returncode == 0
+
+
 def join(net, stack, name, replaced, gateway):
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"
@@ -50,6 +54,8 @@ def join(net, stack, name, replaced, gateway):
     net.run("node", "init", "--dir", name, "--join")
     stack.callback(stack.enter_context(subprocess.Popen([net.program, "node", "run", "--dir", name], cwd=net.directory)).kill)
     net.run("--timeout", "60s", "-e", gateway, "member", "add", "--dir", name, "--peer", address, "--replace", replaced, "--wait")
+    # A member joins with a state, and fetches the earlier blocks afterwards. The watch still needs some.
+    until(lambda: succeeds(net, "-e", address, "block", "show", "1"))
     return address
 
 
@@ -71,7 +77,7 @@ def test_an_idle_client_outlives_all_first_members(tmp_path):
 
         eve = join(net, stack, "eve", "node1", first[0])
         all_reach(first[0], eve)
-        until(lambda: subprocess.run([net.program, "member", "promote", "--dir", "eve"], cwd=net.directory).returncode == 0)
+        until(lambda: succeeds(net, "member", "promote", "--dir", "eve"))
         frank = join(net, stack, "frank", "node0", eve)
         all_reach(eve, frank)
         moved = stack.enter_context(contextlib.closing(Relay(eve))).address
