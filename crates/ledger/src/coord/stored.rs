@@ -10,6 +10,29 @@ use std::sync::Arc;
 /// The longest key of a leaf, which is one that lists a user's key under its lease.
 const LONGEST_KEY: usize = 1 + size_of::<LeaseId>() + RULES.max_key_bytes;
 
+/// The leaves as they are stored. A split entry shows only its length.
+impl View for Namespace<'_> {
+    fn get(&self, leaf: &[u8]) -> Option<Arc<[u8]>> {
+        Namespace::get(self, leaf)
+    }
+
+    fn next_key(&self, from: &[u8]) -> Option<Vec<u8>> {
+        // The block remembers where a search began, and later searches copy that key without paying
+        // for it. No key tells `from` apart from its beginning, if that is longer than every key.
+        Namespace::next_key(self, &from[..from.len().min(LONGEST_KEY + 1)])
+    }
+
+    fn get_paid(
+        &self,
+        leaf: &[u8],
+        pay: impl FnOnce(usize) -> Result<(), Code>,
+    ) -> Result<Option<Arc<[u8]>>, Code> {
+        let glimpse = self.glimpse(leaf);
+        pay(glimpse.as_ref().map_or(0, |glimpse| glimpse.outline.length))?;
+        Ok(glimpse.map(|glimpse| self.value_of(leaf, &glimpse)))
+    }
+}
+
 /// Shows whole entries to one request, and then stores its changes.
 pub(super) struct Stored<'s, 'n> {
     state: &'s mut Namespace<'n>,
@@ -44,9 +67,7 @@ impl View for Stored<'_, '_> {
     }
 
     fn next_key(&self, from: &[u8]) -> Option<Vec<u8>> {
-        // The block remembers where a search began, and later searches copy that key without paying
-        // for it. No key tells `from` apart from its beginning, if that is longer than every key.
-        self.state.next_key(&from[..from.len().min(LONGEST_KEY + 1)])
+        View::next_key(self.state, from)
     }
 
     fn get_paid(
