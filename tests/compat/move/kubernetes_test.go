@@ -153,7 +153,7 @@ type apiServer struct {
 }
 
 func newAPIServer(t *testing.T) *apiServer {
-	api := &apiServer{address: FreeAddresses(t, 1)[0], dir: t.TempDir()}
+	api := &apiServer{address: harness.FreeAddresses(t, 1)[0], dir: t.TempDir()}
 	key, err := keyutil.MakeEllipticPrivateKeyPEM()
 	harness.Check(t, err)
 	harness.Check(t, os.WriteFile(filepath.Join(api.dir, "accounts.pem"), key, 0o600))

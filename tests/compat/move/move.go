@@ -64,31 +64,16 @@ func Refused(t testing.TB, exit int, words string, args ...string) Report {
 	return report
 }
 
-// FreeAddresses returns different addresses on loopback, for programs that cannot listen on port 0.
-func FreeAddresses(t testing.TB, count int) (addresses []string) {
-	t.Helper()
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		harness.Check(t, err)
-		defer listener.Close()
-		addresses = append(addresses, listener.Addr().String())
-	}
-	return addresses
-}
-
 // Etcd starts a real etcd with the data in `dir`, and returns its URL. `scheme` is http or https.
 func Etcd(t testing.TB, scheme, dir string, more ...string) (string, *harness.Process) {
 	t.Helper()
-	addresses := FreeAddresses(t, 2)
+	addresses := harness.FreeAddresses(t, 2)
 	clients := scheme + "://" + addresses[0]
 	// All these servers advertise the same peer address, and so have the same cluster id.
-	command := exec.Command(harness.Program(t, "ETCD_BINARY"), append([]string{
+	process := harness.Start(t, harness.EtcdCommand(t, append([]string{
 		"--data-dir", dir, "--log-level", "error", "--listen-peer-urls", "http://" + addresses[1],
 		"--listen-client-urls", clients, "--advertise-client-urls", clients,
-	}, more...)...)
-	// etcd reads settings from the environment.
-	command.Env = []string{}
-	process := harness.Start(t, command)
+	}, more...)...))
 	harness.Await(t, "etcd to listen", func() bool {
 		connection, err := net.Dial("tcp", addresses[0])
 		return err == nil && connection.Close() == nil

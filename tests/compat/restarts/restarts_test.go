@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -39,24 +38,13 @@ func proxy(t *testing.T) *server {
 }
 
 func etcd(t *testing.T) *server {
-	var listeners [2]net.Listener
-	for i := range listeners {
-		var err error
-		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
-		harness.Check(t, err)
-	}
-	address, dir := listeners[0].Addr().String(), t.TempDir()
-	clients, peers := "http://"+address, "http://"+listeners[1].Addr().String()
-	for _, listener := range listeners {
-		listener.Close()
-	}
+	addresses, dir := harness.FreeAddresses(t, 2), t.TempDir()
+	address, clients, peers := addresses[0], "http://"+addresses[0], "http://"+addresses[1]
 	start := func() *harness.Process {
-		command := exec.Command(harness.Program(t, "ETCD_BINARY"), "--data-dir", dir,
+		process := harness.Start(t, harness.EtcdCommand(t, "--data-dir", dir,
 			"--listen-client-urls", clients, "--advertise-client-urls", clients,
 			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
-			"--initial-cluster", "default="+peers, "--log-level", "error")
-		command.Env = []string{}
-		process := harness.Start(t, command)
+			"--initial-cluster", "default="+peers, "--log-level", "error"))
 		harness.Await(t, "etcd", func() bool {
 			response, err := http.Get(clients + "/health")
 			return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK

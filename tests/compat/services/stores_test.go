@@ -63,10 +63,7 @@ func awaitOK(t *testing.T, method, url string) {
 }
 
 func realEtcd(t *testing.T) string {
-	ip, ports := freePorts(t)
-	address, peers := fmt.Sprint(ip, ":", ports[0]), fmt.Sprint("http://", ip, ":", ports[1])
-	start(t, "ETCD_BINARY", "--listen-client-urls", "http://"+address, "--advertise-client-urls", "http://"+address,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
+	address := harness.Etcd(t, nil)
 	awaitOK(t, http.MethodGet, "http://"+address+"/health")
 	return address
 }
