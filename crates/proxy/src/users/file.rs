@@ -117,8 +117,11 @@ impl UsersFile {
 
     fn parse(text: &str) -> Result<Self, UsersError> {
         // The whole error would quote the line, which may be the secret.
-        let written: Written =
-            toml::from_str(text).map_err(|error| UsersError::Malformed(error.message().to_owned()))?;
+        let written: Written = toml::from_str(text).map_err(|error| {
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            let line = 1 + before.filter(|byte| *byte == b'\n').count();
+            UsersError::Malformed(format!("line {line}: {}", error.message()))
+        })?;
         let secret = from_hex(&written.secret)
             .ok_or_else(|| UsersError::Malformed("the secret must have 64 hex digits".to_owned()))?;
         let users = written.users.into_iter().map(|(name, hash)| match Hash::parse(&hash) {

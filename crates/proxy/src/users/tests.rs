@@ -57,7 +57,7 @@ fn a_file_is_read_as_people_save_it_unless_it_is_damaged_or_exposed() {
         (&*text, 0o644, "mode 0644"),
         ("", 0o600, "missing field `secret`"),
         (&text.replace("secret = \"", "secret = \"0"), 0o600, "64 hex digits"),
-        (&text.replace("secret = \"", "secret = "), 0o600, "no file of users"),
+        (&text.replace("secret = \"", "secret = "), 0o600, "no file of users: line 2: "),
         (&text.replace("scrypt:14", "scrypt:40"), 0o600, "\"shop\" has no hash"),
     ] {
         let error = read(text, mode).err().unwrap();

@@ -4,7 +4,7 @@ mod failures;
 
 use crate::context::Context;
 use crate::escape::quoted;
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::output::{self, Output};
 use crate::progress::Progress;
 use crate::schema::Typed;
@@ -16,7 +16,7 @@ use quorate_proxy::etcd::copy::{Access, Misfit, Options, Plan, Server, Side, Sta
 use serde::Serialize;
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use utoipa::ToSchema;
 
 #[derive(Debug, Subcommand)]
@@ -58,7 +58,7 @@ pub(crate) struct Arguments {
     /// User of FROM
     #[arg(long, value_name = "NAME", requires = "from_password_file")]
     from_user: Option<String>,
-    /// File whose first line is the password of --from-user; - for stdin
+    /// File whose only line is the password of --from-user; - for stdin
     #[arg(long, value_name = "FILE", requires = "from_user")]
     from_password_file: Option<PathBuf>,
     /// CA certificates (PEM) to trust for TO
@@ -73,7 +73,7 @@ pub(crate) struct Arguments {
     /// User of TO
     #[arg(long, value_name = "NAME", requires = "to_password_file")]
     to_user: Option<String>,
-    /// File whose first line is the password of --to-user; - for stdin
+    /// File whose only line is the password of --to-user; - for stdin
     #[arg(long, value_name = "FILE", requires = "to_user")]
     to_password_file: Option<PathBuf>,
 }
@@ -95,17 +95,9 @@ impl Arguments {
         access.trusted = read(cacert)?.map(String::into_bytes);
         let key = read(key)?.unwrap_or_default();
         access.identity = read(cert)?.map(|cert| format!("{cert}\n{key}").into_bytes());
-        access.login = user.clone().zip(password.as_deref().map(read_password).transpose()?);
+        access.login = user.clone().zip(password.as_deref().map(text_files::password).transpose()?);
         Ok(access)
     }
-}
-
-fn read_password(path: &Path) -> Result<String> {
-    let text = text_files::read(path)?;
-    text.lines().next().filter(|line| !line.is_empty()).map(str::to_owned).ok_or_else(|| {
-        Failure::input(format!("{} has no password", path.display()), "its first line is empty")
-            .fix("write the password into the first line; only one of the two can come from stdin")
-    })
 }
 
 /// What `etcd copy` has copied, or with `--check` would copy.

@@ -80,7 +80,7 @@ pub(super) fn run(context: &Context, command: &Command) -> Result {
 }
 
 fn set(context: &Context, name: &str, path: &Path, from: Option<&Path>) -> Result {
-    let password = Zeroizing::new(from.map_or_else(|| Ok(generate()), only_line)?);
+    let password = Zeroizing::new(from.map_or_else(|| Ok(generate()), text_files::password)?);
     let _lock = lock(path);
     let exists = path.try_exists().map_err(|error| Failure::io(path, &error))?;
     let mut users = if exists { read(path)? } else { UsersFile::generate() };
@@ -105,16 +105,6 @@ fn generate() -> String {
     let mut bytes = Zeroizing::new([0; 16]);
     getrandom::fill(&mut *bytes).expect("the system must give random bytes");
     hex::encode(&bytes[..])
-}
-
-fn only_line(path: &Path) -> Result<String> {
-    let text = Zeroizing::new(text_files::read(path)?);
-    let line = text.trim_end_matches(['\r', '\n']);
-    if line.contains(['\r', '\n']) {
-        return Err(Failure::input(format!("{} is no password", path.display()), "it has several lines")
-            .only_fix("name a file that has only the password"));
-    }
-    Ok(line.to_owned())
 }
 
 /// Keeps two commands from losing each other's change. It locks the folder, since the file is replaced.
