@@ -11,7 +11,7 @@ mod requests;
 mod rights;
 mod stored;
 
-pub use limits::Limits;
+pub use limits::{Limits, weight};
 pub use requests::execute;
 
 use crate::application::{Application, Execution, TransactionContext};

@@ -53,6 +53,9 @@ pub struct Settings {
     pub users: Option<Users>,
     /// The URLs of all proxies, for `MemberList`. Without any, it names the one that the client dialled.
     pub advertised: Vec<String>,
+    /// Whether `DeleteRange` deletes in steps what is too much for one transaction. Other clients can then
+    /// see a part of the keys gone, and a failure can leave the rest.
+    pub splits_deletes: bool,
 }
 
 /// Serves etcd's gRPC services, their JSON form and `/version`. gRPC needs a listener that accepts
@@ -64,7 +67,7 @@ pub fn router(store: Store) -> Router {
 /// Like [`router`], and also serves `more`. With users, every route needs a token, except the few that
 /// clients ask before they log in. Routes that are merged in later are not guarded.
 pub fn router_with(store: Store, settings: Settings, more: Router) -> Router {
-    let kv = kv::service(store.clone()).accept_compressed(GZIP);
+    let kv = kv::service(store.clone(), settings.splits_deletes).accept_compressed(GZIP);
     let cluster = cluster::Cluster { store: store.clone(), advertised: settings.advertised.into() };
     let maintenance = cluster.maintenance().accept_compressed(GZIP);
     let auth = auth::service(store.clone(), settings.users.clone()).accept_compressed(GZIP);

@@ -67,7 +67,6 @@ impl Default for Options {
 pub struct Store {
     shared: Arc<Shared>,
     _tasks: Arc<AbortOnDrop>,
-    splits_deletes: bool,
 }
 
 /// What the store and its tasks share.
@@ -168,7 +167,7 @@ impl Store {
         });
         start::begin(&shared, &ledger, cache).await?;
         let tasks = tokio::spawn(run(shared.clone(), ledger)).abort_handle();
-        let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)), splits_deletes: false };
+        let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)) };
         tokio::select! {
             caught_up = store.catch_up() => caught_up?,
             why = store.stopped() => return Err(StartError::Diverged(why)),

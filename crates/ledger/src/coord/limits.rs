@@ -77,6 +77,6 @@ impl<'a> Limits<'a> {
 }
 
 /// The units that it takes to look up and write again a leaf whose key and value have `bytes` together.
-pub(super) const fn weight(bytes: usize) -> u64 {
+pub const fn weight(bytes: usize) -> u64 {
     1 + bytes as u64 / 512
 }

@@ -1,10 +1,11 @@
 //! etcd's `DeleteRange`, which may take steps if the keys are too many for one transaction.
 
+use quorate_ledger::coord::weight;
 use quorate_types::coord::{Op, RULES, Request, Txn};
 use quorate_types::roles::KeyRange;
 use tonic::Status;
 
-use super::errors::{is_status_of, status, too_large};
+use super::errors::{Failure, status, too_large};
 use super::kv::Kv;
 use super::range::bounded;
 use super::{key_range, pb};
@@ -18,11 +19,11 @@ pub(super) async fn delete(
     request: pb::DeleteRangeRequest,
 ) -> Result<pb::DeleteRangeResponse, Status> {
     match kv.delete_at_once(request.clone()).await {
-        Err(error) if is_status_of(Error::TooLarge, &error) && !request.range_end.is_empty() => {}
-        result => return result,
+        Err(Failure::Store(Error::TooLarge)) if !request.range_end.is_empty() => {}
+        result => return Ok(result?),
     }
-    let store = &kv.0;
-    if !store.splits_deletes() {
+    let store = &kv.store;
+    if !kv.splits_deletes {
         return Err(too_large(ADVICE));
     }
     let mut rest = key_range(&request.key, &request.range_end);
@@ -41,13 +42,14 @@ pub(super) async fn delete(
         let next = next_step(store, &store.mirror().latest(), &rest);
         let range_end = next.clone().unwrap_or_else(|| request.range_end.clone());
         let step = pb::DeleteRangeRequest { key: rest.from, range_end, prev_kv: request.prev_kv };
-        let done = kv.delete_at_once(step).await.map_err(|error| match all.deleted {
-            0 => error,
-            gone => Status::new(
-                error.code(),
-                format!("{}. Earlier steps have deleted {gone} keys", error.message()),
-            ),
-        })?;
+        let done =
+            kv.delete_at_once(step).await.map_err(Status::from).map_err(|error| match all.deleted {
+                0 => error,
+                gone => Status::new(
+                    error.code(),
+                    format!("{}. Earlier steps have deleted {gone} keys", error.message()),
+                ),
+            })?;
         (all.header, all.deleted) = (done.header, all.deleted + done.deleted);
         all.prev_kvs.extend(done.prev_kvs);
         let Some(from) = next else { return Ok(all) };
@@ -61,8 +63,11 @@ fn next_step(store: &Store, state: &Snapshot, range: &KeyRange) -> Option<Vec<u8
     let (most, mut units) = (store.max_request_bytes() as u64 / RULES.bytes_per_unit / 2, 0);
     let next = state.range(range).find(|item| {
         let is_full = units > most;
-        // The key, and perhaps its lease and its place in that lease's list.
-        units += (if item.lease == 0 { 1 } else { 3 }) + (2 * item.key.len() + item.value.len()) as u64 / 512;
+        units += weight(item.key.len() + item.value.len());
+        if item.lease != 0 {
+            // The lease, and the key's place in its list.
+            units += 1 + weight(item.key.len());
+        }
         is_full
     });
     next.map(|item| item.key.to_vec())

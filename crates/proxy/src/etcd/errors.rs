@@ -7,6 +7,33 @@ use crate::Error;
 
 const TOO_LARGE: &str = "request is too large";
 
+/// Why a txn failed. Each method answers some errors of the store in its own way.
+pub(super) enum Failure {
+    Store(Error),
+    Other(Status),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl From<Status> for Failure {
+    fn from(status: Status) -> Self {
+        Self::Other(status)
+    }
+}
+
+impl From<Failure> for Status {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Store(error) => status(error),
+            Failure::Other(status) => status,
+        }
+    }
+}
+
 /// What etcd answers where the store gives `error`. Refusals that etcd lacks get their own text.
 pub(crate) fn status(error: Error) -> Status {
     match error {
@@ -67,10 +94,6 @@ pub(crate) fn refusal(code: Code) -> Status {
 /// etcd's error for a request that is too large, followed by what would help.
 pub(super) fn too_large(advice: &str) -> Status {
     invalid(&format!("{TOO_LARGE}; quorate: {advice}"))
-}
-
-pub(super) fn is_status_of(error: Error, found: &Status) -> bool {
-    found.message() == status(error).message()
 }
 
 /// One of etcd's errors for a malformed request.

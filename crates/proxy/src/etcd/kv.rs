@@ -5,7 +5,7 @@ use std::sync::Once;
 use quorate_types::coord::{self, Code};
 use tonic::{Request, Response, Status};
 
-use super::errors::{is_status_of, refusal, status};
+use super::errors::{Failure, refusal, status};
 use super::pb::kv_server::{self, KvServer};
 use super::pb::{self, request_op::Request as Asked, response_op::Response as Answered};
 use super::{deleting, header, max_message_bytes, range, require_leader, txn};
@@ -13,16 +13,19 @@ use crate::{Error, Store};
 
 /// Range, Put, DeleteRange, Txn and Compact.
 #[derive(Clone)]
-pub(crate) struct Kv(pub(crate) Store);
+pub(crate) struct Kv {
+    pub(super) store: Store,
+    pub(super) splits_deletes: bool,
+}
 
-pub(super) fn service(store: Store) -> KvServer<Kv> {
+pub(super) fn service(store: Store, splits_deletes: bool) -> KvServer<Kv> {
     let limit = max_message_bytes(&store);
-    KvServer::new(Kv(store)).max_decoding_message_size(limit)
+    KvServer::new(Kv { store, splits_deletes }).max_decoding_message_size(limit)
 }
 
 impl Kv {
     fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
-        require_leader(&self.0, request.metadata())?;
+        require_leader(&self.store, request.metadata())?;
         Ok(request.into_inner())
     }
 
@@ -30,19 +33,20 @@ impl Kv {
     pub(super) async fn delete_at_once(
         &self,
         request: pb::DeleteRangeRequest,
-    ) -> Result<pb::DeleteRangeResponse, Status> {
+    ) -> Result<pb::DeleteRangeResponse, Failure> {
         match self.alone(Asked::RequestDeleteRange(request)).await? {
             (header, Some(Answered::ResponseDeleteRange(deletion))) => {
                 Ok(pb::DeleteRangeResponse { header, ..deletion })
             }
-            _ => Err(txn::out_of_step()),
+            _ => Err(txn::out_of_step().into()),
         }
     }
 
     /// Runs `op` as a txn of its own.
-    async fn alone(&self, op: Asked) -> Result<(Option<pb::ResponseHeader>, Option<Answered>), Status> {
+    async fn alone(&self, op: Asked) -> Result<(Option<pb::ResponseHeader>, Option<Answered>), Failure> {
         let success = vec![pb::RequestOp { request: Some(op) }];
-        let mut response = txn::run(&self.0, pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
+        let mut response =
+            txn::run(&self.store, pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
         Ok((response.header, response.responses.pop().and_then(|op| op.response)))
     }
 }
@@ -50,7 +54,7 @@ impl Kv {
 #[tonic::async_trait]
 impl kv_server::Kv for Kv {
     async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
-        let (store, request) = (&self.0, self.admit(request)?);
+        let (store, request) = (&self.store, self.admit(request)?);
         range::check(&request)?;
         let now = if request.serializable {
             store.mirror().latest()
@@ -75,14 +79,12 @@ impl kv_server::Kv for Kv {
             }
             Ok(_) => Err(txn::out_of_step()),
             // Outside a txn, etcd looks for the lease before the key.
-            Err(error)
-                if lease != 0
-                    && error.message() == refusal(Code::KeyNotFound).message()
-                    && self.0.mirror().latest().lease(lease).is_none() =>
+            Err(Failure::Store(Error::Refused(Code::KeyNotFound)))
+                if lease != 0 && self.store.mirror().latest().lease(lease).is_none() =>
             {
                 Err(refusal(Code::LeaseNotFound))
             }
-            Err(error) => Err(error),
+            Err(failure) => Err(failure.into()),
         }
     }
 
@@ -95,13 +97,13 @@ impl kv_server::Kv for Kv {
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
         static ADVICE: Once = Once::new();
-        match txn::run(&self.0, self.admit(request)?).await {
+        match txn::run(&self.store, self.admit(request)?).await {
             // Only at etcd's exact words does kube-apiserver try again without an object's managed fields.
-            Err(error) if is_status_of(Error::NeedsUpgrade, &error) => {
+            Err(Failure::Store(Error::NeedsUpgrade)) => {
                 ADVICE.call_once(|| tracing::warn!("a txn was too large: {}", Error::NeedsUpgrade));
                 Err(status(Error::TooLarge))
             }
-            result => result.map(Response::new),
+            result => Ok(Response::new(result?)),
         }
     }
 
@@ -110,7 +112,7 @@ impl kv_server::Kv for Kv {
         request: Request<pb::CompactionRequest>,
     ) -> Result<Response<pb::CompactionResponse>, Status> {
         let request = coord::Request::Compact(self.admit(request)?.revision);
-        let written = self.0.write(request).await.map_err(status)?;
-        Ok(Response::new(pb::CompactionResponse { header: header(&self.0, written.after.revision()) }))
+        let written = self.store.write(request).await.map_err(status)?;
+        Ok(Response::new(pb::CompactionResponse { header: header(&self.store, written.after.revision()) }))
     }
 }

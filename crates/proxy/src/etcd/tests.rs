@@ -95,7 +95,7 @@ fn text<T: std::fmt::Debug>(result: Result<T, Status>) -> String {
 
 /// A service whose revisions, from 2 on, each put one of `pairs`.
 async fn filled(pairs: &[(&str, &str)]) -> Kv {
-    let kv = Kv(testing::store().await);
+    let kv = Kv { store: testing::store().await, splits_deletes: false };
     for (key, value) in pairs {
         kv.put(Request::new(pair(key, value))).await.unwrap();
     }
@@ -119,14 +119,14 @@ async fn puts_and_deletions_report_revisions_and_previous_values() {
     let kv = filled(&[("a", "1"), ("b", "2")]).await;
     let again = kv.put(Request::new(pb::PutRequest { prev_kv: true, ..pair("a", "3") })).await.unwrap();
     assert_eq!(show(again.get_ref().prev_kv.as_slice()), "a=1");
-    assert_eq!(again.get_ref().header, super::header(&kv.0, 4));
+    assert_eq!(again.get_ref().header, super::header(&kv.store, 4));
     let a = read(&kv, span("a", "")).await.unwrap().kvs.remove(0);
     assert_eq!((a.create_revision, a.mod_revision, a.version), (2, 4, 2));
 
     for (key, end, deleted, revision) in [("c", "", 0, 4), ("b", "a", 0, 4), ("a", "\0", 2, 5)] {
         let request = pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false };
         let response = kv.delete_range(Request::new(request)).await.unwrap().into_inner();
-        assert_eq!((response.deleted, response.header), (deleted, super::header(&kv.0, revision)));
+        assert_eq!((response.deleted, response.header), (deleted, super::header(&kv.store, revision)));
         assert!(response.prev_kvs.is_empty());
     }
 }
@@ -135,7 +135,7 @@ async fn puts_and_deletions_report_revisions_and_previous_values() {
 async fn a_put_can_keep_the_value_or_the_lease() {
     let kv = filled(&[("a", "1")]).await;
     let grant = LeaseGrant { id: 7, ttl_s: 600, scope: KeyRange::ALL, ending: Ending::Delete, note: vec![] };
-    kv.0.write(coord::Request::Grant(grant)).await.unwrap();
+    kv.store.write(coord::Request::Grant(grant)).await.unwrap();
     let keep_value = |key, lease| pb::PutRequest { ignore_value: true, lease, ..pair(key, "") };
     for (request, value) in
         [(keep_value("a", 7), "1"), (pb::PutRequest { ignore_lease: true, ..pair("a", "2") }, "2")]
@@ -144,7 +144,7 @@ async fn a_put_can_keep_the_value_or_the_lease() {
         let a = read(&kv, span("a", "")).await.unwrap().kvs.remove(0);
         assert_eq!((a.lease, a.value), (7, value.into()));
     }
-    let large = "x".repeat(kv.0.max_value_bytes() + 1);
+    let large = "x".repeat(kv.store.max_value_bytes() + 1);
     for (request, code, error) in [
         (keep_value("b", 7), Code::InvalidArgument, "etcdserver: key not found"),
         (keep_value("b", 8), Code::NotFound, "etcdserver: requested lease not found"),
@@ -169,7 +169,7 @@ async fn a_put_can_keep_the_value_or_the_lease() {
         let status = kv.put(Request::new(request)).await.unwrap_err();
         assert_eq!((status.code(), status.message()), (code, error));
     }
-    assert_eq!(kv.0.current().await.unwrap().revision(), 4);
+    assert_eq!(kv.store.current().await.unwrap().revision(), 4);
 }
 
 #[tokio::test]
@@ -237,12 +237,15 @@ async fn the_past_is_readable_until_it_is_compacted() {
 #[tokio::test]
 async fn a_revision_that_only_the_proxy_lacks_stops_the_writes() {
     let kv = filled(&[("a", "1"), ("a", "2")]).await;
-    let state = kv.0.mirror().latest();
+    let state = kv.store.mirror().latest();
     let leaf = coord::entry_key(b"a");
     let value = quorate_ledger::coord::View::get(&state, &leaf).unwrap().to_vec();
-    kv.0.mirror().reset(vec![(coord::HEAD_KEY.to_vec(), state.head().to_bytes()), (leaf, value)]).unwrap();
+    kv.store
+        .mirror()
+        .reset(vec![(coord::HEAD_KEY.to_vec(), state.head().to_bytes()), (leaf, value)])
+        .unwrap();
     assert_eq!(text(run(&kv, then(vec![put("b", ""), get_at(2)])).await), COMPACTED);
-    assert_eq!(kv.0.current().await.unwrap().revision(), 3);
+    assert_eq!(kv.store.current().await.unwrap().revision(), 3);
 }
 
 #[tokio::test]
@@ -337,7 +340,7 @@ async fn answers_are_bounded() {
     // This is too large to be answered between other tasks.
     assert_eq!(read(&kv, all()).await.unwrap().kvs.len(), 12);
 
-    let state = kv.0.mirror().latest();
+    let state = kv.store.mirror().latest();
     let within = |request, steps, bytes| {
         range::answer(&request, &state, &mut Budget::new(steps, bytes))
             .map(drop)

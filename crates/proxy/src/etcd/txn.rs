@@ -7,7 +7,7 @@ use prost::Message;
 use quorate_types::coord::{Code, Compare, Entry, Op, Put, RULES, Relation, Request, Revision, Target, Txn};
 use tonic::Status;
 
-use super::errors::{refusal, status};
+use super::errors::{Failure, refusal, status};
 use super::pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use super::pb::{self, request_op::Request as Asked, response_op::Response as Answered};
 use super::range::{self, Budget, bounded};
@@ -19,7 +19,7 @@ use crate::{Error, Item, Snapshot, Step, Store, Written};
 type Past = BTreeMap<Revision, Result<Snapshot, Code>>;
 
 /// Checks `request`, runs it and answers it.
-pub(super) async fn run(store: &Store, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+pub(super) async fn run(store: &Store, request: pb::TxnRequest) -> Result<pb::TxnResponse, Failure> {
     checks::txn(&request)?;
     let mut survey = Survey::default();
     survey.add(&request);
@@ -97,23 +97,24 @@ async fn write(
     store: &Store,
     request: pb::TxnRequest,
     survey: &Survey,
-) -> Result<(pb::TxnResponse, Revision), Status> {
+) -> Result<(pb::TxnResponse, Revision), Failure> {
     if request.encoded_len() > store.max_staged_bytes() {
-        return Err(status(Error::TooLarge));
+        return Err(Error::TooLarge.into());
     }
     let mut now = store.mirror().latest().revision();
     if survey.revisions.iter().any(|revision| *revision > now) {
-        now = store.current().await.map_err(status)?.revision();
+        now = store.current().await?.revision();
     }
     let past = survey.past(store, now);
     let txn = Request::Txn(translate(&request, &past)?);
     txn.check(&RULES).map_err(refusal)?;
-    let Written { before, after, branches, steps, .. } = store.write(txn).await.map_err(status)?;
+    let Written { before, after, branches, steps, .. } = store.write(txn).await?;
     let answer =
         bounded(move |budget| Replay::new(&before, &branches, &steps, &past).finish(&request, budget));
     answer.await.map_err(|error| {
         let (reason, revision) = (error.message(), after.revision());
         Status::new(error.code(), format!("{reason}. The txn took effect, and left revision {revision}"))
+            .into()
     })
 }
 

@@ -31,8 +31,7 @@ pub(super) async fn check(client: &Client, scope: &KeyRange) -> Result<(), Start
         read => read.map_err(unreadable)?,
     };
     if read.leaf(0).is_none() {
-        let version = read.leaf(1).and_then(|leaf| leaf.try_into().ok()).map_or(1, u32::from_be_bytes);
-        let needs_raise = rules::rules(version).is_some_and(|rules| !rules.built_ins.contains(&APP));
+        let needs_raise = !rules_in(read.leaf(1)).built_ins.contains(&APP);
         return Err(StartError::NoCoord { needs_raise });
     }
     if let Err(ClientError::MayNotRead(why)) = client.block(read.state.header.height.get()).await {
@@ -45,6 +44,12 @@ pub(super) async fn check(client: &Client, scope: &KeyRange) -> Result<(), Start
     } else {
         Err(StartError::MayNotWrite(scope.clone()))
     }
+}
+
+/// The rules whose version is in `leaf`, or the newest that this program knows.
+fn rules_in(leaf: Option<&[u8]>) -> &'static rules::RuleSet {
+    let version = leaf.and_then(|leaf| leaf.try_into().ok()).map_or(1, u32::from_be_bytes);
+    rules::rules(version).unwrap_or_else(rules::newest)
 }
 
 impl Ledger for Client {
@@ -77,9 +82,7 @@ impl Ledger for Client {
         let upgrade = RoleKey::Upgrade(APP).to_bytes();
         let keys = [StateKey::Of("", &upgrade[1..]), StateKey::RulesVersion(raise::LEDGER)];
         let read = self.read_current(&keys).await.map_err(|error| error.to_string())?;
-        let version = read.leaf(1).and_then(|leaf| leaf.try_into().ok()).map_or(1, u32::from_be_bytes);
-        let rules = rules::rules(version).unwrap_or_else(rules::newest).coord;
-        Ok(Terms { rules, is_upgraded: read.leaf(0).is_some() })
+        Ok(Terms { rules: rules_in(read.leaf(1)).coord, is_upgraded: read.leaf(0).is_some() })
     }
 
     async fn download(&self, not_before: u64) -> Result<State, String> {

@@ -106,15 +106,4 @@ impl Store {
         }
         self.write(Request::Advance(revision)).await.map(drop)
     }
-
-    /// Lets etcd's `DeleteRange` delete in steps what is too much for one transaction. Other clients can
-    /// then see a part of the keys gone, and a failure can leave the rest.
-    #[must_use]
-    pub fn with_split_deletes(self, splits_deletes: bool) -> Self {
-        Self { splits_deletes, ..self }
-    }
-
-    pub(crate) fn splits_deletes(&self) -> bool {
-        self.splits_deletes
-    }
 }

@@ -94,7 +94,6 @@ fn exposure(address: &Address) -> String {
 pub(super) struct Settings {
     options: Options,
     keeps_cache: bool,
-    splits_deletes: bool,
     ports: Ports,
 }
 
@@ -108,12 +107,11 @@ pub(super) struct Running {
 impl Running {
     /// Returns once the mirror is current and all addresses are open.
     pub(super) async fn start(context: &Context, protocols: &Protocols, settings: Settings) -> Result<Self> {
-        let Settings { options, keeps_cache, splits_deletes, ports } = settings;
+        let Settings { options, keeps_cache, ports } = settings;
         let client = context.client_of_proxy().await?;
         let cache = if keeps_cache { cache::claim(context, &client, protocols).await } else { None };
         let store =
             Store::start_with_cache(client.clone(), options, cache.clone()).await.map_err(not_started)?;
-        let store = store.with_split_deletes(splits_deletes);
         let receipts = receipts(store.clone(), client);
         let mut addresses = Vec::new();
         for (name, address, routes) in protocols.chosen() {
@@ -160,12 +158,10 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
 
 async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let history_bytes = proxy.history_mib.saturating_mul(1 << 20);
-    let settings = Settings {
-        options: Options { scope: proxy.scope.clone(), history_bytes },
-        keeps_cache: !proxy.no_cache,
-        splits_deletes: proxy.split_deletes,
-        ports: proxy.ports.open().await?,
-    };
+    let mut ports = proxy.ports.open().await?;
+    ports.etcd.splits_deletes = proxy.split_deletes;
+    let options = Options { scope: proxy.scope.clone(), history_bytes };
+    let settings = Settings { options, keeps_cache: !proxy.no_cache, ports };
     let running = Running::start(context, &proxy.protocols, settings).await?;
     if !context.has_key() {
         context.output.note("warning: without --key, the proxy can only read");

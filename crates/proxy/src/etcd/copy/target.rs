@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::{TryStreamExt, stream};
+use quorate_ledger::coord::weight;
 use quorate_types::coord::{Code, Ending, Entry, Head, LeaseId, LeaseRecord, Revision};
 use quorate_types::coord::{attached_key, entry_key, lease_key};
 use quorate_types::roles::KeyRange;
@@ -216,11 +217,6 @@ async fn delete(server: &Server, keys: Vec<Vec<u8>>) -> Result<u64, Error> {
         }
     }
     Ok(keys.len() as u64)
-}
-
-/// What a leaf of so many bytes adds to the weight of a lease. Leases store it, so it never changes.
-fn weight(bytes: usize) -> u64 {
-    1 + bytes as u64 / 512
 }
 
 fn misfits_of_ledger(source: &Source, limits: &Limits) -> Result<Vec<Misfit>, Error> {

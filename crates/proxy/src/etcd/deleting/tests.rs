@@ -13,10 +13,11 @@ async fn a_deletion_that_fits_no_bundle_takes_steps_only_if_the_proxy_may() {
     let store = memory.store().await;
     let left = || store.mirror().latest().range(&KeyRange::ALL).count();
     let request = pb::DeleteRangeRequest { key: b"a".to_vec(), range_end: b"b".to_vec(), prev_kv: true };
-    let refusal = delete(&Kv(store.clone()), request.clone()).await.unwrap_err();
+    let refusal =
+        delete(&Kv { store: store.clone(), splits_deletes: false }, request.clone()).await.unwrap_err();
     assert!(refusal.message().contains("--split-deletes") && left() == 501, "{refusal}");
 
-    let done = delete(&Kv(store.clone().with_split_deletes(true)), request).await.unwrap();
+    let done = delete(&Kv { store: store.clone(), splits_deletes: true }, request).await.unwrap();
     assert_eq!((done.deleted, done.prev_kvs.len(), left()), (500, 500, 1));
     assert_eq!(done.header.unwrap().revision, store.mirror().latest().revision());
 }
