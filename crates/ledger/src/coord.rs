@@ -12,7 +12,7 @@ mod rights;
 mod stored;
 
 pub use limits::{Limits, weight};
-pub use requests::execute;
+pub use requests::{execute, weigh};
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;

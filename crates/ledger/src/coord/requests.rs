@@ -20,6 +20,24 @@ pub fn execute(
     view: &impl View,
     limits: &mut Limits<'_>,
 ) -> Result<Effect, Code> {
+    draft(request, head, view, limits)?.finish()
+}
+
+/// The units of work that [`execute`] would add to `limits`, whether it refuses the request or not. This
+/// is faster, since it does not hash the changes.
+pub fn weigh(request: &Request, head: &Head, view: &impl View, mut limits: Limits<'_>) -> u64 {
+    let before = limits.used;
+    drop(draft(request, head, view, &mut limits));
+    limits.used - before
+}
+
+/// Does all work that has a price.
+fn draft<'d, 'r, V: View>(
+    request: &Request,
+    head: &Head,
+    view: &'d V,
+    limits: &'d mut Limits<'r>,
+) -> Result<Draft<'d, 'r, V>, Code> {
     let mut draft = Draft::new(*head, view, limits);
     match request {
         Request::Txn(txn) => {
@@ -60,7 +78,7 @@ pub fn execute(
         }
         _ => return Err(Code::Unknown),
     }
-    draft.finish()
+    Ok(draft)
 }
 
 impl<V: View> Draft<'_, '_, V> {

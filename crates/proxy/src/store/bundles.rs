@@ -6,7 +6,7 @@ use super::pulse::{Pulse, Ticket};
 use super::queue::{Queue, Reply, Waiting};
 use super::{Error, REQUEST_TIMEOUT, Shared, lock};
 use crate::Written;
-use quorate_ledger::coord::{Limits, execute};
+use quorate_ledger::coord::{Limits, weigh};
 use quorate_types::TransactionId;
 use quorate_types::coord::{Code, RULES, Request};
 use std::collections::HashMap;
@@ -160,10 +160,8 @@ impl Shared {
     /// is more than any bundle has.
     pub(super) fn weigh(&self, request: &Request) -> u64 {
         let state = self.mirror.latest();
-        let mut limits = Limits::up_to(self.facts.max_units()).priced_by(self.terms.known().rules);
-        // Only the ledger may refuse the request, since the mirror may be behind.
-        let _ = execute(request, &state.head(), &state, &mut limits);
-        limits.used
+        let limits = Limits::up_to(self.facts.max_units()).priced_by(self.terms.known().rules);
+        weigh(request, &state.head(), &state, limits)
     }
 }
 
