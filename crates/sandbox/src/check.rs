@@ -5,7 +5,7 @@
 
 use crate::fuel;
 use crate::imports::Import;
-use crate::limits::{ITEMS, MODULE_BYTES, PAGE_BYTES, PAGES, PARAMETERS};
+use crate::limits::{ITEMS, MODULE_BYTES, NAME_BYTES, PAGE_BYTES, PAGES, PARAMETERS};
 use crate::meter::{self, Hidden, need_number};
 use crate::rejection::{Rejection, at_most, shown};
 use wasm_encoder::{CodeSection, Encode, ExportKind, ExportSection, MemorySection, RawSection, SectionId};
@@ -134,6 +134,7 @@ impl<'w> Module<'w> {
                 let mut segments = self.copy(SectionId::Data, "segments", section)?.into_iter();
                 segments.try_for_each(|segment| self.add_data(&segment?))
             }
+            Payload::CustomSection(section) => check_name(section.name()),
             _ => Ok(()),
         }
     }
@@ -187,6 +188,7 @@ impl<'w> Module<'w> {
     }
 
     fn add_export(&mut self, export: wasmparser::Export<'_>) -> Result<(), Rejection> {
+        check_name(export.name)?;
         let is_entry = export.kind == ExternalKind::Func
             && self.types[self.functions[export.index as usize] as usize] == FuncType::new([], []);
         match export.name {
@@ -289,6 +291,11 @@ impl<'w> Module<'w> {
         data.extend_from_slice(added.bytes);
         out.section(&RawSection { id: id.into(), data: &data });
     }
+}
+
+/// The parser has the same limit, but may change it in another version.
+fn check_name(name: &str) -> Result<(), Rejection> {
+    at_most("bytes in one name", name.len() as u64, NAME_BYTES)
 }
 
 /// Where a segment begins.

@@ -12,6 +12,10 @@ pub const PARAMETERS: usize = 32;
 pub const LOCALS: usize = 1_000;
 /// The values on the operand stack of a function.
 pub const OPERANDS: usize = 1_000;
+/// The targets of one `br_table`, without its default.
+pub const BRANCH_TARGETS: usize = 128 << 10;
+/// The length of the name of an export or a custom section.
+pub const NAME_BYTES: usize = 100_000;
 /// How many functions may be active at once. `memory.grow`, `memory.copy` and `memory.fill` count as one.
 pub const NESTED_CALLS: usize = 256;
 /// The size of a page of memory.

@@ -4,7 +4,7 @@
 //! negative. Two hidden helpers charge for the instructions whose work depends on an operand.
 
 use crate::fuel::{BYTES_PER_UNIT, HEAVY, LOCAL, PLAIN, RUN};
-use crate::limits::{FUNCTION_BYTES, LOCALS, OPERANDS, PAGE_BYTES};
+use crate::limits::{BRANCH_TARGETS, FUNCTION_BYTES, LOCALS, OPERANDS, PAGE_BYTES};
 use crate::rejection::{Rejection, at_most};
 use wasm_encoder::{BlockType, Function, InstructionSink};
 use wasmparser::{BinaryReader, FuncValidator, FunctionBody, Operator, ValType, ValidatorResources};
@@ -84,12 +84,16 @@ fn price_of(mut reader: BinaryReader<'_>) -> Result<u64, Rejection> {
             0x40 | 0x7c..=0x7f => PLAIN,
             _ => return forbidden("a block with parameters, several results or a reference"),
         },
+        // br_table
+        0x0e => {
+            at_most("targets in one branch", reader.read_var_u32()?.into(), BRANCH_TARGETS).map(|()| PLAIN)?
+        }
         // calls; loads and stores; memory.grow; divisions and remainders of i32, and of i64
         0x10 | 0x11 | 0x28..=0x3e | 0x40 | 0x6d..=0x70 | 0x7f..=0x82 => HEAVY,
         // clz, ctz and popcnt of i32, and of i64; arithmetic with floats; conversions to and from them
         0x67..=0x69 | 0x79..=0x7b | 0x8b..=0xa6 | 0xa8..=0xab | 0xae..=0xbb => HEAVY,
-        // unreachable; branches; drop, select; variables; all other instructions for numbers
-        0x00 | 0x0c..=0x0f | 0x1a | 0x1b | 0x20..=0x24 | 0x3f..=0xc4 => PLAIN,
+        // unreachable; other branches; drop, select; variables; all other instructions for numbers
+        0x00 | 0x0c | 0x0d | 0x0f | 0x1a | 0x1b | 0x20..=0x24 | 0x3f..=0xc4 => PLAIN,
         0xfc => match reader.read_var_u32()? {
             // saturating conversions; memory.copy, memory.fill
             0..=7 | 10 | 11 => HEAVY,

@@ -35,7 +35,7 @@ fn padded(mut wasm: Vec<u8>, length: usize) -> Vec<u8> {
 #[test]
 fn a_module_runs_at_each_limit_and_is_refused_beyond() {
     type Make = fn(usize) -> Vec<u8>;
-    let cases: [(&str, usize, Make); 12] = [
+    let cases: [(&str, usize, Make); 13] = [
         ("bytes", 1 << 20, |n| padded(with(""), n)),
         ("bytes in one function", 512 << 10, |n| with(&format!("(func {})", "nop ".repeat(n - 2)))),
         ("types", 10_000, |n| with(&"(type (func))".repeat(n))),
@@ -53,6 +53,9 @@ fn a_module_runs_at_each_limit_and_is_refused_beyond() {
         ("operands on the stack of one function", 1_000, |n| {
             module("", &("(memory.size)".repeat(n) + "return"))
         }),
+        ("targets in one branch", 128 << 10, |n| {
+            module("", &format!("(br_table {} (i32.const 0))", "0 ".repeat(n + 1)))
+        }),
         ("pages of initial memory", 256, |n| bare(&format!(r#"(memory (export "memory") {n}) {CALL}"#))),
     ];
     for (what, most, make) in cases {
@@ -61,6 +64,15 @@ fn a_module_runs_at_each_limit_and_is_refused_beyond() {
             refusal(&make(most + 1)),
             format!("the module has {} {what}, and the limit is {most}", most + 1)
         );
+    }
+}
+
+#[test]
+fn a_name_has_at_most_100_000_bytes() {
+    for field in [r#"(func (export "NAME"))"#, r#"(@custom "NAME" "")"#] {
+        let named = |length| with(&field.replace("NAME", &"n".repeat(length)));
+        assert_runs(&named(100_000));
+        assert!(check(&named(100_001)).is_err(), "{field}");
     }
 }
 
