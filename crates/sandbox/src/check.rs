@@ -34,12 +34,18 @@ pub struct Metered {
     pub(crate) wasm: Vec<u8>,
     pub(crate) imports: Vec<Import>,
     pub(crate) instance_fuel: u64,
+    skips_start: bool,
 }
 
 impl Metered {
     /// What each call pays before its first instruction.
     pub const fn instance_fuel(&self) -> u64 {
         self.instance_fuel
+    }
+
+    /// Whether the module seems to set itself up in `_start`, which never runs.
+    pub const fn skips_start(&self) -> bool {
+        self.skips_start
     }
 }
 
@@ -92,6 +98,7 @@ struct Module<'w> {
     max_pages: u64,
     data_bytes: usize,
     has_memory: bool,
+    has_start: bool,
     call: Option<u32>,
     initialize: Option<u32>,
     code: CodeSection,
@@ -198,6 +205,7 @@ impl<'w> Module<'w> {
             INITIALIZE => {
                 return Err(Rejection::Export("`_initialize` as a function without parameters or result"));
             }
+            "_start" => self.has_start = is_entry,
             _ => {}
         }
         Ok(())
@@ -237,7 +245,13 @@ impl<'w> Module<'w> {
         let items = self.functions.len() as u64 + globals + segments + self.table_entries + self.elements;
         let of_memory = self.pages * fuel::of_bytes(PAGE_BYTES as usize) + fuel::of_bytes(self.data_bytes);
         let wasm = self.write()?;
-        Ok(Metered { wasm, imports: self.imports, instance_fuel: items * fuel::ITEM + of_memory })
+        let skips_start = self.has_start && self.initialize.is_none();
+        Ok(Metered {
+            wasm,
+            imports: self.imports,
+            instance_fuel: items * fuel::ITEM + of_memory,
+            skips_start,
+        })
     }
 
     fn write(&mut self) -> Result<Vec<u8>, Rejection> {

@@ -39,14 +39,22 @@ impl Rejection {
         match self {
             Self::Invalid(_) => "pass a binary module, as a compiler for wasm32 writes it",
             Self::TooMany { .. } => "optimise for size, strip debug information, and reserve a smaller stack",
+            Self::Forbidden(what) if matches!(what.as_bytes(), b"a start function") => {
+                "export it as `_initialize` instead; for AssemblyScript, pass --exportStart _initialize"
+            }
             Self::Forbidden(_) => {
                 "compile for WebAssembly 1.0; sign extension, saturating conversions, memory.copy and \
                  memory.fill are allowed too"
             }
-            Self::Import(_) => {
-                "compile without WASI, and import only input, get, next, put, delete, has_role and finish \
-                 from the module \"quorate\""
-            }
+            Self::Import(name) => match name.as_bytes() {
+                [b'w', b'a', b's', b'i', ..] => {
+                    "compile without WASI, for example for wasm32-unknown-unknown"
+                }
+                b"env.abort" => "give AssemblyScript a function of your own: --use abort=FILE/FUNCTION",
+                _ => {
+                    "import only input, get, next, put, delete, has_role and finish from the module \"quorate\""
+                }
+            },
             Self::Export(_) => "export the memory, and a function `call` without parameters or result",
             Self::Segment(_) => "give the module a larger initial memory or table",
         }

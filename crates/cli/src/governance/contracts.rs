@@ -50,14 +50,17 @@ impl Wasm {
         sha256(&self.bytes)
     }
 
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> + use<> {
         let (start, guaranteed) = (self.metered.instance_fuel(), RULES.guaranteed_fuel);
-        (start >= guaranteed.into()).then(|| {
+        let heavy = (start >= guaranteed.into()).then(|| {
             format!(
                 "warning: starting this module takes {start} units of fuel, and only {guaranteed} are guaranteed, so \
                  any call can fail as busy; give it less initial memory, or fewer functions"
             )
-        })
+        });
+        let skipped = "warning: the module exports _start, which never runs; if it sets the module up, export it as \
+                       _initialize (for AssemblyScript: --exportStart _initialize)";
+        heavy.into_iter().chain(self.metered.skips_start().then(|| skipped.to_owned()))
     }
 }
 

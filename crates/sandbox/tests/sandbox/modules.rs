@@ -132,6 +132,22 @@ fn a_refusal_names_its_cause() {
 }
 
 #[test]
+fn each_fix_fits_its_cause() {
+    for (fields, fix) in [
+        ("(func) (start 0)", "--exportStart _initialize"),
+        (r#"(import "env" "abort" (func))"#, "--use abort="),
+        (r#"(import "wasi_snapshot_preview1" "fd_write" (func))"#, "compile without WASI"),
+        (r#"(import "env" "seed" (func))"#, "import only input"),
+        ("(func (atomic.fence))", "compile for WebAssembly 1.0"),
+    ] {
+        assert!(check(&with(fields)).unwrap_err().fix().contains(fix), "{fields}");
+    }
+    let skips = |fields| check(&with(fields)).unwrap().skips_start();
+    let exports = ["", r#"(func (export "_start"))"#, r#"(func (export "_start") (export "_initialize"))"#];
+    assert_eq!(exports.map(skips), [false, true, false]);
+}
+
+#[test]
 fn the_long_encoding_of_call_indirect_is_allowed() {
     let mut wasm = module(
         "(table 1 funcref) (elem (i32.const 0) $f) (func $f)",

@@ -55,7 +55,7 @@ impl Deploy {
             (_, Some(folder)) => Project::at(context.output, folder)?.build()?.wasm,
             _ => Project::named(context.output, name)?.build()?.wasm,
         };
-        wasm.warning().into_iter().for_each(|warning| context.output.note(warning));
+        wasm.warnings().for_each(|warning| context.output.note(warning));
         let council = Council::meet_on_contracts(context).await?;
         if *name == council.client.trust().genesis().app {
             return Err(refused(ContractRefusal::ReservedName));
