@@ -19,7 +19,7 @@ impl State {
     }
 
     /// A13: whether the client that has `key` may call `app`, which checks no rights itself.
-    pub(crate) fn may_call(&self, key: &PublicKey, app: &str) -> bool {
+    pub fn may_call(&self, key: &PublicKey, app: &str) -> bool {
         self.limited_rights(key, app).is_none_or(|rights| rights.may(Rights::Write, &KeyRange::ALL))
     }
 

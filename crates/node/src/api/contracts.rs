@@ -22,23 +22,40 @@ const BLOCK_WAIT: Duration = Duration::from_secs(2);
 /// How many queries may wait or run, and how many of one key. Each holds a payload.
 const MAX_QUERIES: usize = 256;
 const MAX_QUERIES_EACH: usize = 64;
+/// How many of those places are only for keys that have none yet.
+const KEPT_FREE: usize = 64;
+
+#[derive(Default)]
+pub(crate) struct Queries {
+    entitled: Line,
+    /// The queries of keys that may not call their contract. They run no code, unless the block that they
+    /// wait for brings the right.
+    others: Line,
+}
+
+impl Queries {
+    const fn line(&self, may_call: bool) -> &Line {
+        if may_call { &self.entitled } else { &self.others }
+    }
+}
 
 /// One query runs at a time, so that queries take at most one core. Keys take turns.
 #[derive(Default)]
-pub(crate) struct Queries {
+struct Line {
     running: Arc<Turn<()>>,
     /// Each query holds its key's queue, so the references count the queries.
     queues: Mutex<BTreeMap<PublicKey, Weak<Turn<()>>>>,
 }
 
-impl Queries {
+impl Line {
     /// A place in the queue of `sender`.
     fn place(&self, sender: PublicKey) -> Result<Arc<Turn<()>>, Status> {
         let mut queues = lock(&self.queues);
         queues.retain(|_, queue| queue.strong_count() > 0);
         let all: usize = queues.values().map(Weak::strong_count).sum();
         let own = queues.entry(sender).or_default();
-        if all >= MAX_QUERIES || own.strong_count() >= MAX_QUERIES_EACH {
+        let most = if own.strong_count() == 0 { MAX_QUERIES } else { MAX_QUERIES - KEPT_FREE };
+        if all >= most || own.strong_count() >= MAX_QUERIES_EACH {
             return Err(refuse(
                 Reason::Busy,
                 "too many queries wait at this node: ask another one, or try again later",
@@ -68,9 +85,10 @@ impl Service {
         if asked.payload.len() > most {
             return Err(refuse(Reason::BadRequest, format!("a payload may have at most {most} bytes")));
         }
-        let place = self.reading.queries.place(sender)?;
+        let line = self.reading.queries.line(self.shared.state.read().may_call(&sender, &asked.name));
+        let place = line.place(sender)?;
         self.reach((asked.at_least, 0), BLOCK_WAIT).await?;
-        let turn = self.reading.queries.turn(place).await;
+        let turn = line.turn(place).await;
         self.on_thread(turn, move |service| service.run_query(sender, &asked)).await
     }
 
@@ -107,10 +125,10 @@ mod tests {
 
     #[test]
     fn one_key_can_neither_fill_the_queue_nor_keep_the_turn() {
-        let queries = Queries::default();
+        let queries = Line::default();
         let places = |key| Vec::from_iter(std::iter::from_fn(|| queries.place(PublicKey([key; 32])).ok()));
         let [mut flood, mut other, third, fourth, fifth] = [1, 2, 3, 4, 5].map(places);
-        assert_eq!([&flood, &other, &third, &fourth, &fifth].map(Vec::len), [64, 64, 64, 64, 0]);
+        assert_eq!([&flood, &other, &third, &fourth, &fifth].map(Vec::len), [64, 64, 64, 1, 1]);
 
         let running = queries.turn(flood.remove(0)).now_or_never().unwrap();
         let (mut again, mut later) =
@@ -118,6 +136,16 @@ mod tests {
         assert!(again.as_mut().now_or_never().is_none() && later.as_mut().now_or_never().is_none());
         drop(running);
         assert!(again.now_or_never().is_none() && later.now_or_never().is_some());
-        assert_eq!(places(5).len(), 2);
+    }
+
+    #[test]
+    fn keys_that_may_call_nothing_take_no_place_of_the_others() {
+        let queries = Queries::default();
+        let fill = |may_call| {
+            let keys = (0..=u8::MAX).flat_map(|key| [PublicKey([key; 32]); 2]);
+            Vec::from_iter(keys.filter_map(|key| queries.line(may_call).place(key).ok()))
+        };
+        let flood = fill(false);
+        assert_eq!([flood.len(), fill(false).len(), fill(true).len()], [256, 0, 256]);
     }
 }
