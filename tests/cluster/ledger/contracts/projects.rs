@@ -5,7 +5,7 @@
 mod sdk;
 
 use super::ONE_MEMBER;
-use crate::operate::proposals::{has, json};
+use crate::operate::proposals::{has, json, refusal};
 use crate::support::console::{Console, steps};
 use crate::support::harness::{Place, copy as copy_folder, end, until};
 use crate::tools::commands::check;
@@ -143,6 +143,55 @@ fn two_organisations_approve_a_change() {
     clippy.args(["clippy", "--quiet", "--target", "wasm32-unknown-unknown", "--", "-D", "warnings"]);
     clippy.env_clear().envs(place.environment.clone()).current_dir(place.path("fees"));
     assert!(clippy.status().unwrap().success());
+}
+
+/// Writes a contract without dependencies from a registry, which takes the length of its request from 2.
+/// The crate beside it does the sum.
+fn write_subtraction(place: &Place, folder: &str, manifest_end: &str) {
+    let package = |name| format!("[package]\nname = '{name}'\nversion = '0.1.0'\nedition = '2024'\n");
+    let pay = package("pay") + "[lib]\ncrate-type = ['cdylib']\n[dependencies]\nterms.path = '../terms'\n";
+    let terms =
+        "pub fn rest(n: u64) -> String { format!(\"{:?}\", std::collections::BTreeSet::from([2 - n])) }";
+    let contract = r#"
+        #[link(wasm_import_module = "quorate")]
+        unsafe extern "C" {
+            safe fn input(buffer: usize, capacity: usize) -> u32;
+            safe fn finish(ok: u32, output: *const u8, length: usize);
+        }
+        #[unsafe(no_mangle)]
+        pub extern "C" fn call() {
+            let text = terms::rest(u64::from(input(0, 0) - 148));
+            finish(1, text.as_ptr(), text.len());
+        }"#;
+    for (name, manifest, source) in
+        [("pay", pay + manifest_end, contract), ("terms", package("terms"), terms)]
+    {
+        let folder = place.path(folder).join(name);
+        std::fs::create_dir_all(folder.join("src")).unwrap();
+        std::fs::write(folder.join("Cargo.toml"), manifest).unwrap();
+        std::fs::write(folder.join("src/lib.rs"), source).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
+fn the_surroundings_of_a_project_change_neither_its_hash_nor_its_checks() {
+    let mut place = with_rust(269);
+    let net = place.testnet(&ONE_MEMBER);
+    write_subtraction(&place, "team", "");
+    let workspace = "workspace = { resolver = '3', members = ['pay'] }\n[profile.release.package.terms]\n";
+    std::fs::write(place.path("team/Cargo.toml"), format!("{workspace}overflow-checks = false")).unwrap();
+    json(&net, 1, "contract deploy pay --source ../team/pay");
+    assert_eq!(json(&net, 1, "contract call pay x")["output"], "{1}");
+    has(&refusal(&net, 1, "contract call pay xxx", 5), &["trap: unreachable"]);
+    drop(net);
+
+    let hashes = [("alice", "3"), ("bob", "0"), ("carol", "s")].map(|(folder, level)| {
+        write_subtraction(&place, folder, "[workspace]");
+        place.environment.push(("CARGO_PROFILE_RELEASE_OPT_LEVEL", level.into()));
+        document(&place, &format!("contract build {folder}/pay"))["hash"].clone()
+    });
+    assert_eq!([&hashes[1], &hashes[2]], [&hashes[0]; 2]);
 }
 
 /// Lets `dev` stop its replicas, even if the test fails.

@@ -1,12 +1,13 @@
 //! `quorate contract`: from a new project to a deployed contract and its calls.
 //!
-//! `project` makes and builds a project with cargo, and `replay` repeats its tests in the sandbox.
-//! `deploy` proposes changes, `call` sends and watches calls, and `show` lists what runs. The SDK and the
-//! templates are in this crate's folder `contract`.
+//! `project` makes and builds a project with cargo, by the settings of `recipe`, and `replay` repeats its
+//! tests in the sandbox. `deploy` proposes changes, `call` sends and watches calls, and `show` lists
+//! what runs. The SDK and the templates are in this crate's folder `contract`.
 
 mod call;
 mod deploy;
 mod project;
+mod recipe;
 mod replay;
 mod show;
 

@@ -1,5 +1,6 @@
 //! Makes the project of a contract in Rust, and builds it with the user's cargo.
 
+use super::recipe::{MANIFEST, Packages};
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{Wasm, check_name};
@@ -12,8 +13,6 @@ use std::process::{Command, Stdio};
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const SDK: &str = include_str!("../../../../contract/quorate.rs");
-/// Every call pays for the initial memory, and Rust's default stack has 1 MiB.
-const STACK_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Template {
@@ -32,7 +31,7 @@ pub(super) fn create(output: Output, name: &str, template: Template) -> Result {
         }
     };
     let files = [
-        ("Cargo.toml", &*include_str!("../../../../contract/manifest.toml").replace("NAME", name)),
+        ("Cargo.toml", &*MANIFEST.replace("NAME", name)),
         (".gitignore", "/target\n"),
         ("src/lib.rs", source),
         ("src/quorate.rs", SDK),
@@ -128,12 +127,7 @@ impl<'p> Project<'p> {
             .fix(format!("rustup target add {TARGET}")));
         }
         let version = self.rustc(&["--version", "--verbose"])?;
-        let mut cargo = self.cargo("build");
-        cargo.args(["--lib", "--release", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
-        let messages = run(
-            cargo.env("CARGO_ENCODED_RUSTFLAGS", self.flags(&version)?.join("\x1f")),
-            "the contract does not compile",
-        )?;
+        let messages = run(&mut self.build_command(&version)?, "the contract does not compile")?;
         let file = messages.lines().rev().find_map(module_in).ok_or_else(|| {
             Failure::input("cargo has built no module", "the package is no dynamic library")
                 .fix("add crate-type = [\"cdylib\"] under [lib] in Cargo.toml")
@@ -145,35 +139,23 @@ impl<'p> Project<'p> {
         })
     }
 
-    /// The compiler's flags, which replace the user's. The messages of panics name source files, so each
-    /// folder gets a name that is the same on every machine.
-    fn flags(&self, version: &str) -> Result<Vec<String>> {
+    /// The command that builds the module with the compiler of this verbose `version`.
+    fn build_command(&self, version: &str) -> Result<Command> {
+        const UNREADABLE: &str = "cargo cannot read the project";
         let listed = run(
             self.cargo("metadata").args(["--format-version", "1", "--filter-platform", TARGET]),
-            "cargo cannot read the project",
+            UNREADABLE,
         )?;
-        let listed: Value = serde_json::from_str(&listed).unwrap_or_default();
-        let name_of = |package: &Value| {
-            let folder = Path::new(package["manifest_path"].as_str()?).parent()?;
-            Some((
-                folder.to_owned(),
-                format!("{}-{}", package["name"].as_str()?, package["version"].as_str()?),
-            ))
-        };
-        let mut names: Vec<_> =
-            listed["packages"].as_array().into_iter().flatten().filter_map(name_of).collect();
-        names.extend(listed["target_directory"].as_str().map(|folder| (folder.into(), "target".to_owned())));
+        let packages: Packages =
+            serde_json::from_str(&listed).map_err(|error| Failure::input(UNREADABLE, error.to_string()))?;
         // If the sources of the standard library are installed, the compiler names them by their local path.
         let commit = version.lines().find_map(|line| line.strip_prefix("commit-hash: ")).unwrap_or_default();
-        names.push((
-            Path::new(&self.rustc(&["--print", "sysroot"])?).join("lib/rustlib/src/rust"),
-            format!("/rustc/{commit}"),
-        ));
-        // The last match wins, so an inner folder must follow the outer one.
-        names.sort();
-        let remaps =
-            names.iter().map(|(folder, name)| format!("--remap-path-prefix={}={name}", folder.display()));
-        Ok(remaps.chain([format!("-Clink-arg=-zstack-size={STACK_BYTES}")]).collect())
+        let library = Path::new(&self.rustc(&["--print", "sysroot"])?).join("lib/rustlib/src/rust");
+        let manifest = crate::text_files::read(&self.folder.join("Cargo.toml"))?;
+        let mut cargo = self.cargo("build");
+        cargo.args(["--lib", "--release", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
+        packages.pin(&mut cargo, &manifest, (library, format!("/rustc/{commit}")))?;
+        Ok(cargo)
     }
 
     pub(super) fn cargo(&self, command: &str) -> Command {
