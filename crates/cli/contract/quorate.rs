@@ -149,37 +149,54 @@ fn panic_text(payload: &dyn Any) -> String {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(pub [u8; 32]);
 
+/// Every branch and every access to memory costs fuel, so the conversions take five bytes and eight letters
+/// at a time.
 impl Key {
     const ALPHABET: &[u8; 32] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-    /// The value of each letter, and 0 for all other bytes.
+    /// The value of each letter, and 32 for all other bytes.
     const VALUES: [u8; 256] = {
-        let (mut values, mut value) = ([0; 256], 0);
+        let (mut values, mut value) = ([32; 256], 0);
         while value < 32 {
             values[Self::ALPHABET[value as usize] as usize] = value;
             value += 1;
         }
         values
     };
+    /// What the five bits that leave the checksum add to the rest.
+    const TERMS: [u32; 32] = {
+        let generator = [0x3b6a_57b2, 0x2650_8e6d, 0x1ea1_19fa, 0x3d42_33dd, 0x2a14_62b3];
+        let (mut terms, mut bits) = ([0; 32], 1_usize);
+        while bits < 32 {
+            terms[bits] = terms[bits & (bits - 1)] ^ generator[bits.trailing_zeros() as usize];
+            bits += 1;
+        }
+        terms
+    };
+    /// The checksum after "qpk", and after a whole key.
+    const SUMS: [u32; 2] = [0x04dd_76b2, 0x2bc8_30a3];
+
+    #[inline(always)]
+    fn step(sum: u32, value: u8) -> u32 {
+        (sum & 0x1ff_ffff) << 5 ^ u32::from(value) ^ Self::TERMS[(sum >> 25 & 31) as usize]
+    }
 
     fn text(&self) -> [u8; 62] {
-        let step = |sum: usize, value: usize| {
-            let term = |bit: usize, term: usize| 0_usize.wrapping_sub(sum >> (25 + bit) & 1) & term;
-            let terms = term(0, 0x3b6a_57b2) ^ term(1, 0x2650_8e6d) ^ term(2, 0x1ea1_19fa);
-            (sum & 0x1ff_ffff) << 5 ^ value ^ terms ^ term(3, 0x3d42_33dd) ^ term(4, 0x2a14_62b3)
-        };
-        let (mut text, mut padded) = ([0; 62], [0; 33]);
+        let (mut text, mut padded, mut sum) = ([0; 62], [0; 40], Self::SUMS[0]);
         text[..4].copy_from_slice(b"qpk1");
         padded[..32].copy_from_slice(&self.0);
-        // The checksum begins with the high and the low bits of "qpk".
-        let mut sum = [3, 3, 3, 0, 17, 16, 11].into_iter().fold(1, step);
-        for at in 0..52 {
-            let pair = u16::from_be_bytes([padded[at * 5 / 8], padded[at * 5 / 8 + 1]]);
-            let value = usize::from(pair) >> (11 - at * 5 % 8) & 31;
-            (text[4 + at], sum) = (Self::ALPHABET[value], step(sum, value));
-        }
-        sum = [0; 6].into_iter().fold(sum, step) ^ 0x2bc8_30a3;
+        let mut write = |at: usize, letters: usize| {
+            let bits = u64::from_be_bytes(*padded[5 * at..].first_chunk().expect("the key is padded"));
+            for place in 0..letters {
+                let value = (bits >> (59 - 5 * place)).to_le_bytes()[0] & 31;
+                (text[4 + 8 * at + place], sum) =
+                    (Self::ALPHABET[usize::from(value)], Self::step(sum, value));
+            }
+        };
+        (0..6).for_each(|at| write(at, 8));
+        write(6, 4);
+        sum = [0; 6].into_iter().fold(sum, Self::step) ^ Self::SUMS[1];
         for at in 0..6 {
-            text[56 + at] = Self::ALPHABET[sum >> (25 - 5 * at) & 31];
+            text[56 + at] = Self::ALPHABET[(sum >> (25 - 5 * at) & 31) as usize];
         }
         text
     }
@@ -190,12 +207,23 @@ impl std::str::FromStr for Key {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const WRONG: &str = "a key must be qpk1 and 58 more characters, as `quorate key show` prints it";
-        let text: [u8; 62] = text.as_bytes().try_into().map_err(|_| WRONG)?;
-        let key = Self(std::array::from_fn(|at| {
-            let value = |step: usize| u16::from(Self::VALUES[usize::from(text[4 + at * 8 / 5 + step])]);
-            ((value(0) << 11 | value(1) << 6 | value(2) << 1) << (at * 8 % 5)).to_be_bytes()[0]
-        }));
-        if key.text() == text { Ok(key) } else { Err(WRONG) }
+        let letters: &[u8; 58] =
+            text.as_bytes().strip_prefix(b"qpk1").and_then(|rest| rest.try_into().ok()).ok_or(WRONG)?;
+        let (mut padded, mut sum, mut seen) = ([0; 43], Self::SUMS[0], 0);
+        let mut read = |at: usize, count: usize| {
+            let mut bits = 0;
+            for place in 0..count {
+                let value = Self::VALUES[usize::from(letters[8 * at + place])];
+                (sum, seen) = (Self::step(sum, value), seen | value);
+                bits |= u64::from(value) << (59 - 5 * place);
+            }
+            padded[5 * at..][..8].copy_from_slice(&bits.to_be_bytes());
+        };
+        (0..7).for_each(|at| read(at, 8));
+        read(7, 2);
+        // The four bits after the key must be zeros, or it would have several texts.
+        let is_key = sum == Self::SUMS[1] && seen < 32 && padded[32] < 16;
+        padded.first_chunk().copied().filter(|_| is_key).map(Self).ok_or(WRONG)
     }
 }
 
@@ -243,7 +271,10 @@ mod wasm {
     /// Runs one call. `contract!` calls this.
     pub fn serve<R: DeserializeOwned, O: Serialize>(handle: Handle<R, O>) {
         let end = |ok, output: &[u8]| finish(ok, output.as_ptr(), output.len());
-        std::panic::set_hook(Box::new(move |panic| end(0, panic_text(panic.payload()).as_bytes())));
+        std::panic::set_hook(Box::new(move |panic| {
+            let place = panic.location().map(|at| format!(" (at {}:{})", at.file(), at.line()));
+            end(0, (panic_text(panic.payload()) + &place.unwrap_or_default()).as_bytes())
+        }));
         // SAFETY: the ledger writes only into the buffer.
         let input = read(|buffer| unsafe { input(buffer.as_mut_ptr(), buffer.len()) }).unwrap_or_default();
         match (Ledger { input, host: Host }).answer(handle) {

@@ -94,6 +94,11 @@ fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     steps(include_str!("../../../../docs/develop/contracts.md")).iter().for_each(|step| console.run(step));
     assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 14);
     has(&place.fail(&["contract", "query", "tokens", "request.json"], 5).to_string(), &["--file FILE"]);
+    let too_many = format!(r#"{{"issue":{{"amount":{}}}}}"#, u64::MAX);
+    has(
+        &place.fail(&["contract", "query", "tokens", &too_many], 5).to_string(),
+        &["too large (at src/lib.rs:"],
+    );
     let deployed = document(&place, "contract show tokens");
     drop(dev);
 

@@ -6,6 +6,7 @@ use crate::failure::{Failure, Result};
 use crate::governance::contracts::{Wasm, check_name};
 use crate::output::Output;
 use clap::ValueEnum;
+use quorate_crypto::sha256;
 use serde_json::{Value, json};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,8 @@ use std::process::{Command, Stdio};
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const SDK: &str = include_str!("../../../../contract/quorate.rs");
+/// The SHA-256 of the lines of the SDK in version 0.2.0, of which projects keep their copy.
+const RELEASED_SDK: &str = "7bb3f2cb44fb8a527cd62b1c9910ce0a06072933fae910f6cb87cdc92852dbc9";
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Template {
@@ -108,7 +111,8 @@ impl<'p> Project<'p> {
     /// Names what shapes the module, but is easy to overlook in a review.
     fn warn(&self) {
         let sdk = crate::text_files::read(&self.folder.join("src/quorate.rs"));
-        if sdk.is_ok_and(|text| text.lines().ne(SDK.lines())) {
+        let hash = |text: &str| sha256(Vec::from_iter(text.lines()).join("\n").as_bytes()).to_string();
+        if sdk.is_ok_and(|text| ![&*hash(SDK), RELEASED_SDK].contains(&&*hash(&text))) {
             self.output.note("warning: src/quorate.rs is not this program's SDK, so review it too");
         }
         if self.folder.join(".cargo").exists() {

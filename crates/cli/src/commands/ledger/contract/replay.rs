@@ -89,7 +89,11 @@ fn compare(call: &Repeated, expected: &[u8], ending: Ending) -> Result {
         Ending::Failed(fault) => (false, fault.to_string().into_bytes()),
         _ => unreachable!("every ending of the sandbox has an output"),
     };
-    if ok == call.ok && output == expected {
+    // Only the module adds the place of a panic, whose file may have another name in a test.
+    let is_same = |rest: &[u8]| {
+        rest.is_empty() || (!ok && expected.starts_with(b"panic: ") && rest.starts_with(b" (at "))
+    };
+    if ok == call.ok && output.strip_prefix(expected).is_some_and(is_same) {
         return Ok(());
     }
     let told = |ok, output| format!("{} with {}", word(ok), shown(output));
