@@ -74,7 +74,8 @@ impl Shared {
             }
             None => "too few replicas answer".to_owned(),
         };
-        format!("the mirror cannot be proven current: {why}; to see the replicas: quorate status")
+        let remark = self.flights.pulse.remark();
+        format!("the mirror cannot be proven current: {why}{remark}; to see the replicas: quorate status")
     }
 }
 

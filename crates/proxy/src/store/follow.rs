@@ -40,9 +40,18 @@ pub(super) async fn follow(shared: Arc<Shared>, ledger: impl Ledger) -> String {
         let state = loop {
             match download(&shared, &ledger, next).await {
                 Ok(state) => break state,
-                Err(why) => tracing::warn!("the download has failed, and begins again: {why}"),
+                Err(why) => {
+                    tracing::warn!(
+                        "the download has failed, and begins again: {why}{}",
+                        shared.flights.pulse.remark()
+                    );
+                }
             }
             sleep(DOWNLOAD_PAUSE).await;
+            // Without a quorum of this ledger, further tries would only fill the log.
+            while ledger.current().await.is_err() {
+                sleep(DOWNLOAD_PAUSE).await;
+            }
         };
         if let Err(why) = install(&shared, state).await {
             return why;

@@ -117,8 +117,15 @@ impl Pulse {
 
     pub(super) fn why_stalled(&self) -> Option<String> {
         let seconds = self.overdue_since()?.elapsed().as_secs();
-        let trouble = self.0.borrow().trouble.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
-        Some(format!("no write has committed for {seconds} s{trouble}; to see the cause: quorate why"))
+        Some(format!(
+            "no write has committed for {seconds} s{}; to see the cause: quorate why",
+            self.remark()
+        ))
+    }
+
+    /// The trouble that gateways report, in brackets.
+    pub(super) fn remark(&self) -> String {
+        self.0.borrow().trouble.as_ref().map(|why| format!(" ({why})")).unwrap_or_default()
     }
 }
 

@@ -22,6 +22,13 @@ pub(super) async fn survey(client: &Client) -> Option<String> {
     let statuses: Vec<_> =
         answers.into_iter().filter_map(|(url, answer)| Some((url, answer.ok()?))).collect();
 
+    if statuses.iter().all(|(_, status)| status.ledger_id != trust.ledger().0) {
+        let (url, _) = statuses.first()?;
+        return Some(format!(
+            "{url} serves another ledger (Q0303); after a reopening, restart the proxy with the new genesis"
+        ));
+    }
+
     let clocks = statuses.iter().map(|(_, status)| i64::try_from(status.wall_ms).unwrap_or(i64::MAX));
     let witnesses = gateways.min(2 * usize::from(members.quorums().faults()) + 1);
     if let Some(ahead_ms) = clocks_ahead(clocks.collect(), witnesses, asked_ms, took_ms) {

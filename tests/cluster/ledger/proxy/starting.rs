@@ -71,6 +71,25 @@ fn a_key_that_may_not_read_blocks_is_told_so_at_the_start_and_by_health() {
     assert!(Proxy::start(&net, "").put("a", "1") >= 2);
 }
 
+#[test]
+fn health_says_when_the_gateways_serve_another_ledger() {
+    let place = Place::beside_others(270);
+    let at_one_port = || {
+        place.succeed(
+            &[&words("testnet new net --base-port 7300 --address 127.78.14.1"), &ONE_REPLICA[..]].concat(),
+        );
+        let net = Net { place: &place };
+        net.up();
+        net
+    };
+    let first = at_one_port();
+    let proxy = Proxy::start(&first, "");
+    drop(first);
+    std::fs::rename(place.path("net"), place.path("former")).unwrap();
+    let _second = at_one_port();
+    until("health names the cause", || ask(&proxy.etcd, "GET /health", "").body.contains("the new genesis"));
+}
+
 /// The transactions that operators have sent, in all blocks.
 fn of_operators(net: &Net<'_>) -> usize {
     let blocks = net.json(&words("block list --from-block 1 --limit 1000"));
