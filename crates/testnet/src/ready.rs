@@ -51,9 +51,11 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
 }
 
 /// Waits until `client` gets an answer from every replica. Waiting for a first commit is not
-/// enough, because a quorum can commit before the last replica has started. Fails at once if a
-/// replica is down.
-pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
+/// enough, because a quorum can commit before the last replica has started.
+///
+/// # Errors
+/// If one stays silent for `limit`, and at once if one is down.
+pub async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
     let deadline = Instant::now() + limit;
     loop {
         let silent = client.status().await.into_iter().find_map(|(url, answer)| Some((url, answer.err()?)));

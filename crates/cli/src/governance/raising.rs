@@ -14,8 +14,8 @@ use crate::failure::Result;
 use quorate_client::Client;
 use quorate_client::governance::{Standing, approve_steps, known_by_all, reports, statuses, unapproved};
 use quorate_crypto::Ed25519Signer;
-use quorate_testnet::{operator_keys, ready};
-use quorate_types::ErrorCode;
+use quorate_testnet::{all_answer, operator_keys, ready};
+use quorate_types::{ErrorCode, raise, rules};
 use std::path::Path;
 use std::time::Duration;
 
@@ -35,8 +35,8 @@ async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]) -> Result
             let found = standing.report(&application)?.active;
             if found > active {
                 (active, failures) = (found, 0);
-            } else if failures > 0 && active > report.active {
-                // All members have taken a step, so one that refuses is only behind.
+            } else if failures > 0 {
+                // A member that refuses may be starting, or behind.
                 tokio::time::sleep(CATCH_UP_PAUSE).await;
             }
             let Some(plan) = standing.plan(&application, None, RAISE_LIMIT)? else { break };
@@ -57,6 +57,10 @@ async fn raise_to_newest(client: &Client, operators: &[Ed25519Signer]) -> Result
 /// not happen, but this function still succeeds.
 pub(crate) async fn ready_with_newest_rules(dir: &Path, limit: Duration) -> Result<Client> {
     let client = ready(dir, limit).await?;
+    if reports(&client.trust(), &statuses(&client).await)[raise::LEDGER].active < rules::newest().version {
+        // A raise needs every member, and one may still be starting.
+        drop(all_answer(dir, &client, limit).await);
+    }
     match raise_to_newest(&client, &operator_keys(dir)?).await {
         Err(failure) if failure.code != ErrorCode::RulesNotRaised => Err(failure),
         _ => Ok(client),
