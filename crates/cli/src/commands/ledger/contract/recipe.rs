@@ -1,5 +1,5 @@
-//! Fixes all that cargo would take from a project's surroundings, so that the sources alone decide what a
-//! module does, and which hash it has.
+//! Pins the settings that cargo would take from a project's surroundings, so that approvers who build the
+//! same sources get the same module.
 
 use crate::failure::{Failure, Result};
 use crate::safe_files;
