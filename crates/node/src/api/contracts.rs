@@ -136,6 +136,9 @@ mod tests {
         assert!(again.as_mut().now_or_never().is_none() && later.as_mut().now_or_never().is_none());
         drop(running);
         assert!(again.now_or_never().is_none() && later.now_or_never().is_some());
+        // Without the two kept places, only those of the two ended queries are free.
+        drop((fourth, fifth));
+        assert_eq!(places(5).len(), 2);
     }
 
     #[test]
