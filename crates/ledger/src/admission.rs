@@ -14,7 +14,7 @@ use crate::state::State;
 use crate::versions::version_in;
 use own_leaves::OwnLeaves;
 use quorate_state::tree::Changes;
-use quorate_types::contracts::part_in;
+use quorate_types::contracts::{Pruning, part_in};
 use quorate_types::roles::{Allowance, LedgerChange};
 use quorate_types::{
     AccessRequest, Epoch, ErrorCode, LedgerTime, MemberSet, PublicKey, RuleSet, StateKey, Transaction,
@@ -217,6 +217,9 @@ impl AdmissionControl {
                 }
                 Ok(_) => true,
                 Err(_) if part_in(&transaction.payload).is_some() => active.contracts.is_none(),
+                Err(_) if Pruning::from_payload(&transaction.payload).is_some() => {
+                    active.contracts.and_then(|rules| rules.parts_per_pruning).is_none()
+                }
                 Err(_) => {
                     active.access.is_none() && AccessRequest::from_payload(&transaction.payload).is_ok()
                 }

@@ -6,19 +6,21 @@
 //! ```
 //!
 //! `governance` stores parts and records. Here, `modules` joins the parts and keeps translations,
-//! `reserves` decides how much fuel a call gets, and `call` gives the sandbox a [`Namespace`]. A
-//! [`Query`] makes the same call on a snapshot, and discards the writes.
+//! `reserves` decides how much fuel a call gets, and `call` gives the sandbox a [`Namespace`] and the
+//! `registry`. A [`Query`] makes the same call on a snapshot, and discards the writes.
 //!
 //! [`Namespace`]: crate::Namespace
 
 mod call;
 mod modules;
 mod query;
+mod registry;
 mod reserves;
 
-pub(crate) use call::Callee;
+pub(crate) use call::Caller;
 pub(crate) use modules::{Modules, checked, record_in};
 pub use query::{Answer, Query};
+pub(crate) use registry::Registry;
 pub(crate) use reserves::Reserves;
 
 /// Whether `error`, with which a block or a query has failed, comes from the engine and not from the disk.

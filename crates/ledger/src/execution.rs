@@ -6,7 +6,7 @@ use crate::apps::kv::{self, BlindPuts, Sweeps};
 use crate::block::{ApplicationPanic, ContractCall, PANIC_OUTPUT};
 use crate::budgets::Budgets;
 use crate::config::LedgerConfig;
-use crate::contracts::{Callee, Reserves};
+use crate::contracts::{Caller, Registry, Reserves};
 use crate::coord;
 use crate::governance::GovernanceCall;
 use crate::governance::members::Epochs;
@@ -19,7 +19,7 @@ use crate::state::State;
 use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
-use quorate_types::contracts::part_in;
+use quorate_types::contracts::{Pruning, part_in};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::roles;
 use quorate_types::{
@@ -236,19 +236,20 @@ impl<'a> BlockExecution<'a> {
         transaction: &Transaction,
     ) -> (Execution, usize) {
         let name = &transaction.app;
-        let Some((record, reserves)) = self.before.contract(name).zip(self.reserves.as_mut()) else {
+        let Some(reserves) = self.before.contract(name).and(self.reserves.as_mut()) else {
             return (Execution::failure(FailReason::Malformed, []), 0);
         };
-        if !self.before.may_call(&transaction.sender, name) {
+        let (before, roles) = (self.before, &self.before.held_roles(&transaction.sender));
+        if !roles.may_call(name) {
             return (Execution::failed(roles::NO_CALL_OUTPUT), 0);
         }
         let mut namespace = Namespace::new(&self.state, name, self.active);
-        namespace.sender = Some(transaction.sender);
-        let (callee, client) =
-            (Callee { name, record: &record, modules: &self.before.modules }, namespace.client());
-        let (execution, fuel) =
-            callee.call(context, (&transaction.payload, reserves.fuel_for(client)), &mut namespace);
-        reserves.draw(client, fuel);
+        let leaf = &|key: &[u8]| before.leaves().get(key).cloned();
+        let registry = Registry { leaf, config: self.config, time: self.time };
+        let caller = Caller { registry, roles, modules: &before.modules };
+        let (execution, fuel) = reserves.lend(before.client(&transaction.sender), |fuel| {
+            caller.call((name, context), (&transaction.payload, fuel), &mut namespace)
+        });
         self.contract_calls.push(ContractCall { index: context.index, fuel });
         let written = (namespace.put_cost, namespace.into_changes());
         self.conclude(execution, written)
@@ -280,9 +281,10 @@ impl<'a> BlockExecution<'a> {
             sender: transaction.sender,
             id,
         };
-        match part_in(&transaction.payload) {
-            Some(part) => call.upload(part, &mut self.state),
-            None => (call.execute(&transaction.payload, &mut self.state), 0),
+        match (part_in(&transaction.payload), Pruning::from_payload(&transaction.payload)) {
+            (Some(part), _) => call.upload(part, &mut self.state),
+            (_, Some(pruning)) => (call.prune(pruning, &mut self.state), 0),
+            _ => (call.execute(&transaction.payload, &mut self.state), 0),
         }
     }
 

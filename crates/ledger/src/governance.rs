@@ -9,7 +9,7 @@
 //! A proposal of the last two kinds waits in the state until enough operators have approved it.
 //! [`registry`] reads the result: who may send transactions, and which settings apply.
 //! [`decisions`] refuses a proposal that a later decision has overtaken.
-//! [`code`] stores the parts of modules, and checks a module for the last approval.
+//! [`code`] stores and prunes the parts of modules, and checks a module for the last approval.
 
 mod access;
 mod code;

@@ -49,6 +49,8 @@ pub(crate) struct BlockState<'a> {
     /// The cached refusals of proposals that have enough approvals but cannot be applied to this
     /// state.
     refused: RefCell<BTreeMap<TransactionId, Refused>>,
+    /// The operators that have asked for a pruning in this block (W1).
+    pub(crate) prunings: BTreeSet<PublicKey>,
     /// How many modules the block has checked (W3).
     pub(crate) checked_modules: Cell<usize>,
 }
@@ -65,6 +67,7 @@ impl<'a> BlockState<'a> {
             persons: OnceCell::new(),
             rotations: BTreeSet::new(),
             refused: RefCell::default(),
+            prunings: BTreeSet::new(),
             checked_modules: Cell::new(0),
         }
     }
@@ -123,7 +126,7 @@ impl<'a> BlockState<'a> {
     /// Unwraps the result of a read. If the read has failed, aborts the application's code with a
     /// panic, so that the application cannot mistake the failure for an absent key.
     /// [`BlockState::into_changes`] reports the failure, even if the application catches the panic.
-    fn or_abort<T>(&self, read: io::Result<T>) -> T {
+    pub(crate) fn or_abort<T>(&self, read: io::Result<T>) -> T {
         read.unwrap_or_else(|error| {
             self.fail(error);
             std::panic::resume_unwind(Box::new("the state cannot be read"))
@@ -282,12 +285,13 @@ impl<'a> Namespace<'a> {
 
     /// Whether the sender had the role `name` before this block. Every sender has the role `default`.
     pub fn has_role(&self, name: &str) -> bool {
-        self.sender.is_some() && self.roles().any(|held| held == name)
+        let is_given = || role_names(self.block.leaves, self.client()).any(|held| held == name);
+        self.sender.is_some() && (name == roles::DEFAULT || is_given())
     }
 
-    /// The roles that the sender had before this block.
-    pub(crate) fn roles(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        std::iter::once(roles::DEFAULT).chain(role_names(self.block.leaves, self.client()))
+    /// Goes on with the keys of another contract, and keeps the writes so far (W8).
+    pub(crate) fn move_to(&mut self, contract: &str) {
+        self.prefix = quorate_types::state::namespace(contract);
     }
 
     pub(crate) fn block(&self) -> &'a BlockState<'a> {

@@ -7,6 +7,7 @@ use quorate_types::roles::{DEFAULT, Grant, KeyRange, Rights, Role, RoleKey, Role
 use quorate_types::{KeyRecord, PublicKey, StateKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// The first key of the client that has `key`.
 pub(crate) fn first_key(leaves: &impl Lookup, key: PublicKey) -> PublicKey {
@@ -133,13 +134,14 @@ impl IndexedRole {
 /// The grants of all roles, arranged so that a check takes one binary search per role.
 #[derive(Debug)]
 pub(crate) struct RoleIndex {
-    default: IndexedRole,
-    others: BTreeMap<String, IndexedRole>,
+    default: Arc<IndexedRole>,
+    others: BTreeMap<String, Arc<IndexedRole>>,
 }
 
 impl RoleIndex {
     pub(crate) fn of(leaves: &Leaves) -> Self {
-        let mut index = Self { default: IndexedRole::of(&Role::unchanged(DEFAULT)), others: BTreeMap::new() };
+        let mut index =
+            Self { default: IndexedRole::of(&Role::unchanged(DEFAULT)).into(), others: BTreeMap::new() };
         index.read(leaves, prefixed(leaves, &RoleKey::ROLES, &[]).map(|(key, _)| key));
         index
     }
@@ -151,13 +153,21 @@ impl RoleIndex {
     }
 
     /// The roles of the client that has `key`, according to `leaves`.
-    fn held_by<'a>(&'a self, leaves: &'a Leaves, key: &PublicKey) -> impl Iterator<Item = &'a IndexedRole> {
+    fn held_by<'a>(
+        &'a self,
+        leaves: &'a Leaves,
+        key: &PublicKey,
+    ) -> impl Iterator<Item = &'a Arc<IndexedRole>> {
         let own = role_names(leaves, first_key(leaves, *key)).filter_map(|name| self.others.get(name));
         std::iter::once(&self.default).chain(own)
     }
 
     pub(crate) fn rights<'a>(&'a self, leaves: &'a Leaves, key: &PublicKey, app: &str) -> ClientRights<'a> {
         ClientRights(self.held_by(leaves, key).map(|role| role.in_app(app)).collect())
+    }
+
+    pub(crate) fn held(&self, leaves: &Leaves, key: &PublicKey) -> HeldRoles {
+        HeldRoles(self.held_by(leaves, key).cloned().collect())
     }
 
     pub(crate) fn reads_everything(&self, leaves: &Leaves, key: &PublicKey) -> bool {
@@ -178,11 +188,22 @@ impl RoleIndex {
     /// Reads the roles to which `keys` belong.
     fn read<'a>(&mut self, leaves: &Leaves, keys: impl Iterator<Item = &'a [u8]>) {
         for name in keys.filter_map(RoleKey::role_in).collect::<BTreeSet<_>>() {
-            match (name, IndexedRole::of(&role_in(leaves, name))) {
+            match (name, Arc::new(IndexedRole::of(&role_in(leaves, name)))) {
                 (DEFAULT, role) => self.default = role,
                 (_, role) => drop(self.others.insert(name.to_owned(), role)),
             }
         }
+    }
+}
+
+/// The roles that one client had in one state.
+#[derive(Debug)]
+pub(crate) struct HeldRoles(Vec<Arc<IndexedRole>>);
+
+impl HeldRoles {
+    /// Like [`crate::State::may_call`].
+    pub(crate) fn may_call(&self, app: &str) -> bool {
+        ClientRights(self.0.iter().map(|role| role.in_app(app)).collect()).may(Rights::Write, &KeyRange::ALL)
     }
 }
 

@@ -24,6 +24,7 @@ const FEATURES: WasmFeatures = WasmFeatures::WASM1
 
 pub(crate) const MEMORY: &str = "memory";
 pub(crate) const CALL: &str = "call";
+pub(crate) const RECEIVE: &str = "receive";
 pub(crate) const INITIALIZE: &str = "_initialize";
 /// The name under which the metered module exports the fuel that is left.
 pub(crate) const FUEL: &str = "fuel";
@@ -41,6 +42,17 @@ impl Metered {
     /// What each call pays before its first instruction.
     pub const fn instance_fuel(&self) -> u64 {
         self.instance_fuel
+    }
+
+    /// Whether the module imports a function that only rules with messages offer: see
+    /// [`quorate_types::contracts::ContractRules::has_messages`].
+    pub fn has_later_imports(&self) -> bool {
+        !self.imports.iter().all(|import| import.is_first())
+    }
+
+    /// Whether other contracts can send the module messages.
+    pub fn takes_messages(&self) -> bool {
+        self.imports.contains(&Import::Message)
     }
 
     /// Whether the module seems to set itself up in `_start`, which never runs.
@@ -100,6 +112,7 @@ struct Module<'w> {
     has_memory: bool,
     has_start: bool,
     call: Option<u32>,
+    receive: Option<u32>,
     initialize: Option<u32>,
     code: CodeSection,
 }
@@ -201,6 +214,7 @@ impl<'w> Module<'w> {
         match export.name {
             MEMORY => self.has_memory = export.kind == ExternalKind::Memory,
             CALL => self.call = is_entry.then_some(export.index),
+            RECEIVE => self.receive = is_entry.then_some(export.index),
             INITIALIZE if is_entry => self.initialize = Some(export.index),
             INITIALIZE => {
                 return Err(Rejection::Export("`_initialize` as a function without parameters or result"));
@@ -293,6 +307,11 @@ impl<'w> Module<'w> {
         exports.export(FUEL, ExportKind::Global, self.hidden().fuel);
         if let Some(initialize) = self.initialize {
             exports.export(INITIALIZE, ExportKind::Func, initialize);
+        }
+        // W8: the export alone proves nothing, because version 6 of the rules ignores unknown ones.
+        if self.imports.contains(&Import::Message) {
+            let missing = Rejection::Export("`receive` as a function without parameters or result");
+            exports.export(RECEIVE, ExportKind::Func, self.receive.ok_or(missing)?);
         }
         Ok(exports)
     }

@@ -16,7 +16,7 @@ pub const RUN: u64 = 16;
 pub const BYTES_PER_UNIT: u64 = 8;
 /// Each function, global, segment, table entry and element of a segment, for a new instance.
 pub const ITEM: u64 = 100;
-/// `input`, `has_role` and `finish`.
+/// `input`, `message`, `has_role`, `ledger_id` and `finish`.
 pub const IMPORT: u64 = 500;
 /// `get`.
 pub const LOOKUP: u64 = 5_000;
@@ -26,6 +26,16 @@ pub const STEP: u64 = 5_000;
 pub const CHANGE: u64 = 5_000;
 /// Each byte of the key and the value of a `put`, and of the key of a `delete`. The block holds them all.
 pub const WRITTEN_BYTE: u64 = 50;
+/// `send`. The receiver pays for its own instance.
+pub const SEND: u64 = 20_000;
+/// `client_of` and `key_has_role`.
+pub const CLIENT: u64 = 5_000;
+/// `sha256`.
+pub const HASH: u64 = 1_000;
+/// `ed25519`.
+pub const SIGNATURE: u64 = 50_000;
+/// Each byte of the data of `sha256` and `ed25519`.
+pub const HASHED_BYTE: u64 = 4;
 
 pub(crate) const fn of_bytes(bytes: usize) -> u64 {
     bytes as u64 / BYTES_PER_UNIT

@@ -1,28 +1,18 @@
-//! The seven functions that a contract may import from the module `quorate`.
+//! The functions that a contract may import from the module `quorate`.
 //!
 //! All parameters and results are `i32`. A function that reads fills the contract's buffer as far as it
 //! can, and returns the full length, or −1 if there is nothing. So the host never calls the contract.
 
-use crate::fuel::{self, CHANGE, IMPORT, LOOKUP, STEP, WRITTEN_BYTE};
-use crate::limits::{KEY_BYTES, VALUE_BYTES};
-use crate::{Call, Ending, Fault};
+use crate::fuel::{
+    self, CHANGE, CLIENT, HASH, HASHED_BYTE, IMPORT, LOOKUP, SEND, SIGNATURE, STEP, WRITTEN_BYTE,
+};
+use crate::limits::{KEY_BYTES, MESSAGE_BYTES, MESSAGES, VALUE_BYTES};
+use crate::run::{Entry, Sent};
+use crate::{Call, Ending, Fault, State};
+use quorate_crypto::sha256;
+use quorate_types::{PublicKey, Signature};
 use std::ops::Range;
-use std::sync::Arc;
 use wasmparser::{FuncType, ValType};
-
-/// The keys of one contract, and the roles of the sender. A method may unwind.
-pub trait State {
-    /// The value of `key`.
-    fn get(&self, key: &[u8]) -> Option<Arc<[u8]>>;
-    /// The first key that is `from` or greater.
-    fn next(&self, from: &[u8]) -> Option<Vec<u8>>;
-    /// Sets `key`.
-    fn put(&mut self, key: &[u8], value: &[u8]);
-    /// Removes `key`, if it is present.
-    fn delete(&mut self, key: &[u8]);
-    /// Whether the sender has the role `name`.
-    fn has_role(&self, name: &str) -> bool;
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Import {
@@ -40,6 +30,20 @@ pub(crate) enum Import {
     HasRole,
     /// `(ok, output, length)`, which does not return
     Finish,
+    /// `(name, length, data, length)`
+    Send,
+    /// `(buffer, capacity) → length`
+    Message,
+    /// `(key, first key) → standing`
+    ClientOf,
+    /// `(key, name, length) → 0 or 1`
+    KeyHasRole,
+    /// `(data, length, hash)`
+    Sha256,
+    /// `(key, signature, data, length) → 0 or 1`
+    Ed25519,
+    /// `(id)`
+    LedgerId,
 }
 
 impl Import {
@@ -52,6 +56,13 @@ impl Import {
             ("quorate", "delete") => Self::Delete,
             ("quorate", "has_role") => Self::HasRole,
             ("quorate", "finish") => Self::Finish,
+            ("quorate", "send") => Self::Send,
+            ("quorate", "message") => Self::Message,
+            ("quorate", "client_of") => Self::ClientOf,
+            ("quorate", "key_has_role") => Self::KeyHasRole,
+            ("quorate", "sha256") => Self::Sha256,
+            ("quorate", "ed25519") => Self::Ed25519,
+            ("quorate", "ledger_id") => Self::LedgerId,
             _ => return None,
         };
         let (parameters, results) = import.arity();
@@ -62,18 +73,30 @@ impl Import {
     /// The numbers of parameters and of results.
     pub(crate) const fn arity(self) -> (usize, usize) {
         match self {
-            Self::Input | Self::HasRole => (2, 1),
-            Self::Get | Self::Next => (4, 1),
-            Self::Put => (4, 0),
+            Self::Input | Self::HasRole | Self::Message | Self::ClientOf => (2, 1),
+            Self::Get | Self::Next | Self::Ed25519 => (4, 1),
+            Self::Put | Self::Send => (4, 0),
             Self::Delete => (2, 0),
-            Self::Finish => (3, 0),
+            Self::Finish | Self::Sha256 => (3, 0),
+            Self::KeyHasRole => (3, 1),
+            Self::LedgerId => (1, 0),
         }
+    }
+
+    /// Whether version 6 of the rules has this import.
+    pub(crate) const fn is_first(self) -> bool {
+        matches!(
+            self,
+            Self::Input | Self::Get | Self::Next | Self::Put | Self::Delete | Self::HasRole | Self::Finish
+        )
     }
 }
 
 /// What an import can reach while the contract is suspended.
 pub(crate) struct Host<'h> {
+    pub(crate) entry: Entry,
     pub(crate) call: &'h Call<'h>,
+    pub(crate) sent: &'h mut Vec<Sent>,
     pub(crate) state: &'h mut dyn State,
     pub(crate) memory: &'h mut [u8],
     pub(crate) fuel: &'h mut i64,
@@ -83,7 +106,14 @@ impl Host<'_> {
     /// Returns the import's result, if it has one, or ends the call.
     pub(crate) fn serve(&mut self, import: Import, [a, b, c, d]: [u32; 4]) -> Result<Option<i32>, Ending> {
         let served = match import {
-            Import::Input => self.input((a, b)).map(Some),
+            Import::Input => self.input(Entry::Call, (a, b)).map(Some),
+            Import::Message => self.input(Entry::Receive, (a, b)).map(Some),
+            Import::Send => self.send((a, b), (c, d)).map(|()| None),
+            Import::ClientOf => self.client_of(a, b).map(Some),
+            Import::KeyHasRole => self.key_has_role(a, (b, c)).map(Some),
+            Import::Sha256 => self.sha256((a, b), c).map(|()| None),
+            Import::Ed25519 => self.ed25519(a, b, (c, d)).map(Some),
+            Import::LedgerId => self.ledger_id(a).map(|()| None),
             Import::Get => self.get((a, b), (c, d)).map(Some),
             Import::Next => self.next((a, b), (c, d)).map(Some),
             Import::Put => self.put((a, b), (c, d)).map(|()| None),
@@ -94,8 +124,18 @@ impl Host<'_> {
         served.map_err(Ending::Failed)
     }
 
-    fn input(&mut self, buffer: Span) -> Result<i32, Fault> {
+    /// W8: keeps a receiver from taking a message for a call, and from using the signer's roles.
+    fn only_in(&self, entry: Entry) -> Result<(), Fault> {
+        match self.entry {
+            same if same == entry => Ok(()),
+            Entry::Call => Err(Fault::NoMessage),
+            Entry::Receive => Err(Fault::NoCaller),
+        }
+    }
+
+    fn input(&mut self, entry: Entry, buffer: Span) -> Result<i32, Fault> {
         self.pay(IMPORT)?;
+        self.only_in(entry)?;
         self.give(self.within(buffer)?, Some(self.call.input))
     }
 
@@ -134,8 +174,50 @@ impl Host<'_> {
 
     fn has_role(&mut self, name: Span) -> Result<i32, Fault> {
         self.pay(IMPORT)?;
+        self.only_in(Entry::Call)?;
         let name = self.take(name, KEY_BYTES, Fault::LongKey)?;
         Ok(str::from_utf8(&self.memory[name]).is_ok_and(|name| self.state.has_role(name)).into())
+    }
+
+    fn send(&mut self, to: Span, data: Span) -> Result<(), Fault> {
+        self.pay(SEND)?;
+        let to = self.take(to, KEY_BYTES, Fault::LongKey)?;
+        let data = self.take(data, MESSAGE_BYTES, Fault::LongMessage)?;
+        if self.sent.len() == MESSAGES {
+            return Err(Fault::TooManyMessages);
+        }
+        self.sent.push(Sent { to: self.memory[to].to_vec(), data: self.memory[data].to_vec() });
+        Ok(())
+    }
+
+    fn client_of(&mut self, key: u32, first: u32) -> Result<i32, Fault> {
+        self.pay(CLIENT)?;
+        let (client, standing) = self.state.client_of(PublicKey(self.read(key)?));
+        self.write(first, &client.0).map(|()| standing as i32)
+    }
+
+    fn key_has_role(&mut self, key: u32, name: Span) -> Result<i32, Fault> {
+        self.pay(CLIENT)?;
+        let (key, name) = (PublicKey(self.read(key)?), self.take(name, KEY_BYTES, Fault::LongKey)?);
+        Ok(str::from_utf8(&self.memory[name]).is_ok_and(|name| self.state.key_has_role(key, name)).into())
+    }
+
+    fn sha256(&mut self, data: Span, hash: u32) -> Result<(), Fault> {
+        self.pay(HASH)?;
+        let data = self.hashed(data)?;
+        self.write(hash, &sha256(&self.memory[data]).0)
+    }
+
+    fn ed25519(&mut self, key: u32, signature: u32, data: Span) -> Result<i32, Fault> {
+        self.pay(SIGNATURE)?;
+        let (key, signature) = (PublicKey(self.read(key)?), Signature(self.read(signature)?));
+        let data = self.hashed(data)?;
+        Ok(self.state.is_signed(key, signature, &self.memory[data]).into())
+    }
+
+    fn ledger_id(&mut self, id: u32) -> Result<(), Fault> {
+        self.pay(IMPORT)?;
+        self.write(id, &self.state.ledger_id().0)
     }
 
     fn finish(&mut self, is_ok: bool, output: Span) -> Result<Ending, Fault> {
@@ -162,6 +244,24 @@ impl Host<'_> {
             return Err(too_long);
         }
         self.pay(fuel::of_bytes(range.len())).map(|()| range)
+    }
+
+    /// Pays for bytes that the ledger hashes.
+    fn hashed(&mut self, span: Span) -> Result<Range<usize>, Fault> {
+        let range = self.within(span)?;
+        self.pay(range.len() as u64 * HASHED_BYTE).map(|()| range)
+    }
+
+    /// Reads a key or a signature. The price of the import covers it.
+    fn read<const N: usize>(&self, address: u32) -> Result<[u8; N], Fault> {
+        self.memory.get(address as usize..).and_then(<[u8]>::first_chunk).copied().ok_or(Fault::Address)
+    }
+
+    /// Writes a key or a hash. The price of the import covers it.
+    fn write(&mut self, address: u32, bytes: &[u8; 32]) -> Result<(), Fault> {
+        let place = self.memory.get_mut(address as usize..).and_then(<[u8]>::first_chunk_mut);
+        *place.ok_or(Fault::Address)? = *bytes;
+        Ok(())
     }
 
     /// Pays for as many of `bytes` as fit into `buffer`, and copies them.

@@ -26,3 +26,9 @@ pub const PAGES: u32 = 256;
 pub const KEY_BYTES: usize = 1_024;
 /// The length of a value.
 pub const VALUE_BYTES: usize = 64 << 10;
+/// How many messages all contracts together may send in one transaction.
+pub const MESSAGES: usize = 16;
+/// The length of a message.
+pub const MESSAGE_BYTES: usize = 16 << 10;
+/// How much of a receiver's refusal the output shows.
+pub const REFUSAL_BYTES: usize = 1_024;

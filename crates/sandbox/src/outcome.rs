@@ -52,12 +52,33 @@ pub enum Fault {
     /// An integer was divided by zero, or a quotient or a converted float did not fit.
     #[error("trap: arithmetic")]
     Arithmetic,
+    /// See [`crate::limits::MESSAGE_BYTES`].
+    #[error("message too long")]
+    LongMessage,
+    /// See [`crate::limits::MESSAGES`].
+    #[error("too many messages")]
+    TooManyMessages,
+    /// The receiver of a message has used `input` or `has_role`.
+    #[error("trap: a message has no caller")]
+    NoCaller,
+    /// A called contract has used `message`.
+    #[error("trap: a call has no message")]
+    NoMessage,
 }
 
 impl Fault {
     /// Whether the call has exceeded a limit. Otherwise it has trapped.
     pub const fn is_limit(self) -> bool {
-        matches!(self, Self::OutOfFuel | Self::TooDeep | Self::LongKey | Self::LongValue | Self::LongOutput)
+        matches!(
+            self,
+            Self::OutOfFuel
+                | Self::TooDeep
+                | Self::LongKey
+                | Self::LongValue
+                | Self::LongOutput
+                | Self::LongMessage
+                | Self::TooManyMessages
+        )
     }
 }
 

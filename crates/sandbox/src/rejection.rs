@@ -52,10 +52,13 @@ impl Rejection {
                 }
                 b"env.abort" => "give AssemblyScript a function of your own: --use abort=FILE/FUNCTION",
                 _ => {
-                    "import only input, get, next, put, delete, has_role and finish from the module \"quorate\""
+                    "import only from the module \"quorate\"; docs/reference/contracts.md lists its functions"
                 }
             },
-            Self::Export(_) => "export the memory, and a function `call` without parameters or result",
+            Self::Export(_) => {
+                "export the memory, and a function `call` without parameters or result; with the import `message`, \
+                 also such a function `receive`"
+            }
             Self::Segment(_) => "give the module a larger initial memory or table",
         }
     }

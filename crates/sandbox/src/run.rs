@@ -1,6 +1,6 @@
 //! Translates a metered module with wasmi, and calls it. No other file knows the engine.
 
-use crate::check::{CALL, FUEL, INITIALIZE, MEMORY};
+use crate::check::{CALL, FUEL, INITIALIZE, MEMORY, RECEIVE};
 use crate::imports::{Host, Import};
 use crate::limits::{LOCALS, NESTED_CALLS, OPERANDS};
 use crate::meter::LACKS_MEMORY;
@@ -16,7 +16,7 @@ const STACK_BYTES: usize = 4 * NESTED_CALLS * (LOCALS + OPERANDS) * size_of::<u6
 /// What a call is given.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// What the import `input` reads.
+    /// What the import `input` reads, or `message` in a receiver.
     pub input: &'a [u8],
     /// The fuel that the call may use.
     pub fuel: u32,
@@ -30,6 +30,20 @@ pub struct Contract {
     module: Module,
     imports: Vec<Import>,
     instance_fuel: u64,
+}
+
+/// The export through which an instance is entered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Entry {
+    Call,
+    Receive,
+}
+
+/// A message, as the import `send` got it.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    pub(crate) to: Vec<u8>,
+    pub(crate) data: Vec<u8>,
 }
 
 /// The import that has suspended the call, with its arguments.
@@ -50,18 +64,33 @@ impl Contract {
         Ok(Self { module, imports: metered.imports.clone(), instance_fuel: metered.instance_fuel })
     }
 
-    /// Runs `_initialize`, if the module has it, and then `call`, in a new instance.
+    /// Runs `_initialize`, if the module has it, and then `call`, in a new instance. Delivers no message:
+    /// [`crate::run_call`] does.
     ///
     /// # Errors
     /// If the engine fails, or the machine lacks memory.
     pub fn call(&self, call: &Call<'_>, state: &mut dyn State) -> Result<Outcome, EngineFailure> {
+        self.step((Entry::Call, call), state, &mut Vec::new())
+    }
+
+    pub(crate) fn takes_messages(&self) -> bool {
+        self.imports.contains(&Import::Message)
+    }
+
+    /// Like [`Contract::call`], for either entry. `sent` has all messages of the transaction so far.
+    pub(crate) fn step(
+        &self,
+        (entry, call): (Entry, &Call<'_>),
+        state: &mut dyn State,
+        sent: &mut Vec<Sent>,
+    ) -> Result<Outcome, EngineFailure> {
         let out_of_fuel = Outcome { ending: Ending::Failed(Fault::OutOfFuel), fuel: call.fuel.into() };
         let Some(fuel) = u64::from(call.fuel).checked_sub(self.instance_fuel) else { return Ok(out_of_fuel) };
         let mut running = Running::new(self, fuel.cast_signed())?;
         let mut ending = None;
-        for name in [INITIALIZE, CALL] {
-            if let (None, Some(entry)) = (&ending, running.instance.get_func(&running.store, name)) {
-                ending = running.enter(entry, call, state)?;
+        for name in [INITIALIZE, if entry == Entry::Call { CALL } else { RECEIVE }] {
+            if let (None, Some(function)) = (&ending, running.instance.get_func(&running.store, name)) {
+                ending = running.enter(function, (entry, call), state, sent)?;
             }
         }
         match running.fuel_left()? {
@@ -101,11 +130,12 @@ impl Running {
     /// Runs an exported function, and serves its imports. Returns `None` if the function returns.
     fn enter(
         &mut self,
-        entry: Func,
-        call: &Call<'_>,
+        function: Func,
+        (entry, call): (Entry, &Call<'_>),
         state: &mut dyn State,
+        sent: &mut Vec<Sent>,
     ) -> Result<Option<Ending>, EngineFailure> {
-        let mut step = entry.call_resumable(&mut self.store, &[], &mut []);
+        let mut step = function.call_resumable(&mut self.store, &[], &mut []);
         loop {
             let (paused, (import, arguments)) = match (step, self.store.data_mut().take()) {
                 (Ok(ResumableCall::Finished), None) => return Ok(None),
@@ -115,7 +145,7 @@ impl Running {
             };
             let mut fuel = self.fuel_left()?;
             let memory = self.memory.data_mut(&mut self.store);
-            let served = Host { call, state, memory, fuel: &mut fuel }.serve(import, arguments);
+            let served = Host { entry, call, sent, state, memory, fuel: &mut fuel }.serve(import, arguments);
             self.fuel.set(&mut self.store, Val::I64(fuel)).map_err(EngineFailure::of)?;
             match served {
                 Ok(result) => step = paused.resume(&mut self.store, result.map(Val::I32).as_slice(), &mut []),

@@ -7,11 +7,13 @@
 
 mod change;
 mod leaves;
+mod uploads;
 
-pub use change::{ContractChange, ContractRefusal, Module, part_in, upload_payload};
+pub use change::{ContractChange, ContractRefusal, Module};
 pub use leaves::{ContractKey, ContractRecord, Reserve, Totals};
+pub use uploads::{Pruned, Pruning, part_in, upload_payload};
 
-use crate::layout::Writer;
+use crate::layout::{LayoutError, Reader, Writer};
 use crate::{LedgerTime, PublicKey, Seq, TransactionId, coord, governance, limits, operation};
 
 /// The largest part of a module.
@@ -21,11 +23,15 @@ pub const MODULE_BYTES: usize = 1 << 20;
 /// How many parts a module may have.
 pub const MAX_PARTS: usize = 64;
 
-/// The output of a call that has needed more than the guaranteed fuel while a reserve was in debt. The
-/// reason is [`crate::FailReason::LimitExceeded`], which no contract can choose.
+/// The output of a call that has lacked fuel, or room for its output, because of other calls. The reason is
+/// [`crate::FailReason::LimitExceeded`], which no contract can choose.
 pub const BUSY_OUTPUT: &[u8] = b"busy";
 /// The output of a call of a paused contract.
 pub const PAUSED_OUTPUT: &[u8] = b"the contract is paused";
+/// Why a message fails if its receiver is no contract.
+pub const MISSING_OUTPUT: &[u8] = b"the ledger has no such contract";
+/// Why a message fails if its receiver takes only calls.
+pub const DEAF_OUTPUT: &[u8] = b"the contract takes no messages";
 
 /// The rules for contracts. The crate `quorate-sandbox` has the prices, and the limits of one module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +51,26 @@ pub struct ContractRules {
     pub client_fuel_per_ms: u64,
     /// The same for the reserve that all clients share.
     pub ledger_fuel_per_ms: u64,
+    /// What a call gets while one of those reserves is in debt. `None` if it gets only the guarantee.
+    pub small_reserves: Option<SmallReserves>,
+    /// Whether a module may import more than the first seven functions, such as `send`.
+    pub has_messages: bool,
+    /// Whether a call is busy if its output exceeds only what its block has left.
+    pub crowded_is_busy: bool,
+    /// How many parts one [`Pruning`] examines. `None` if parts are never removed.
+    pub parts_per_pruning: Option<usize>,
+}
+
+/// A second pair of reserves, which serves modest clients while heavy calls keep the first in debt (W5).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SmallReserves {
+    /// The fuel that a call may use while neither of them is in debt.
+    pub fuel: u32,
+    /// Like [`ContractRules::client_fuel_per_ms`].
+    pub client_fuel_per_ms: u64,
+    /// Like [`ContractRules::ledger_fuel_per_ms`].
+    pub ledger_fuel_per_ms: u64,
 }
 
 /// The rules of version 6.
@@ -56,6 +82,23 @@ pub const RULES: ContractRules = ContractRules {
     max_fuel: 50_000_000,
     client_fuel_per_ms: 50_000,
     ledger_fuel_per_ms: 200_000,
+    small_reserves: None,
+    has_messages: false,
+    crowded_is_busy: false,
+    parts_per_pruning: None,
+};
+
+/// The small reserves of version 7.
+pub const SMALL_RESERVES: SmallReserves =
+    SmallReserves { fuel: 2_500_000, client_fuel_per_ms: 2_000, ledger_fuel_per_ms: 100_000 };
+
+/// The rules of version 7.
+pub const WIDER_RULES: ContractRules = ContractRules {
+    small_reserves: Some(SMALL_RESERVES),
+    has_messages: true,
+    crowded_is_busy: true,
+    parts_per_pruning: Some(256),
+    ..RULES
 };
 
 /// Checks that a contract may have this name.
@@ -98,7 +141,7 @@ pub struct CallContext<'a> {
     pub id: TransactionId,
 }
 
-impl CallContext<'_> {
+impl<'a> CallContext<'a> {
     /// Where the payload begins in the input.
     pub const BYTES: usize = 148;
 
@@ -114,5 +157,33 @@ impl CallContext<'_> {
             .fixed(&self.id.0)
             .fixed(payload)
             .finish()
+    }
+
+    /// Splits what the import `input` reads into the context and the payload.
+    ///
+    /// # Errors
+    /// If `input` is too short, or the name is no text.
+    pub fn read(input: &'a [u8]) -> Result<(Self, &'a [u8]), LayoutError> {
+        let mut reader = Reader::new(input);
+        let name =
+            str::from_utf8(reader.fixed(limits::MAX_APP_BYTES)?).map_err(|_| LayoutError::Invalid("name"))?;
+        let context = Self {
+            contract: name.trim_end_matches('\0'),
+            client: PublicKey(reader.array()?),
+            sender: PublicKey(reader.array()?),
+            height: Seq::new(reader.u64()?),
+            index: reader.u32()?,
+            time: LedgerTime(reader.u64()?),
+            id: TransactionId(reader.array()?),
+        };
+        Ok((context, &input[Self::BYTES..]))
+    }
+
+    /// What the import `message` reads in the contract `to`, if the contract `from` sends it `data` during
+    /// this call. The name `from` takes the place of both keys, so the receiver never sees the signer.
+    pub fn message(&self, (from, to): (&str, &str), data: &[u8]) -> Vec<u8> {
+        let mut client = PublicKey([0; 32]);
+        client.0.iter_mut().zip(from.bytes()).for_each(|(place, byte)| *place = byte);
+        CallContext { contract: to, client, sender: PublicKey([0; 32]), ..*self }.input(data)
     }
 }

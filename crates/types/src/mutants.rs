@@ -149,6 +149,9 @@ mutants! {
     OneQueueForAllKeys "m113" "a gateway hands requests over in the order of their arrival"
     HandOverEverything "m114" "a gateway hands over all requests at once, and times them"
     DropInSilence "m115" "a request that expires while it waits gets no answer"
+    IgnoreFailedMessage "m116" "a call commits although one of its messages has failed"
+    MessageWithoutRight "m117" "a message reaches a contract that the signer may not call"
+    ClientOfIsItself "m118" "`client_of` takes every key for a first key"
 }
 
 #[cfg(feature = "mutants")]

@@ -272,13 +272,13 @@ const VERSION_6: RuleSet = RuleSet {
     ..VERSION_5
 };
 
-/// No release has this version yet, so it may still change.
 const VERSION_7: RuleSet = RuleSet {
     version: 7,
-    summary: "a waiting proposal cannot undo a later decision; `coord` has larger leases and deletions, and operators can upgrade it",
+    summary: "a waiting proposal cannot undo a later decision; `coord` has larger leases and deletions, and operators can upgrade it; contracts exchange messages",
     records_decisions: true,
     last_change_kind: 21,
     coord: &coord::WIDER_RULES,
+    contracts: Some(contracts::WIDER_RULES),
     ..VERSION_6
 };
 

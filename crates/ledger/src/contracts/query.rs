@@ -1,12 +1,13 @@
 //! Calls a contract outside any block (W7).
 
-use super::{Callee, Modules};
+use super::{Caller, Modules, Registry};
 use crate::application::{Execution, TransactionContext};
+use crate::config::LedgerConfig;
 use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
+use crate::roles::HeldRoles;
 use crate::snapshot::Snapshot;
 use crate::versions::ActiveRules;
-use quorate_types::contracts::ContractRecord;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, roles};
 use std::io;
 use std::sync::Arc;
@@ -15,14 +16,12 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Query {
     pub(crate) name: String,
-    pub(crate) record: ContractRecord,
+    pub(crate) config: Arc<LedgerConfig>,
     pub(crate) modules: Arc<Modules>,
     pub(crate) rules: ActiveRules,
     pub(crate) state: Snapshot,
     pub(crate) sender: PublicKey,
-    /// The leaves that say who the sender is, and which roles it has.
-    pub(crate) leaves: Leaves,
-    pub(crate) may_call: bool,
+    pub(crate) roles: HeldRoles,
 }
 
 /// What a call would do.
@@ -46,7 +45,7 @@ impl Query {
     /// If the disk or the engine fails: see [`super::is_engine_failure`].
     pub fn run(&self, payload: &[u8], now: LedgerTime) -> io::Result<Answer> {
         let (Snapshot { height, time, ref tree }, rules) = (self.state.clone(), self.rules.ledger);
-        if !self.may_call {
+        if !self.roles.may_call(&self.name) {
             return Ok(Answer { height, time, execution: Execution::failed(roles::NO_CALL_OUTPUT), fuel: 0 });
         }
         let context = TransactionContext {
@@ -57,12 +56,15 @@ impl Query {
             id: TransactionId([0; 32]),
             output_limit: rules.max_output_bytes,
         };
-        let block = BlockState::new(&self.leaves, tree);
+        // The copy of the ledger's own leaves in memory moves on, so a query reads them from its snapshot.
+        let no_leaves = Leaves::new();
+        let block = BlockState::new(&no_leaves, tree);
         let mut state = Namespace::new(&block, &self.name, self.rules);
-        state.sender = Some(self.sender);
-        let callee = Callee { name: &self.name, record: &self.record, modules: &self.modules };
+        let leaf = &|key: &[u8]| block.or_abort(tree.get(key));
+        let registry = Registry { leaf, config: &self.config, time: context.time };
+        let caller = Caller { registry, roles: &self.roles, modules: &self.modules };
         let fuel = rules.contracts.map_or(0, |rules| rules.max_fuel);
-        let (execution, fuel) = callee.call(&context, (payload, fuel), &mut state);
+        let (execution, fuel) = caller.call((&self.name, &context), (payload, fuel), &mut state);
         block.into_changes().map(|_| Answer { height, time, execution, fuel })
     }
 }

@@ -60,7 +60,7 @@ fn own_leaf(key: &[u8], leaf: &[u8], back: impl Fn(LedgerTime) -> LedgerTime) ->
             let usage = Usage::from_bytes(leaf).ok()?;
             Usage { time: back(usage.time), ..usage }.to_bytes()
         }
-        ContractKey::RESERVES => {
+        ContractKey::RESERVES | ContractKey::SMALL_RESERVES => {
             let reserve = Reserve::from_bytes(leaf).ok()?;
             Reserve { time: back(reserve.time), ..reserve }.to_bytes()
         }

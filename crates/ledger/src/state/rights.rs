@@ -2,7 +2,7 @@
 
 use super::State;
 use crate::budgets::{Account, Limits};
-use crate::roles::{ClientRights, first_key, role_in, role_names};
+use crate::roles::{ClientRights, HeldRoles, first_key, role_in, role_names};
 use quorate_types::roles::{Allowance, DEFAULT, KeyRange, Rights, Role};
 use quorate_types::{LedgerTime, PublicKey, rules};
 
@@ -21,6 +21,11 @@ impl State {
     /// A13: whether the client that has `key` may call `app`, which checks no rights itself.
     pub fn may_call(&self, key: &PublicKey, app: &str) -> bool {
         self.limited_rights(key, app).is_none_or(|rights| rights.may(Rights::Write, &KeyRange::ALL))
+    }
+
+    /// The present roles of the client that has `key`, which outlast this state.
+    pub(crate) fn held_roles(&self, key: &PublicKey) -> HeldRoles {
+        self.roles.held(self.leaves(), key)
     }
 
     /// Whether the client that has `key` may read all applications, and so whole blocks (A14).

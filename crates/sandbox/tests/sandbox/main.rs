@@ -4,6 +4,7 @@
 mod hostile;
 mod imports;
 mod instructions;
+mod later_imports;
 mod modules;
 
 use quorate_sandbox::{Call, Contract, Ending, Outcome, State, check};

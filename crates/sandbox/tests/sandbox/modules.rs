@@ -137,7 +137,7 @@ fn each_fix_fits_its_cause() {
         ("(func) (start 0)", "--exportStart _initialize"),
         (r#"(import "env" "abort" (func))"#, "--use abort="),
         (r#"(import "wasi_snapshot_preview1" "fd_write" (func))"#, "compile without WASI"),
-        (r#"(import "env" "seed" (func))"#, "import only input"),
+        (r#"(import "env" "seed" (func))"#, "import only from the module"),
         ("(func (atomic.fence))", "compile for WebAssembly 1.0"),
     ] {
         assert!(check(&with(fields)).unwrap_err().fix().contains(fix), "{fields}");

@@ -6,19 +6,6 @@ use crate::layout::{LayoutError, Reader, Writer};
 use crate::mutants::{Mutant, mutant};
 use crate::{Digest, Seq};
 
-/// The first byte of an upload, among the payloads for `members`.
-const UPLOAD: u8 = 8;
-
-/// The payload for `members` that stores `part` under its SHA-256 (W1).
-pub fn upload_payload(part: &[u8]) -> Vec<u8> {
-    [&[UPLOAD], part].concat()
-}
-
-/// The part that a payload for `members` uploads, if it is an upload.
-pub fn part_in(payload: &[u8]) -> Option<&[u8]> {
-    payload.strip_prefix(&[UPLOAD])
-}
-
 /// Names a module, and says where the state has its bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Module {

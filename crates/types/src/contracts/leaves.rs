@@ -18,11 +18,15 @@ pub enum ContractKey {
     Reserve(Option<PublicKey>),
     /// The part with this hash. It is outside the ledger's own leaves, which must fit in memory.
     Part(Digest),
+    /// Like `Reserve`, for the [`super::SmallReserves`].
+    SmallReserve(Option<PublicKey>),
 }
 
 impl ContractKey {
     /// The prefix of all `Reserve` keys, and the whole key of the ledger's reserve.
     pub const RESERVES: [u8; 2] = [0, 24];
+    /// The same for `SmallReserve`.
+    pub const SMALL_RESERVES: [u8; 2] = [0, 28];
 
     /// Encodes the key.
     pub fn to_bytes(&self) -> Vec<u8> {
@@ -30,6 +34,8 @@ impl ContractKey {
             Self::Totals => vec![0, 23],
             Self::Reserve(None) => Self::RESERVES.to_vec(),
             Self::Reserve(Some(client)) => [&Self::RESERVES[..], &client.0].concat(),
+            Self::SmallReserve(None) => Self::SMALL_RESERVES.to_vec(),
+            Self::SmallReserve(Some(client)) => [&Self::SMALL_RESERVES[..], &client.0].concat(),
             Self::Part(hash) => StateKey::Of(governance::APP, &hash.0).to_bytes(),
         }
     }

@@ -1,5 +1,8 @@
 //! Tests section W: the deployment of contracts, their calls, and the reserves of fuel.
 
+mod messages;
+mod uploads;
+
 use super::{Council, HOUR};
 use crate::contracts::is_engine_failure;
 use crate::testing::{TestVerifier, batch, key};
@@ -12,7 +15,10 @@ use quorate_types::contracts::{
     ContractChange, ContractKey, ContractRefusal, Module, PART_BYTES, upload_payload,
 };
 use quorate_types::roles::{DEFAULT, Grant, LedgerChange, NO_CALL_OUTPUT};
-use quorate_types::{FailReason, Governance, LedgerTime, Refusal, TransactionResult, governance, raise};
+use quorate_types::{
+    AccessChange, FailReason, Governance, LedgerTime, Refusal, RegistryMode, TransactionResult, governance,
+    raise,
+};
 use std::sync::Arc;
 
 const DONE: TransactionResult = TransactionResult::Committed { output: Vec::new() };
@@ -56,9 +62,24 @@ fn refused(why: Why) -> TransactionResult {
     failed(FailReason::Application, &[why.code()])
 }
 
+/// The output. That of a failure follows its reason.
+fn text(result: TransactionResult) -> String {
+    match result {
+        TransactionResult::Committed { output } => String::from_utf8(output).unwrap(),
+        TransactionResult::Failed { reason, output, .. } => {
+            format!("{}:{}", reason.code(), String::from_utf8(output).unwrap())
+        }
+        void => panic!("{void:?}"),
+    }
+}
+
 impl Council {
     fn with_counter() -> (Self, Module) {
-        let mut council = Self::with_rules(1, 6);
+        Self::with_counter_under(6)
+    }
+
+    fn with_counter_under(rules: u32) -> (Self, Module) {
+        let mut council = Self::with_rules(1, rules);
         let module = council.upload(&counter(1));
         assert_eq!(council.enact(&[deploy("count", &module, None)]), DONE);
         (council, module)
@@ -86,16 +107,9 @@ impl Council {
         Module { hash: sha256(wasm), bytes: wasm.len().try_into().unwrap(), parts }
     }
 
-    /// The outputs of one block with a call for each byte of `orders`. A failure begins with its reason.
+    /// The outputs of one block with a call for each byte of `orders`.
     fn calls(&mut self, sender: u8, orders: &str) -> Vec<String> {
         let sent: Vec<_> = orders.as_bytes().chunks(1).map(|order| (sender, "count", order)).collect();
-        let text = |result| match result {
-            TransactionResult::Committed { output } => String::from_utf8(output).unwrap(),
-            TransactionResult::Failed { reason, output, .. } => {
-                format!("{}:{}", reason.code(), output.escape_ascii())
-            }
-            void => panic!("{void:?}"),
-        };
         self.one_block(&sent).into_iter().map(text).collect()
     }
 
@@ -290,6 +304,69 @@ fn w5_clients_share_the_ledgers_reserve_and_full_reserves_leave_the_state() {
     council.idle(752);
     council.calls(7, "h");
     assert_eq!(reserves(&council), 2);
+}
+
+/// Each flooder runs out of fuel four times in each tenth of a second.
+#[test]
+fn w5_a_modest_client_is_served_beside_24_flooders() {
+    for (rules, is_served) in [(6, false), (7, true)] {
+        let (mut council, _) = Council::with_counter_under(rules);
+        assert_eq!(council.enact(&[AccessChange::SetRegistry(RegistryMode::Open).into()]), DONE);
+        let flood = Vec::from_iter((30..54).cycle().take(96).map(|sender| (sender, "count", &b"e"[..])));
+        let (mut used, mut modest) = (0, Vec::new());
+        for round in 0..100 {
+            let block = flood
+                .iter()
+                .map(|(sender, app, order)| council.transaction(*sender, app, order.to_vec()))
+                .collect();
+            let calls = &council.ledger.block(council.ledger.time() + 100, block).contract_calls;
+            used += calls.iter().map(|call| call.fuel - 500_000).sum::<u64>();
+            modest.extend((round % 5 == 0).then(|| council.calls(1, "h").remove(0)));
+        }
+        assert_eq!(modest.iter().all(|output| output != "4:busy"), is_served, "{rules}: {modest:?}");
+        // Ten seconds give 2,000 million. Both reserves of the ledger begin full, and may end in debt.
+        assert!((2_000_000_000..2_400_000_000).contains(&used), "{rules}: {used}");
+    }
+}
+
+#[test]
+fn w5_the_small_reserves_serve_a_client_until_its_own_is_in_debt() {
+    let (mut council, _) = Council::with_counter_under(7);
+    assert_eq!(
+        council.calls(1, "eeeeha"),
+        ["4:out of fuel", "4:out of fuel", "4:busy", "4:busy", "4:busy", "1"]
+    );
+    // Two calls have taken 4 million from the small reserve, which is 2 million or a second too much. The large
+    // one lacks those too.
+    council.idle(999);
+    assert_eq!(council.calls(1, "h"), ["4:busy"]);
+    council.idle(1);
+    assert_eq!(council.calls(1, "hh"), ["2", "4:busy"]);
+    council.idle(10_000);
+    council.calls(2, "h");
+    assert_eq!(council.machine().state().of_kind(&ContractKey::SMALL_RESERVES, &[]).count(), 0);
+}
+
+#[test]
+fn w4_an_output_that_only_its_block_has_no_room_for_is_busy() {
+    let returning = |bytes: u32| {
+        let text = format!(
+            r#"(module (import "quorate" "finish" (func (param i32 i32 i32))) (memory (export "memory") 5)
+               (func (export "call") (call 0 (i32.const 1) (i32.const 0) (i32.const {bytes}))))"#
+        );
+        wat::parse_str(text).unwrap()
+    };
+    for (rules, crowded) in [(6, "4:output too long"), (7, "4:busy")] {
+        let mut council = Council::with_rules(1, rules);
+        for (name, bytes) in [("most", 257 << 10), ("more", (257 << 10) + 1), ("least", 10 << 10)] {
+            let module = council.upload(&returning(bytes));
+            assert_eq!(council.enact(&[deploy(name, &module, None)]), DONE);
+        }
+        let names = [&["more"][..], &["most"; 32], &["more", "least"]].concat();
+        let results = council.one_block(&Vec::from_iter(names.into_iter().map(|name| (1, name, &b""[..]))));
+        let ends = [0, 31, 32, 33, 34].map(|at| text(results[at].clone()).replace('\0', ""));
+        assert_eq!(ends, ["4:output too long", "", crowded, "4:output too long", ""]);
+    }
 }
 
 #[test]
