@@ -4,6 +4,7 @@
 
 mod contracts;
 mod roles;
+mod trades;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
@@ -21,6 +22,8 @@ const RULES: u32 = 3;
 pub(crate) const ROLES_RULES: u32 = 4;
 /// The first rules version with contracts.
 pub(crate) const CONTRACT_RULES: u32 = 6;
+/// The first rules version with messages between contracts.
+pub(crate) const TRADE_RULES: u32 = 7;
 /// The session in which every `Person` sends transactions. Other parts of the simulator sign with
 /// the same keys, but in other sessions, so the transaction numbers do not collide.
 const SESSION: u64 = 1 << 40;
@@ -69,6 +72,12 @@ impl Council {
         (self.rules, clients.draw_operations) = (rules, roles::operations);
     }
 
+    /// Whether the operator has yet to raise the rules, or to deploy the contracts of trades.
+    pub(crate) fn is_preparing(&self, cluster: &Cluster) -> bool {
+        cluster.rules_version() < self.rules
+            || (self.rules >= TRADE_RULES && trades::missing(cluster.checkers.contracts()).is_some())
+    }
+
     fn join(&mut self, clients: &mut Clients, key: TestSigner, operates: bool) {
         self.people.push(Person { first: key.public_key(), key, place: clients.join(), operates });
     }
@@ -100,7 +109,9 @@ impl Council {
         if !cluster.random.permille(self.rate) || clients.is_busy(person.place) {
             return;
         }
-        let payload = if person.operates {
+        let payload = if self.rules >= TRADE_RULES {
+            self.trade_request(cluster, clients, &person)
+        } else if person.operates {
             (governance::APP, self.request(cluster, clients))
         } else if self.rules >= CONTRACT_RULES && cluster.random.permille(800) {
             contracts::call(&mut cluster.random)

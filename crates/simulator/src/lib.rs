@@ -9,6 +9,7 @@
 //! - [`seed::reopening`] cuts all power, and opens a new ledger from the disks that survive.
 //! - [`seed::roles`] changes roles and budgets under faults.
 //! - [`seed::contracts`] deploys, upgrades, pauses and calls contracts under faults.
+//! - [`seed::trades`] lets contracts trade with each other under faults.
 //! - [`seed::greedy`] overloads slow links and slow execution, and checks fairness.
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
@@ -31,6 +32,7 @@ mod expected_log;
 mod imitations;
 mod kills;
 mod link;
+mod market;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 mod partitions;
@@ -56,4 +58,4 @@ pub use seed::reopening::run_reopening_seed;
 pub use seed::roles::run_roles_seed;
 pub use seed::{Failure, Report, run_draw, run_seed};
 pub use shrink::shrink;
-pub use story::{contracts_story, pair_story, roles_story, story};
+pub use story::{contracts_story, pair_story, roles_story, story, trades_story};

@@ -64,6 +64,10 @@ pub const OF_ROLES: [Mutant; 6] = [
 pub const OF_CONTRACTS: [Mutant; 3] =
     [Mutant::IgnoreFuelDebt, Mutant::RunPausedContract, Mutant::ReplaceAnyModule];
 
+/// The mutants that change only what version 7 of the rules gives contracts.
+pub const OF_TRADES: [Mutant; 3] =
+    [Mutant::IgnoreFailedMessage, Mutant::MessageWithoutRight, Mutant::ClientOfIsItself];
+
 /// The mutants that show only under overload.
 pub const OF_GREED: [Mutant; 4] =
     [Mutant::ResendAtOnce, Mutant::OneQueueForAllKeys, Mutant::HandOverEverything, Mutant::DropInSilence];
@@ -81,6 +85,8 @@ pub fn run_against(mutant: Mutant, seed: u64) -> Result<Report, Box<Failure>> {
         run_roles_seed(seed)
     } else if OF_CONTRACTS.contains(&mutant) {
         run_contracts_seed(seed)
+    } else if OF_TRADES.contains(&mutant) {
+        crate::seed::trades::run_trades_seed(seed)
     } else if OF_GREED.contains(&mutant) {
         run_greedy_seed(seed)
     } else {

@@ -7,6 +7,7 @@ pub mod pairs;
 pub mod reopening;
 mod report;
 pub mod roles;
+pub mod trades;
 
 pub use report::{Failure, Report};
 

@@ -2,11 +2,12 @@
 //! blocks that they executed, and their crashes.
 
 use crate::cluster::{Cluster, StoryEvent};
-use crate::council::{CONTRACT_RULES, ROLES_RULES};
+use crate::council::{CONTRACT_RULES, ROLES_RULES, TRADE_RULES};
 use crate::draw::Draw;
 use crate::seed::contracts::contracts_draw;
 use crate::seed::pairs::{PairDraw, PairRun};
 use crate::seed::roles::roles_draw;
+use crate::seed::trades::trades_draw;
 use crate::seed::{Failure, Report, Run};
 use quorate_types::{Message, Notice};
 
@@ -38,6 +39,11 @@ pub fn roles_story(seed: u64, print: &mut dyn FnMut(&str)) {
 /// Like [`story`], for a seed of `--contracts`.
 pub fn contracts_story(seed: u64, print: &mut dyn FnMut(&str)) {
     story_with_rules(seed, &contracts_draw(seed), CONTRACT_RULES, print);
+}
+
+/// Like [`story`], for a seed of `--trades`.
+pub fn trades_story(seed: u64, print: &mut dyn FnMut(&str)) {
+    story_with_rules(seed, &trades_draw(seed), TRADE_RULES, print);
 }
 
 fn story_with_rules(seed: u64, draw: &Draw, rules: u32, print: &mut dyn FnMut(&str)) {

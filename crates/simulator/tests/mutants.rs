@@ -12,7 +12,7 @@ use quorate_crypto::{
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_simulator::draw::Draw;
-use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, run_against};
+use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, OF_TRADES, run_against};
 use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
@@ -492,11 +492,11 @@ fn assert_seeds_detect(expected: &[(Mutant, u64, &str)]) {
     assert!(survivors.is_empty(), "unnoticed: {survivors:?}");
 }
 
-/// A11 to A15, W2 to W5: the reference ledger notices each mistake in roles, budgets and contracts.
+/// A11 to A15, W2 to W8: the reference ledger notices each mistake in roles, budgets and contracts.
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_the_mistakes_of_roles_budgets_and_contracts() {
-    for mutant in OF_ROLES.into_iter().chain(OF_CONTRACTS) {
+    for mutant in OF_ROLES.into_iter().chain(OF_CONTRACTS).chain(OF_TRADES) {
         let notices = |seed: &u64| {
             activate(Some(mutant));
             let failure = run_against(mutant, *seed).err();

@@ -2,7 +2,7 @@
 //! `cargo run --release --bin quorate-sim -- --roles --count 10000`, or the same with `--contracts`.
 
 use crate::parallel;
-use quorate_simulator::seed::{contracts, roles};
+use quorate_simulator::seed::{contracts, roles, trades};
 use quorate_simulator::{Failure, Report, run_contracts_seed, run_roles_seed};
 
 fn pass_and_reach(run: fn(u64) -> Result<Report, Box<Failure>>, seeds: &[u64], reached: &[(&str, u64)]) {
@@ -29,4 +29,10 @@ fn some_seeds_pass_and_reach_every_kind_of_event() {
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_with_contracts_pass_and_reach_every_kind_of_event() {
     pass_and_reach(run_contracts_seed, &Vec::from_iter(0..41), &contracts::REACHED);
+}
+
+#[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
+fn some_seeds_with_trades_pass_and_reach_every_kind_of_event() {
+    pass_and_reach(trades::run_trades_seed, &Vec::from_iter(0..30), &trades::REACHED);
 }

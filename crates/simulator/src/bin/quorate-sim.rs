@@ -12,10 +12,10 @@ use quorate_simulator::draw::Draw;
 use quorate_simulator::seed::contracts::{contracts_draw, run_contracts_draw};
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
 use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
-use quorate_simulator::seed::{contracts, greedy, reopening, roles};
+use quorate_simulator::seed::{contracts, greedy, reopening, roles, trades};
 use quorate_simulator::{
     Failure, Report, contracts_story, pair_story, roles_story, run_contracts_seed, run_draw, run_pair_seed,
-    run_reopening_seed, run_roles_seed, run_seed, shrink, story,
+    run_reopening_seed, run_roles_seed, run_seed, shrink, story, trades_story,
 };
 use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +48,9 @@ options as --pairs. The markers for --into then say `roles`.
 
 With --contracts, operators also deploy, upgrade and pause contracts, and clients call them. The
 markers for --into then say `contracts`.
+
+With --trades, clients trade two tokens through an escrow, and replace their keys. The markers for
+--into then say `trades`.
 
 With --greedy, clients overload slow links and slow execution. It goes with the same options as
 --reopen. The markers for --into then say `greedy`.
@@ -87,6 +90,7 @@ enum Kind {
     Reopen,
     Roles,
     Contracts,
+    Trades,
     Greedy,
 }
 
@@ -97,11 +101,12 @@ impl Kind {
 }
 
 /// The options that choose a kind of seed. They take no value.
-const KINDS: [(&str, Kind); 5] = [
+const KINDS: [(&str, Kind); 6] = [
     ("--pairs", Kind::Pairs),
     ("--reopen", Kind::Reopen),
     ("--roles", Kind::Roles),
     ("--contracts", Kind::Contracts),
+    ("--trades", Kind::Trades),
     ("--greedy", Kind::Greedy),
 ];
 
@@ -188,7 +193,8 @@ fn options() -> Result<Options, String> {
     }
     for (flag, kind) in KINDS.into_iter().filter(|(flag, _)| std::env::args().any(|name| name == *flag)) {
         if options.kind != Kind::Ordinary {
-            return Err("choose only one of --pairs, --reopen, --roles, --contracts and --greedy".to_owned());
+            return Err("choose only one of --pairs, --reopen, --roles, --contracts, --trades and --greedy"
+                .to_owned());
         }
         if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace) {
             return Err(format!("{flag} goes with neither --campaign nor Twins"));
@@ -223,6 +229,7 @@ fn run(seed: u64, options: &Options) -> Ended {
         Kind::Reopen => run_reopening_seed,
         Kind::Roles => run_roles_seed,
         Kind::Contracts => run_contracts_seed,
+        Kind::Trades => trades::run_trades_seed,
         Kind::Greedy => greedy::run_greedy_seed,
     };
     match catch_unwind(|| run(seed)) {
@@ -300,6 +307,7 @@ fn run_all(options: &Options) -> ExitCode {
         Kind::Reopen => (total.text_of(&reopening::REACHED), total.table_of(&reopening::REACHED)),
         Kind::Roles => (total.text_of(&roles::REACHED), total.table_of(&roles::REACHED)),
         Kind::Contracts => (total.text_of(&contracts::REACHED), total.table_of(&contracts::REACHED)),
+        Kind::Trades => (total.text_of(&trades::REACHED), total.table_of(&trades::REACHED)),
         Kind::Greedy => (total.text_of(&greedy::REACHED), total.table_of(&greedy::REACHED)),
     };
     finish(options, &total, &text, &table)
@@ -331,6 +339,7 @@ fn finish(options: &Options, total: &Total, text: &str, table: &str) -> ExitCode
         Kind::Reopen => (total.shortfalls_of(&reopening::REACHED), "reopen"),
         Kind::Roles => (total.shortfalls_of(&roles::REACHED), "roles"),
         Kind::Contracts => (total.shortfalls_of(&contracts::REACHED), "contracts"),
+        Kind::Trades => (total.shortfalls_of(&trades::REACHED), "trades"),
         Kind::Greedy => (total.shortfalls_of(&greedy::REACHED), "greedy"),
     };
     for what in &missing {
@@ -372,6 +381,7 @@ fn failing(options: &Options, draw: &Draw) -> Option<String> {
         }
         Kind::Roles => run_roles_draw(seed, draw),
         Kind::Contracts => run_contracts_draw(seed, draw),
+        Kind::Trades => trades::run_trades_draw(seed, draw),
         Kind::Ordinary | Kind::Reopen | Kind::Greedy => run_draw(seed, draw),
     };
     match catch_unwind(AssertUnwindSafe(run)) {
@@ -403,6 +413,7 @@ fn main() -> ExitCode {
                 Kind::Pairs => pair_story,
                 Kind::Roles => roles_story,
                 Kind::Contracts => contracts_story,
+                Kind::Trades => trades_story,
                 Kind::Ordinary | Kind::Reopen | Kind::Greedy => story,
             };
             story(options.from, &mut |line| print_text(&format!("{line}\n")));
@@ -426,6 +437,7 @@ fn main() -> ExitCode {
                 Kind::Pairs => PairDraw::of(options.from).draw,
                 Kind::Roles => roles_draw(options.from),
                 Kind::Contracts => contracts_draw(options.from),
+                Kind::Trades => trades::trades_draw(options.from),
                 Kind::Ordinary | Kind::Reopen | Kind::Greedy => Draw::of(options.from),
             };
             let Some(property) = failing(&options, &draw) else {

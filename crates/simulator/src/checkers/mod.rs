@@ -40,7 +40,7 @@ use quorate_types::{
 };
 use read_index::ReadIndex;
 use reference::Reference;
-pub(crate) use reference::{Contracts, Roles};
+pub(crate) use reference::{Contracts, Market, Roles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -178,6 +178,11 @@ impl Checkers {
     /// The contracts after the last agreed block.
     pub(crate) fn contracts(&self) -> &Contracts {
         &self.reference.access.contracts
+    }
+
+    /// The balances and deals after the last agreed block.
+    pub(crate) fn market(&self) -> &Market {
+        &self.reference.market
     }
 
     /// The roles after the last agreed block.

@@ -7,14 +7,15 @@ mod calls;
 mod contracts;
 mod limits;
 mod roles;
+mod trades;
 
 use super::Violation;
 use access::{Access, Call, ROLES_VERSION, Step};
 use budgets::{Usages, stored_bytes};
-use contracts::CONTRACTS_VERSION;
 pub(crate) use contracts::Contracts;
+use contracts::{CONTRACTS_VERSION, MESSAGES_VERSION};
 use quorate_ledger::{ExecutedBlock, State};
-use quorate_types::contracts::{ContractRefusal, part_in};
+use quorate_types::contracts::{ContractRefusal, Pruning, part_in};
 use quorate_types::operation::StoredValue;
 use quorate_types::probes::hit;
 use quorate_types::roles::{LedgerChange, Rights};
@@ -25,6 +26,7 @@ use quorate_types::{
 };
 pub(crate) use roles::Roles;
 use std::collections::{BTreeMap, BTreeSet};
+pub(crate) use trades::Market;
 
 /// A17: the bytes of values that the `expire` operations of a block share.
 const BLOCK_REWRITES: usize = 64 << 20;
@@ -55,6 +57,7 @@ pub(crate) struct Reference {
     usages: Usages,
     members_usages: Usages,
     calls: calls::Calls,
+    pub(crate) market: Market,
     /// The bytes of values that the block being checked has rewritten so far.
     rewritten: usize,
     /// The entries of [`crate::seed::roles::REACHED`] that transactions have reached.
@@ -98,6 +101,7 @@ impl Reference {
             usages: Usages::default(),
             members_usages: Usages::default(),
             calls: calls::Calls::default(),
+            market: Market::default(),
             rewritten: 0,
             reached: BTreeSet::new(),
         }
@@ -137,6 +141,11 @@ impl Reference {
                             let payload = &signed.transaction.payload;
                             match part_in(payload).filter(|_| before.version >= CONTRACTS_VERSION) {
                                 Some(part) => model.upload(sender, part),
+                                None if before.version >= MESSAGES_VERSION
+                                    && Pruning::from_payload(payload).is_some() =>
+                                {
+                                    (model.prune(&before), 0)
+                                }
                                 None => (model.govern(&before, call, payload, result, parameters), 0),
                             }
                         }
@@ -172,7 +181,8 @@ impl Reference {
             ));
         }
         let difference = self.access.difference(state).or_else(|| self.different_leaf(state));
-        let difference = difference.or_else(|| self.calls.difference(state));
+        let difference =
+            difference.or_else(|| self.calls.difference(state)).or_else(|| self.market.difference(state));
         if let Some(difference) = difference.or_else(|| self.different_reader(state)) {
             return violation(format!("after block {height} the state differs from the model: {difference}"));
         }

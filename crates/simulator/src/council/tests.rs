@@ -139,6 +139,20 @@ fn s11_the_ledger_and_its_model_agree_on_contracts() {
 }
 
 #[test]
+fn s11_the_ledger_and_its_model_agree_on_trades() {
+    let results: Vec<_> = (0..8).flat_map(|seed| random_results(seed, TRADE_RULES)).collect();
+    let outputs: BTreeSet<&[u8]> = results.iter().filter_map(failure).map(|(.., output)| output).collect();
+    for why in [
+        "escrow: else",
+        "escrow: used",
+        "none: the ledger has no such contract",
+        "count: the contract takes no messages",
+    ] {
+        assert!(outputs.contains(why.as_bytes()), "no call failed with {why}");
+    }
+}
+
+#[test]
 fn a12_roles_begin_in_the_block_after_the_raise() {
     let mut ledgers = Ledgers::new(0);
     ledgers.raise_to(ROLES_RULES - 1);

@@ -82,7 +82,7 @@ impl Run<'_> {
         // they go on among the other faults.
         self.clients.stopped = true;
         for _ in 0..RAISE_STEPS {
-            if self.cluster.rules_version() < rules {
+            if self.council.is_preparing(&self.cluster) {
                 self.council.act(&mut self.cluster, &mut self.clients);
                 self.step(watch)?;
             }
@@ -107,7 +107,11 @@ impl Run<'_> {
         let others = others.into_iter().filter_map(|(what, applies)| applies.then_some(what));
         for what in others.chain(self.cluster.checkers.reached()) {
             debug_assert!(
-                REACHED.iter().chain(&super::contracts::REACHED).any(|(name, _)| *name == what),
+                REACHED
+                    .iter()
+                    .chain(&super::contracts::REACHED)
+                    .chain(&super::trades::REACHED)
+                    .any(|(name, _)| *name == what),
                 "{what:?} is not listed"
             );
             report.probes.insert(what, 1);

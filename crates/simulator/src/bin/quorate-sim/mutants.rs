@@ -4,7 +4,8 @@
 
 use crate::{Kind, Options, publish_result};
 use quorate_simulator::mutants::{
-    Detection, OF_CONTRACTS, OF_GREED, OF_PAIRS, OF_REOPENING, OF_ROLES, noticed_by_seeds, run_against, table,
+    Detection, OF_CONTRACTS, OF_GREED, OF_PAIRS, OF_REOPENING, OF_ROLES, OF_TRADES, noticed_by_seeds,
+    run_against, table,
 };
 use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
                 Kind::Greedy => OF_GREED.contains(mutant),
                 Kind::Roles => OF_ROLES.contains(mutant),
                 Kind::Contracts => OF_CONTRACTS.contains(mutant),
+                Kind::Trades => OF_TRADES.contains(mutant),
             }
     };
     let wanted: Vec<Mutant> = noticed_by_seeds().filter(is_wanted).collect();

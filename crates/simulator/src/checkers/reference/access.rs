@@ -9,7 +9,7 @@ use quorate_ledger::State;
 use quorate_test_signer::TestVerifier;
 use quorate_types::contracts::ContractRefusal;
 use quorate_types::probes::hit;
-use quorate_types::roles::{LedgerChange, RoleRefusal};
+use quorate_types::roles::{KeyRange, LedgerChange, Rights, RoleRefusal};
 use quorate_types::{
     AccessChange, Change, Genesis, Governance, LedgerId, LedgerTime, MemberSet, NamedKey, PublicKey,
     RegistryMode, Seq, Signature, TransactionId, access,
@@ -190,6 +190,11 @@ impl Access {
     /// The key to which the roles and the usage of `key` belong.
     pub(super) fn first_key(&self, key: PublicKey) -> PublicKey {
         self.client(&key).map_or(key, |client| client.keys[0].0)
+    }
+
+    /// A13: whether the client with the first key `client` may call the contract `name`.
+    pub(super) fn may_call(&self, client: PublicKey, name: &str) -> bool {
+        self.roles.ranges(client, Some(name), Rights::Write).any(|range| *range == KeyRange::ALL)
     }
 
     /// A15: the budget of `key` for `members`, or `None` if it has no limit.

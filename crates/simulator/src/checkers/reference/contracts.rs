@@ -2,6 +2,7 @@
 
 use super::roles::Leaves;
 use crate::counter::step_of;
+use crate::market::code_of;
 use quorate_crypto::sha256;
 use quorate_types::contracts::{ContractChange, ContractRecord, ContractRefusal as Refusal, Module};
 use quorate_types::roles::RoleKey;
@@ -10,6 +11,8 @@ use std::collections::BTreeMap;
 
 /// The lowest version with contracts.
 pub(super) const CONTRACTS_VERSION: u32 = 6;
+/// The lowest version with messages, small reserves and prunings.
+pub(super) const MESSAGES_VERSION: u32 = 7;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contracts {
@@ -91,6 +94,7 @@ impl Contracts {
             Some(wasm) if (sha256(&wasm), wasm.len()) != (module.hash, module.bytes as usize) => {
                 Err(Refusal::WrongParts)
             }
+            Some(_) if code_of(module.hash).is_some() => Ok(()),
             Some(_) => step_of(module.hash).map(drop).ok_or(Refusal::BadModule),
         }
     }
