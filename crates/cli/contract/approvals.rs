@@ -8,12 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-quorate::contract!(handle);
+quorate::contract!(handle; max_request = 8_192);
 
 /// How many clients must approve, the proposer included. Changing it takes an upgrade, and so the operators.
 const NEEDED: usize = 2;
-/// A contract sees only its caller's roles. So an approval counts until the proposal ends, even if its
-/// author loses the role meanwhile.
 const LASTS_MS: u64 = 24 * 60 * 60 * 1_000;
 const PAGE: usize = 20;
 
@@ -92,6 +90,8 @@ fn approve(ledger: &mut Ledger, id: u64, mut proposal: Proposal) -> Result<Value
     if current(ledger, &proposal.setting)?.by != proposal.replaces {
         return Err("the setting has changed since".into());
     }
+    // An approval ends if its author is frozen, or loses the role.
+    proposal.approvers.retain(|approver| ledger.key_has_role(*approver, "approver"));
     if !proposal.approvers.insert(ledger.client()) {
         return Err("this client has approved already".into());
     }
@@ -120,7 +120,10 @@ fn current(ledger: &Ledger, setting: &str) -> Result<Setting> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Key, LASTS_MS, Request, handle, quorate::TestLedger};
+    use super::{
+        Key, LASTS_MS, Request, handle,
+        quorate::{Standing, TestLedger},
+    };
     use serde_json::{Value, json};
 
     const BANK: Key = Key([1; 32]);
@@ -152,6 +155,13 @@ mod tests {
         assert_eq!(ledger.call(STRANGER, fee.clone()), Ok(Value::Null));
         assert_eq!(ledger.call(SHOP, approval(1, 10)), Ok(json!({ "id": 1, "missing": 0 })));
         assert_eq!(ledger.call(STRANGER, fee), Ok(json!(10)));
+    }
+
+    #[test]
+    fn the_approval_of_a_frozen_client_does_not_count() {
+        let mut ledger = proposed();
+        ledger.set_standing(BANK, Standing::Frozen);
+        assert_eq!(ledger.call(SHOP, approval(1, 10)), Ok(json!({ "id": 1, "missing": 1 })));
     }
 
     #[test]

@@ -1,11 +1,13 @@
-//! A token. Clients with the role `issuer` make new units, and every holder can pass its own on.
+//! A token. Clients with the role `issuer` make new units. Every holder can pass its own on, to a client or to
+//! another contract.
 
 pub mod quorate;
 
-use quorate::{Key, Ledger, Result};
+use quorate::{Key, Ledger, Result, Standing};
 use serde::Deserialize;
+use serde_json::{Value, json};
 
-quorate::contract!(handle);
+quorate::contract!(handle, receive; max_request = 2_048);
 
 /// Each request returns a number. In JSON, the first is `{"issue":{"amount":100}}`.
 #[derive(Deserialize)]
@@ -13,51 +15,102 @@ quorate::contract!(handle);
 enum Request {
     /// Adds new units to the caller's balance, and returns that balance.
     Issue { amount: u64 },
-    /// Moves units to the client whose key is `to`, and returns the caller's balance.
+    /// Moves units to the client that has or had the key `to`, and returns the caller's balance.
     Transfer { to: Key, amount: u64 },
-    /// The caller's balance. An issuer may ask for another's, by its first key.
+    /// Like `Transfer`, to the contract `to`, which must accept the message `{"paid":{from,amount,note}}`.
+    Pay { to: String, amount: u64, note: Value },
+    /// Moves what was paid to `key` before it became a client's key to that client. Returns the amount.
+    Collect { key: Key },
+    /// The caller's balance. An issuer may ask for another's.
     Balance { of: Option<Key> },
     /// The sum of all balances.
     Supply {},
 }
 
+/// What another contract can do with the units that it holds.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+enum Message {
+    Transfer { to: Key, amount: u64 },
+    Pay { to: String, amount: u64, note: Value },
+}
+
 fn handle(ledger: &mut Ledger, request: Request) -> Result<u64> {
     let caller = ledger.client();
-    // A client that has replaced its key collects what was paid to the new one.
-    if ledger.sender() != caller
-        && let Some(paid) = ledger.get(&account(ledger.sender()))?
-    {
-        ledger.delete(&account(ledger.sender()));
-        add(ledger, &account(caller), paid)?;
-    }
+    collect(ledger, ledger.sender(), caller)?;
+    let own = account(caller);
     match request {
         Request::Issue { amount } => {
             ledger.need_role("issuer")?;
             add(ledger, "supply", amount)?;
-            add(ledger, &account(caller), amount)
+            add(ledger, &own, amount)
         }
-        Request::Transfer { to, amount } => {
-            if to == caller || amount == 0 {
-                return Err("a transfer must move something to someone else".into());
+        Request::Transfer { to, amount } => shift(ledger, &own, &payee(ledger, to)?, amount),
+        Request::Pay { to, amount, note } => {
+            ledger.send(&to, &json!({ "paid": { "from": caller, "amount": amount, "note": note } }))?;
+            shift(ledger, &own, &held_by(&to), amount)
+        }
+        Request::Collect { key } => collect(ledger, key, ledger.client_of(key).0),
+        Request::Balance { of } => {
+            let holder = of.map_or(caller, |key| ledger.client_of(key).0);
+            if holder != caller {
+                ledger.need_role("issuer")?;
             }
-            let own = account(caller);
-            let balance = number(ledger, &own)?;
-            let rest = balance.checked_sub(amount).ok_or_else(|| format!("the balance is only {balance}"))?;
-            ledger.put(&own, &rest)?;
-            add(ledger, &account(to), amount)?;
-            Ok(rest)
+            number(ledger, &account(holder))
         }
-        Request::Balance { of: Some(other) } if other != caller => {
-            ledger.need_role("issuer")?;
-            number(ledger, &account(other))
-        }
-        Request::Balance { .. } => number(ledger, &account(caller)),
         Request::Supply {} => number(ledger, "supply"),
     }
 }
 
+/// A message spends only what its sender holds, whoever has signed the transaction.
+fn receive(ledger: &mut Ledger, from: &str, message: Message) -> Result<()> {
+    let (to, amount) = match message {
+        Message::Transfer { to, amount } => (payee(ledger, to)?, amount),
+        Message::Pay { to, amount, note } => {
+            ledger.send(&to, &json!({ "paid": { "from": from, "amount": amount, "note": note } }))?;
+            (held_by(&to), amount)
+        }
+    };
+    // The signer reads this refusal, so it names no balance.
+    if number(ledger, &held_by(from))? < amount {
+        return Err(format!("{from} holds too little").into());
+    }
+    shift(ledger, &held_by(from), &to, amount).map(drop)
+}
+
 fn account(client: Key) -> String {
     format!("balance/{client}")
+}
+
+fn held_by(contract: &str) -> String {
+    ["held/", contract].concat()
+}
+
+fn payee(ledger: &Ledger, key: Key) -> Result<String> {
+    match ledger.client_of(key) {
+        (_, Standing::Removed) => Err("the payee has been removed from the ledger".into()),
+        (client, _) => Ok(account(client)),
+    }
+}
+
+/// Returns what `from` has left.
+fn shift(ledger: &mut Ledger, from: &str, to: &str, amount: u64) -> Result<u64> {
+    if from == to || amount == 0 {
+        return Err("a transfer must move something to someone else".into());
+    }
+    let balance = number(ledger, from)?;
+    let rest = balance.checked_sub(amount).ok_or_else(|| format!("the balance is only {balance}"))?;
+    ledger.put(from, &rest)?;
+    add(ledger, to, amount).map(|_| rest)
+}
+
+fn collect(ledger: &mut Ledger, key: Key, client: Key) -> Result<u64> {
+    let paid = if key == client { 0 } else { number(ledger, &account(key))? };
+    if paid > 0 {
+        ledger.delete(&account(key));
+        add(ledger, &account(client), paid)?;
+    }
+    Ok(paid)
 }
 
 fn number(ledger: &Ledger, key: &str) -> Result<u64> {
@@ -72,17 +125,21 @@ fn add(ledger: &mut Ledger, key: &str, amount: u64) -> Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Key, Request, handle, quorate::TestLedger};
-    use serde_json::json;
+    use super::{Key, Standing, quorate::TestLedger};
+    use serde_json::{Value, json};
 
     const BANK: Key = Key([1; 32]);
     const SHOP: Key = Key([2; 32]);
 
-    fn issued(amount: u64) -> TestLedger<Request, u64> {
-        let mut ledger = TestLedger::new(handle);
-        ledger.give("issuer", BANK);
+    fn issued(amount: u64) -> TestLedger {
+        let mut ledger = TestLedger::default();
+        ledger.deploy("tokens", super::call).give("issuer", BANK);
         assert_eq!(ledger.call(BANK, json!({ "issue": { "amount": amount } })), Ok(json!(amount)));
         ledger
+    }
+
+    fn transfer(to: Key, amount: u64) -> Value {
+        json!({ "transfer": { "to": to, "amount": amount } })
     }
 
     #[test]
@@ -94,21 +151,33 @@ mod tests {
     }
 
     #[test]
-    fn a_new_key_is_paid_once() {
-        let (mut ledger, new) = (issued(100), Key([3; 32]));
-        ledger.rotate(SHOP, new);
-        assert_eq!(ledger.call(BANK, json!({ "transfer": { "to": new, "amount": 60 } })), Ok(json!(40)));
-        for _ in 0..2 {
-            assert_eq!(ledger.call(SHOP, json!({ "balance": {} })), Ok(json!(60)));
+    fn a_balance_outlasts_every_key() {
+        let (mut ledger, [second, third]) = (issued(100), [Key([3; 32]), Key([4; 32])]);
+        assert_eq!(ledger.call(BANK, transfer(second, 10)), Ok(json!(90)));
+        ledger.rotate(SHOP, second);
+        assert_eq!(ledger.call(BANK, transfer(second, 60)), Ok(json!(30)));
+        ledger.rotate(SHOP, third);
+        for collected in [10, 0] {
+            assert_eq!(ledger.call(BANK, json!({ "collect": { "key": second } })), Ok(json!(collected)));
         }
+        assert_eq!(ledger.call(SHOP, json!({ "balance": {} })), Ok(json!(70)));
     }
 
     #[test]
     fn a_holder_spends_only_what_it_has() {
-        let (mut ledger, pay) = (issued(100), json!({ "transfer": { "to": SHOP, "amount": 60 } }));
-        assert_eq!(ledger.call(BANK, pay.clone()), Ok(json!(40)));
-        assert_eq!(ledger.call(BANK, pay), Err("the balance is only 40".to_owned()));
+        let mut ledger = issued(100);
+        assert_eq!(ledger.call(BANK, transfer(SHOP, 60)), Ok(json!(40)));
+        assert_eq!(ledger.call(BANK, transfer(SHOP, 60)), Err("the balance is only 40".to_owned()));
         assert_eq!(ledger.call(SHOP, json!({ "balance": {} })), Ok(json!(60)));
+    }
+
+    #[test]
+    fn nothing_goes_where_nobody_can_spend_it() {
+        let mut ledger = issued(100);
+        ledger.set_standing(SHOP, Standing::Removed);
+        assert!(ledger.call(BANK, transfer(SHOP, 1)).unwrap_err().contains("removed"));
+        let astray = json!({ "pay": { "to": "typo", "amount": 1, "note": null } });
+        assert_eq!(ledger.call(BANK, astray).unwrap_err(), "typo: the ledger has no such contract");
     }
 
     #[test]

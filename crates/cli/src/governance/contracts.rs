@@ -10,7 +10,7 @@ use quorate_sandbox::{Contract, Metered, Rejection};
 use quorate_types::contracts::ContractChange::{self, Deploy, Pause, Resume};
 use quorate_types::contracts::{self, ContractRecord, ContractRefusal, RULES};
 use quorate_types::roles::LedgerChange;
-use quorate_types::{Digest, ErrorCode};
+use quorate_types::{Digest, ErrorCode, rules};
 use std::io::Read;
 use std::path::Path;
 
@@ -50,6 +50,20 @@ impl Wasm {
         sha256(&self.bytes)
     }
 
+    /// Fails if a ledger that follows the version `active` of its rules lacks one of the module's imports.
+    pub(crate) fn need_rules(&self, active: u32) -> Result {
+        let contracts = rules::rules(active).unwrap_or_else(rules::newest).contracts;
+        if !self.metered.has_later_imports() || contracts.is_some_and(|rules| rules.has_messages) {
+            return Ok(());
+        }
+        Err(Failure::new(ErrorCode::ChangeRefused)
+            .what("this ledger cannot run the module yet")
+            .why(format!(
+                "the module imports functions that need version 7 of the rules, and the ledger follows version {active}"
+            ))
+            .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
+    }
+
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> + use<> {
         let (start, guaranteed) = (self.metered.instance_fuel(), RULES.guaranteed_fuel);
         let heavy = (start >= guaranteed.into()).then(|| {
@@ -72,7 +86,8 @@ fn rejected(what: &str, rejection: &Rejection) -> Failure {
 pub(crate) async fn check_proposed(access: Access<'_>, changes: &[LedgerChange]) -> Result {
     for change in changes {
         if let LedgerChange::Contract(Deploy { module, .. }) = change {
-            Wasm::checked("the proposed module", access.module(module).await?.map_err(refused)?)?;
+            let wasm = Wasm::checked("the proposed module", access.module(module).await?.map_err(refused)?)?;
+            wasm.need_rules(access.settings().await?.rules)?;
         }
     }
     Ok(())

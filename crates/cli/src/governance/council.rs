@@ -58,6 +58,14 @@ fn need_contract_rules(active: u32) -> Result {
     )
 }
 
+fn need_pruning_rules(active: u32) -> Result {
+    let prunes = |version| {
+        rules::rules(version)
+            .is_none_or(|rules| rules.contracts.is_some_and(|rules| rules.parts_per_pruning.is_some()))
+    };
+    need_rules_for("the uploads", prunes, active)
+}
+
 fn need_upgrade_rules(active: u32) -> Result {
     need_rules_for("the versions of the applications", has_upgrades, active)
 }
@@ -101,6 +109,11 @@ impl Council {
     /// Like [`Council::meet`], for changes of contracts.
     pub(crate) async fn meet_on_contracts(context: &Context) -> Result<Self> {
         Self::meet_if(context, need_contract_rules).await
+    }
+
+    /// Like [`Council::meet`], for the removal of uploads.
+    pub(crate) async fn meet_on_uploads(context: &Context) -> Result<Self> {
+        Self::meet_if(context, need_pruning_rules).await
     }
 
     /// Like [`Council::meet`], for the upgrade of an application.

@@ -369,6 +369,7 @@ fn contracts(net: &Net) {
     assert_eq!(net.json(&format!("contract call count a {CLIENT}"))["output"], "1");
     assert_eq!(net.json("contract show count")["hash"], hash);
     assert_eq!(net.json("contract list")["contracts"][0]["hash"], hash);
+    assert_eq!(net.json(&format!("contract prune {FIRST}"))["parts"], 0);
 }
 
 fn operators(net: &Net) {

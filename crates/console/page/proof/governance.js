@@ -209,6 +209,8 @@ export function governanceDeeds(payload) {
       return [
         { verb: "upload", subject: `${size(payload.part.length)} of a contract’s code`, detail: value(payload.part) },
       ];
+    case "prune":
+      return [{ verb: "remove", subject: "uploads that no contract or proposal uses" }];
     case "rotate":
       return [
         {

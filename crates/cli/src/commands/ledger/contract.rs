@@ -1,7 +1,7 @@
 //! `quorate contract`: from a new project to a deployed contract and its calls.
 //!
-//! `project` makes and builds a project with cargo, by the settings of `recipe`, and `replay` repeats its
-//! tests in the sandbox. `deploy` proposes changes, `call` sends and watches calls, and `show` lists
+//! `project` makes and builds a project with cargo, by the settings of `recipe`. `replay` repeats its
+//! tests in the sandbox, on the ledger of `stand_in`. `deploy` proposes changes, `call` sends and watches calls, and `show` lists
 //! what runs. The SDK and the templates are in this crate's folder `contract`.
 
 mod call;
@@ -10,6 +10,7 @@ mod project;
 mod recipe;
 mod replay;
 mod show;
+mod stand_in;
 
 pub(super) use deploy::Switch;
 
@@ -77,6 +78,8 @@ pub(crate) enum Contract {
     #[command(after_help = "Example:\n  quorate contract query tokens '{\"balance\":{}}'")]
     Query(Request),
     /// Print each committed call of a contract with its output, from verified blocks
+    ///
+    /// A block shows only the contract that a transaction calls, and no messages between contracts.
     Watch {
         /// Name of the contract
         name: String,
@@ -86,6 +89,10 @@ pub(crate) enum Contract {
         #[command(flatten)]
         watch: Watch,
     },
+    /// Remove uploads that no contract and no waiting proposal uses
+    ///
+    /// You sign as an operator, and need no approval. The ledger must follow version 7 of the rules.
+    Prune,
     /// List the contracts
     List,
     /// Show a contract's module, and whether it is paused
@@ -109,6 +116,7 @@ pub(super) fn run(context: &Context, command: Contract) -> Result {
         Contract::Call { request, dry_run, write } => online(call::call(context, request, dry_run, &write)),
         Contract::Query(request) => online(call::query(context, request)),
         Contract::Watch { name, failed, watch } => online(call::watch(context, &name, failed, watch)),
+        Contract::Prune => online(deploy::prune(context)),
         Contract::List => online(show::list(context)),
         Contract::Show { name, save } => online(show::one(context, &name, save.as_deref())),
         Contract::Switch(switch) => online(switch.run(context)),
@@ -139,6 +147,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
         ],
         SENDER,
     ),
+    ("contract.prune", &[("parts", "integer")], &[]),
     ("contract.list", &[("contracts", "[contract.show]")], &[]),
     ("contract.show", MODULE, &[("name", "string"), ("deployed", "integer"), ("paused", "boolean")]),
 ];

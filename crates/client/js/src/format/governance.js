@@ -129,6 +129,7 @@ export function decodeMembersPayload(payload) {
         atOnce: reader.flag(),
       });
     if (type === 8) return /** @type {const} */ ({ kind: "upload", part: reader.rest() });
+    if (type === 9) return /** @type {const} */ ({ kind: "prune", from: reader.fixed(32) });
     throw new LayoutError("the payload is of an unknown kind");
   });
   return withJson(found);

@@ -6,7 +6,8 @@ use crate::checks::{MAX_KEYS, at_most, check_application, invalid};
 use crate::error::{ClientError, Error};
 use quorate_crypto::sha256;
 use quorate_types::contracts::{
-    ContractRecord, ContractRefusal, MAX_PARTS, MODULE_BYTES, Module, PART_BYTES, upload_payload,
+    ContractRecord, ContractRefusal, MAX_PARTS, MODULE_BYTES, Module, PART_BYTES, Pruned, Pruning,
+    upload_payload,
 };
 use quorate_types::roles::RoleKey;
 use quorate_types::{Digest, StateKey, governance};
@@ -70,6 +71,22 @@ impl Access<'_> {
             bytes: wasm.len().try_into().expect("the length was checked"),
             parts,
         })
+    }
+
+    /// Removes the uploaded parts that no contract and no waiting proposal names, and returns their number. The
+    /// client must sign as an operator, and the ledger must follow version 7 of the rules.
+    ///
+    /// # Errors
+    /// If one of its transactions does not commit. It is safe to begin again.
+    pub async fn prune_uploads(&self) -> Result<u64, Error> {
+        let (mut next, mut parts) = (Some(Pruning { from: Digest::ZERO }), 0);
+        while let Some(pruning) = next {
+            let done =
+                self.client.execute_payload(governance::APP, &pruning.to_payload()).await?.committed()?;
+            let pruned = Pruned::from_bytes(done.output()).unwrap_or(Pruned { parts: 0, next: None });
+            (next, parts) = (pruned.next, parts + u64::from(pruned.parts));
+        }
+        Ok(parts)
     }
 
     /// Fetches the bytes of a module that a record or a proposal names. The inner error says why the ledger

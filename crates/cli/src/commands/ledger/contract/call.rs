@@ -11,9 +11,9 @@ use crate::values;
 use crate::watch::{Watch, blocks};
 use clap::Args;
 use quorate_client::{ClientError, Outcome, QueryAnswer, VerifiedBlock};
-use quorate_types::contracts::{self, BUSY_OUTPUT, PAUSED_OUTPUT, RULES};
+use quorate_types::contracts::{self, BUSY_OUTPUT, DEAF_OUTPUT, MISSING_OUTPUT, PAUSED_OUTPUT, RULES};
 use quorate_types::roles::NO_CALL_OUTPUT;
-use quorate_types::{FailReason, TransactionResult, text_file};
+use quorate_types::{FailReason, TransactionResult, rules, text_file};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -126,12 +126,14 @@ pub(super) async fn query(context: &Context, request: Request) -> Result {
 
 /// Says why a call of the contract `name` has failed. `source` says who has found that.
 fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8]), source: &str) -> Failure {
-    let (what, fix) = match (reason, output) {
+    let (name, text) = receiver_in(output).unwrap_or((name, output));
+    let (what, fix) = match (reason, text) {
         (FailReason::LimitExceeded, BUSY_OUTPUT) => (
-            "has no fuel for a heavy call at present",
+            "has no fuel or no room for a heavy call at present",
             format!(
-                "try again with a longer --timeout; a call within {} units of fuel always runs",
-                RULES.guaranteed_fuel
+                "try again with a longer --timeout; a call within {} units of fuel and {} KiB of output always runs",
+                RULES.guaranteed_fuel,
+                rules::newest().min_output_bytes >> 10
             ),
         ),
         (FailReason::LimitExceeded, _) => (
@@ -145,6 +147,10 @@ fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8])
             "takes no calls from this key",
             format!("an operator can grant the right: quorate role allow ROLE call --app {name}"),
         ),
+        (_, MISSING_OUTPUT) => ("does not exist", "list the contracts: quorate contract list".to_owned()),
+        (_, DEAF_OUTPUT) => {
+            ("takes no messages", "upgrade it to a module that does: see docs/develop/trades.md".to_owned())
+        }
         // These two texts are the SDK's.
         _ if output.starts_with(b"bad request: ") => (
             "cannot read the request",
@@ -162,9 +168,20 @@ fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8])
     failure.what(format!("the contract {name} {what}")).why(format!("{} ({source})", shown(output))).fix(fix)
 }
 
+/// The receiver of a message, if `output` says that the ledger could not reach it, and the ledger's text. Other
+/// texts may begin with a word and a colon too.
+fn receiver_in(output: &[u8]) -> Option<(&str, &[u8])> {
+    let (name, text) = str::from_utf8(output).ok()?.split_once(": ")?;
+    let is_ledgers = [MISSING_OUTPUT, NO_CALL_OUTPUT, PAUSED_OUTPUT, DEAF_OUTPUT].contains(&text.as_bytes());
+    (is_ledgers && contracts::check_name(name).is_ok()).then_some((name, text.as_bytes()))
+}
+
 pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watch: Watch) -> Result {
     let client = context.client(None).await?;
-    existing(client.access(), name).await?;
+    let module = client.access().module(&existing(client.access(), name).await?.module).await?;
+    if module.is_ok_and(|wasm| quorate_sandbox::check(&wasm).is_ok_and(|module| module.takes_messages())) {
+        context.output.note(format!("{name} also takes messages from other contracts, which no block shows"));
+    }
     let calls = |block: &VerifiedBlock| {
         let own = (0..).zip(&block.transactions).filter(|(_, (_, signed, _))| signed.transaction.app == name);
         Vec::from_iter(own.filter_map(|(index, (.., result))| match result {

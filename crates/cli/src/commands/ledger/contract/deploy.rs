@@ -13,6 +13,7 @@ use clap::{Args, Subcommand};
 use quorate_client::Error;
 use quorate_types::contracts::{ContractChange, ContractRefusal};
 use quorate_types::roles::LedgerChange;
+use serde_json::json;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Args)]
@@ -40,7 +41,7 @@ fn role_and_client(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl Deploy {
-    /// Checks all that it can before the upload, because the ledger keeps parts for ever.
+    /// Checks all that it can before the upload, because the ledger keeps parts until an operator prunes them.
     pub(super) async fn run(&self, context: &Context) -> Result {
         let (context, name) = (&self.wait.onto(context), &self.name);
         check_name(name).map_err(|failure| {
@@ -57,12 +58,16 @@ impl Deploy {
         };
         wasm.warnings().for_each(|warning| context.output.note(warning));
         let council = Council::meet_on_contracts(context).await?;
+        wasm.need_rules(council.settings.rules)?;
         if *name == council.client.trust().genesis().app {
             return Err(refused(ContractRefusal::ReservedName));
         }
         let mut changes = self.roles(context, &council).await?;
         let replaces = council.access().contract(name).await?.map(|record| record.module.hash);
-        let module = council.access().upload(&wasm.bytes).await.map_err(not_uploaded)?;
+        let module = council.access().upload(&wasm.bytes).await.map_err(|error| {
+            let what = "the module is not uploaded yet, and nothing is proposed";
+            unfinished(error, what, "run the command again: the upload resumes")
+        })?;
         changes.insert(0, ContractChange::Deploy { name: name.clone(), module, replaces }.into());
         council.decide_on_roles(changes).await
     }
@@ -79,16 +84,28 @@ impl Deploy {
     }
 }
 
-fn not_uploaded(error: Error) -> Failure {
+/// Explains why one of several transactions has not committed.
+fn unfinished(error: Error, what: &str, fix: &str) -> Failure {
     match error {
         Error::Client(error) => error.into(),
         Error::NotCommitted(error) if !error.may_still_commit() || error.denial().is_some() => {
-            committed(error.into_outcome()).expect_err("the upload has not committed")
+            committed(error.into_outcome()).expect_err("the transaction has not committed")
         }
-        other => Failure::new(other.code())
-            .what("the module is not uploaded yet, and nothing is proposed")
-            .fix("run the command again: the upload resumes"),
+        other => Failure::new(other.code()).what(what).fix(fix),
     }
+}
+
+pub(super) async fn prune(context: &Context) -> Result {
+    let council = Council::meet_on_uploads(context).await?;
+    let parts = council
+        .access()
+        .prune_uploads()
+        .await
+        .map_err(|error| unfinished(error, "some unused uploads may be left", "run the command again"))?;
+    context.output.data(&json!({ "schema": "quorate.contract.prune.v1", "parts": parts }), || {
+        format!("removed {parts} unused {} of modules", if parts == 1 { "part" } else { "parts" })
+    });
+    Ok(())
 }
 
 #[derive(Clone, Debug, Subcommand)]

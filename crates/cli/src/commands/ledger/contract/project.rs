@@ -14,6 +14,7 @@ use std::process::{Command, Stdio};
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const SDK: &str = include_str!("../../../../contract/quorate.rs");
+const TOKEN: &str = include_str!("../../../../contract/token.rs");
 /// The SHA-256 of the lines of the SDK in version 0.2.0, of which projects keep their copy.
 const RELEASED_SDK: &str = "7bb3f2cb44fb8a527cd62b1c9910ce0a06072933fae910f6cb87cdc92852dbc9";
 
@@ -23,39 +24,51 @@ pub(crate) enum Template {
     Token,
     /// Settings that change only if several organisations approve
     Approvals,
+    /// Delivery against payment between two tokens
+    Escrow,
 }
 
 pub(super) fn create(output: Output, name: &str, template: Template) -> Result {
     check_name(name)?;
     let (source, give) = match template {
-        Template::Token => (include_str!("../../../../contract/token.rs"), "issuer=client"),
-        Template::Approvals => {
-            (include_str!("../../../../contract/approvals.rs"), "approver=client --give approver=operator")
-        }
+        Template::Token => (TOKEN, " --give issuer=client"),
+        Template::Approvals => (
+            include_str!("../../../../contract/approvals.rs"),
+            " --give approver=client --give approver=operator",
+        ),
+        Template::Escrow => (include_str!("../../../../contract/escrow.rs"), ""),
     };
-    let files = [
-        ("Cargo.toml", &*MANIFEST.replace("NAME", name)),
-        (".gitignore", "/target\n"),
-        ("src/lib.rs", source),
-        ("src/quorate.rs", SDK),
-    ];
+    let mut files = Vec::from(files_of(name, name, source));
+    if matches!(template, Template::Escrow) {
+        // The escrow's tests trade this token.
+        files.extend(files_of(&format!("{name}/token"), "token", TOKEN));
+    }
     let folder = Path::new(name);
     if folder.is_file() || folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(Failure::input(format!("{name} exists already"), "a new contract needs an empty folder")
             .fix("choose another name, or run the command in another folder"));
     }
-    std::fs::create_dir_all(folder.join("src")).map_err(|error| Failure::io(folder, &error))?;
-    for (file, text) in files {
-        std::fs::write(folder.join(file), text).map_err(|error| Failure::io(&folder.join(file), &error))?;
+    for (file, text) in &files {
+        let file = Path::new(file);
+        let written =
+            std::fs::create_dir_all(file.with_file_name("")).and_then(|()| std::fs::write(file, text));
+        written.map_err(|error| Failure::io(file, &error))?;
     }
-    let files = files.map(|(file, _)| format!("{name}/{file}"));
+    let files = Vec::from_iter(files.into_iter().map(|(file, _)| file));
     output.data(&json!({ "schema": "quorate.contract.new.v1", "name": name, "files": files }), || {
         format!(
             "wrote the contract {name}/src/lib.rs\n  to test it: quorate contract test {name}\n  to deploy it on a \
-             testnet: quorate contract deploy {name} --give {give}"
+             testnet: quorate contract deploy {name}{give}"
         )
     });
     Ok(())
+}
+
+/// The path and the text of each file of a project.
+fn files_of(folder: &str, package: &str, source: &str) -> [(String, String); 4] {
+    let manifest = &*MANIFEST.replace("NAME", package);
+    [("Cargo.toml", manifest), (".gitignore", "/target\n"), ("src/lib.rs", source), ("src/quorate.rs", SDK)]
+        .map(|(file, text)| (format!("{folder}/{file}"), text.to_owned()))
 }
 
 pub(super) fn build(output: Output, folder: &Path) -> Result {
