@@ -26,6 +26,10 @@
 #
 # The archive in rules-6 does the same for version 6. It is from the commit "Store a sample of version 6
 # of the rules", and needs Rust's target for WebAssembly and Python's package wasmtime.
+# rules-6/token.rs is the template of that release.
+#
+# The archive in rules-7 does the same for version 7. It is from the commit "Publish version 7 of the rules",
+# and has the same needs.
 #
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.
@@ -39,7 +43,7 @@ export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
 export CARGO_HOME=${CARGO_HOME:-$HOME/.cargo} RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup} HOME=$work
-trap 'cd /; for net in whole pruned panicked paged roles coord contracts; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+trap 'cd /; for net in whole pruned panicked paged roles coord contracts trades; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -154,6 +158,57 @@ if [ "$1" = rules-6 ]; then
   q contract call tokens "$(printf '{"issue":{"amount":5}%20000s}' '')"
   try contract call tokens '{"steal":{}}'
   pack contracts
+  exit
+fi
+
+# A ledger with all that version 7 adds: trades and failed messages, each new import, the small reserves, a pruning,
+# a proposal that is out of date, and the wider and upgraded `coord`. The reserves record the exact fuel of heavy calls.
+if [ "$1" = rules-7 ]; then
+  cd "$work"
+  q contract new escrow --template escrow
+  assemble() { python3 -c 'import sys, wasmtime; sys.stdout.buffer.write(wasmtime.wat2wasm(sys.stdin.read()))'; }
+  assemble < "$here/../../crates/simulator/src/counter.wat" > counter.wasm
+  assemble < "$here/imports.wat" > imports.wasm
+  q testnet new trades -n 1 --allow-crash-only --address 127.77.255.3 --base-port 18550 --checkpoint-every 8
+  q testnet up trades --detach
+  cd trades
+  operator() { q --key keys/operator.pem "$@"; }
+  refused() { ! "$quorate" -q "$@" > /dev/null 2>&1; }
+  pay() { printf '{"pay":{"to":"%s","amount":%s,"note":%s}}' "$@"; }
+  operator role budget default 64MiB
+  operator contract deploy count --wasm ../counter.wasm
+  operator contract deploy imports --wasm ../imports.wasm
+  operator contract deploy cash --source ../escrow/token --give issuer=client
+  operator contract deploy bonds --source ../escrow/token --give issuer=client
+  operator contract deploy escrow --source ../escrow
+  operator client add buyer "$("$quorate" -q key new --out first.pem)"
+  buyer=$("$quorate" -q key new --out buyer.pem)
+  q --key first.pem client rotate --to buyer.pem --at-once
+  for token in cash bonds; do q contract call $token '{"issue":{"amount":1000}}'; done
+  q contract call cash '{"transfer":{"to":"'"$buyer"'","amount":1000}}'
+  q contract call bonds "$(pay escrow 10 '{"offer":{"deal":"d7","buyer":"'"$buyer"'","want":["cash",950],"seconds":600}}')"
+  take='{"take":{"deal":"d7","want":["bonds",10]}}'
+  for to in escrow count none; do refused --key buyer.pem contract call cash "$(pay $to 900 "$take")"; done
+  operator contract pause bonds
+  refused --key buyer.pem contract call cash "$(pay escrow 950 "$take")"
+  operator contract resume bonds
+  q --key buyer.pem contract call cash "$(pay escrow 950 "$take")"
+  q --key buyer.pem contract call imports once
+  refused contract call imports endless
+  # These calls arrive together, so the later ones draw on the small reserves, or are busy.
+  for _ in $(seq 6); do try contract call count e & done
+  wait
+  operator contract deploy count --wasm ../imports.wasm
+  operator contract prune
+  python3 -B "$here/wider_bundles.py" "$quorate"
+  operator operator add second "$("$quorate" -q key new --role operator --out second.pem)"
+  operator operator approvals 2
+  propose() { "$quorate" -q -o json --key keys/operator.pem role budget default "$1" | python3 -c 'import json, sys; print(json.load(sys.stdin)["proposal"])'; }
+  early=$(propose 1MiB)
+  q --key second.pem proposal approve "$(propose 2MiB)"
+  python3 -B -c 'import sys; sys.path.insert(0, sys.argv[1]); from submit import submit
+assert submit(sys.argv[2], "second.pem", "members", bytes.fromhex(f"02{sys.argv[3]}00")).returncode == 5' "$here" "$quorate" "$early"
+  pack trades
   exit
 fi
 

@@ -154,3 +154,13 @@ fn a_ledger_with_contracts_replays_to_the_same_headers() {
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &46.into()));
     assert_eq!(verified["head"], "50c4e075eb8e12cd9199557dbf28739cce5fd2c4a9e8caeb27a998cf26aeba5a");
 }
+
+/// The ledger has trades, failed messages, each new import, small reserves, a pruning, a proposal that is out of date,
+/// and the upgraded `coord`. So this test fails if version 7 of the rules computes anything else.
+#[test]
+fn a_ledger_with_trades_replays_to_the_same_headers() {
+    let place = Place::beside_others(284);
+    let verified = unpacked(&place, "rules-7", "trades").json(&["verify", "node0", "--replay"]);
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &0.into()));
+    assert_eq!(verified["head"], "HEAD7");
+}

@@ -224,7 +224,7 @@ fn every_command_runs_against_a_live_testnet() {
     // tests/compat/commands covers `etcd copy`.
     run.insert("etcd copy".to_owned());
     // The tests in ledger/contracts.rs and its folder cover these, and check their documents.
-    let contracts = "new build test deploy call query watch list show pause resume".split(' ');
+    let contracts = "new build test deploy call query watch list show pause resume prune".split(' ');
     run.extend(
         contracts
             .map(|verb| format!("contract {verb}"))

@@ -105,7 +105,12 @@ fn deploy(ledger: &mut Ledger, name: &str, wasm: &[u8]) -> Result<(), String> {
 
 pub(super) fn build(ledger: &mut Ledger, s: &Sizes, token: Option<&[u8]>) -> Result<(), String> {
     let largest = LARGEST.into_iter().enumerate().map(|(at, name)| (name, modules::largest(at, shrink(s))));
-    for (name, wasm) in modules::computing().into_iter().chain([("state", modules::state())]).chain(largest) {
+    for (name, wasm) in modules::computing()
+        .into_iter()
+        .chain(modules::importing())
+        .chain([("state", modules::state())])
+        .chain(largest)
+    {
         deploy(ledger, name, &wasm)?;
     }
     if let Some(wasm) = token {
@@ -155,6 +160,10 @@ const fn burns(name: &'static str, calls: fn(&Sizes) -> Calls) -> Case {
     ending(Ending::AllFailWith(&["out of fuel", "busy"]), name, calls)
 }
 
+const fn echoes(name: &'static str, calls: fn(&Sizes) -> Calls) -> Case {
+    ending(Ending::AllFailWith(&["too many messages", "busy"]), name, calls)
+}
+
 /// A shrunk block has one call, which takes long enough.
 fn of(app: &'static str, s: &Sizes) -> Calls {
     Box::new(from_all(app, b"").take(if shrink(s) == 1 { usize::MAX } else { 1 }))
@@ -172,6 +181,14 @@ pub(super) const CASES: &[Case] = &[
     burns("contracts: subnormal floats", |s| of("floats", s)),
     burns("contracts: random jumps in a large function", |s| of("jumps", s)),
     burns("contracts: questions about roles", |s| of("roles", s)),
+    burns("contracts: hashes of short data", |s| of("short-hashes", s)),
+    burns("contracts: hashes of long data", |s| of("long-hashes", s)),
+    burns("contracts: checks of signatures", |s| of("signatures", s)),
+    burns("contracts: questions about the client of a key", |s| of("clients", s)),
+    burns("contracts: questions about the roles of a key", |s| of("key-roles", s)),
+    burns("contracts: questions about the ledger's id", |s| of("ids", s)),
+    echoes("contracts: the longest messages", |s| of("echo", s)),
+    echoes("contracts: messages with the deepest stack and the most memory", |s| of("deep-echo", s)),
     ending(
         Ending::AllFailWith(&["trap: address outside the memory"]),
         "contracts: thousands of imports, and a bad pointer",

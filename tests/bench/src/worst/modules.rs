@@ -54,6 +54,55 @@ pub(super) fn computing() -> [(&'static str, Vec<u8>); 11] {
     ]
 }
 
+/// The modules that use the imports of version 7, with their names.
+pub(super) fn importing() -> [(&'static str, Vec<u8>); 8] {
+    // Test 1 of RFC 8032. Its key and signature are well-formed, so each check does all the work.
+    const SIGNED: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511ae5564300c360ac729086e2cc806e828a\
+                          84877f1eb8e5d974d873e065224901555fb8821590a33bacc61e39701cf9b46bd25bf5f0595bbe24655141438e7a100b";
+    let signed =
+        String::from_iter((0..SIGNED.len()).step_by(2).map(|at| format!("\\{}", &SIGNED[at..at + 2])));
+    let repeating = |name: &str, has_result: bool, arguments: &[u32]| {
+        let (result, drop) = if has_result { ("i32", "drop") } else { ("", "") };
+        let parameters = "i32 ".repeat(arguments.len());
+        let fields = format!(
+            r#"(import "quorate" "{name}" (func $it (param {parameters}) (result {result})))
+               (data (i32.const 200) "{signed}")"#
+        );
+        let given = String::from_iter(arguments.iter().map(|one| format!("i32.const {one} ")));
+        module(
+            1,
+            &fields,
+            &format!(
+                "(drop (call $input (i32.const 0) (i32.const 148))) loop {given} call $it {drop} br 0 end"
+            ),
+        )
+    };
+    [
+        ("short-hashes", repeating("sha256", false, &[0, 56, 0])),
+        ("long-hashes", repeating("sha256", false, &[0, 32_768, 0])),
+        ("signatures", repeating("ed25519", true, &[200, 232, 0, 0])),
+        ("clients", repeating("client_of", true, &[32, 300])),
+        ("key-roles", repeating("key_has_role", true, &[32, 0, 64])),
+        ("ids", repeating("ledger_id", false, &[0])),
+        ("echo", echo("echo", 1, "")),
+        ("deep-echo", echo("deep-echo", 256, "(call $deep (i32.const 250))")),
+    ]
+}
+
+/// Does `work`, and sends itself the longest message, in each step.
+fn echo(name: &str, pages: u32, work: &str) -> Vec<u8> {
+    let fields = format!(
+        r#"(import "quorate" "message" (func $message (param i32 i32) (result i32)))
+           (import "quorate" "send" (func $send (param i32 i32 i32 i32)))
+           (func $deep (param i32) (local {}) (if (local.get 0) (then (call $deep (i32.sub (local.get 0) (i32.const 1))))))
+           (func $step {work} (call $send (i32.const 0) (i32.const {}) (i32.const 0) (i32.const 16384)))
+           (func (export "receive") (drop (call $message (i32.const 0) (i32.const 32))) (call $step))"#,
+        "i64 ".repeat(999),
+        name.len(),
+    );
+    module(pages, &fields, "(drop (call $input (i32.const 0) (i32.const 32))) (call $step)")
+}
+
 /// Jumps at random among more code than the processor's caches hold. Each call takes another way.
 fn jumps() -> Vec<u8> {
     const TARGETS: u32 = 1 << 15;

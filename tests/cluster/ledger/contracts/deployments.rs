@@ -100,3 +100,26 @@ async fn a_bad_module_from_another_program_gets_no_approval_or_ends_with_it() {
     assert_eq!(show(&net, &id.to_string())["state"], "refused");
     assert_eq!(first.access().contracts().await.unwrap(), []);
 }
+
+#[test]
+fn version_7_brings_the_later_imports_and_the_removal_of_uploads() {
+    let place = Place::beside_others(275);
+    let net = place.new_testnet(&ONE_MEMBER);
+    net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
+    until("the replica votes", || net.status().0);
+    text(&net, 1, "rules raise --to 6");
+    let token = wat::parse_str(include_str!("../../../../crates/simulator/src/token.wat")).unwrap();
+    for (file, wasm) in [("count.wasm", counter(1)), ("token.wasm", token)] {
+        std::fs::write(net.dir().join(file), wasm).unwrap();
+    }
+    json(&net, 1, "contract deploy cash --wasm count.wasm");
+    for line in ["contract deploy cash --wasm token.wasm", "contract prune"] {
+        has(&refusal(&net, 1, line, 4), &["version 7", "quorate rules raise"]);
+    }
+    text(&net, 1, "rules raise --to 7");
+    json(&net, 1, "contract deploy cash --wasm token.wasm");
+    assert_eq!([1, 0].map(|_| json(&net, 1, "contract prune")["parts"].clone()), [1, 0]);
+    refusal(&net, 1, "contract call cash x", 5);
+    let watched = net.run(&["contract", "watch", "cash", "--from", "1", "--once", "--failed"]);
+    has(&String::from_utf8_lossy(&watched.stderr), &["cash also takes messages"]);
+}

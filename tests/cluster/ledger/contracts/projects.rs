@@ -3,11 +3,13 @@
 #[allow(dead_code, unreachable_pub, unused_imports, unused_macros, reason = "only the keys are tested here")]
 #[path = "../../../../crates/cli/contract/quorate.rs"]
 mod sdk;
+mod trades;
 
 use super::ONE_MEMBER;
 use crate::operate::proposals::{has, json, refusal};
 use crate::support::console::{Console, steps};
 use crate::support::harness::{Place, copy as copy_folder, end, until};
+use crate::support::pages::blocks_in;
 use crate::tools::commands::check;
 use serde_json::Value;
 use std::os::unix::fs::symlink;
@@ -38,6 +40,17 @@ fn document(place: &Place, line: &str) -> Value {
         serde_json::from_str(&place.succeed(&Vec::from_iter(format!("-o json {line}").split(' ')))).unwrap();
     check(place, &document);
     document
+}
+
+/// Runs the commands of `page` beside `quorate dev`, which goes on until the result is dropped.
+fn follow(place: &mut Place, page: &str) -> Stopped {
+    let dev = Stopped(Some(place.command(&["dev", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap()));
+    until("dev has the newest rules", || place.run(&["app", "list"]).stdout.ends_with(b"coord\tadded\n"));
+    // The pages leave out cargo's messages.
+    place.environment.push(("CARGO_TERM_QUIET", "true".into()));
+    let mut console = Console::new(place, "127.0.0.1").installed();
+    steps(page).iter().for_each(|step| console.run(step));
+    dev
 }
 
 #[test]
@@ -85,14 +98,8 @@ fn a_build_points_out_a_changed_sdk_and_hidden_settings() {
 #[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     let mut place = with_rust(264);
-    let dev = place.command(&["dev", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap();
-    let dev = Stopped(Some(dev));
-    until("dev has the newest rules", || place.run(&["app", "list"]).stdout.ends_with(b"coord\tadded\n"));
-    // The page leaves out cargo's messages.
-    place.environment.push(("CARGO_TERM_QUIET", "true".into()));
-    let mut console = Console::new(&place, "127.0.0.1").installed();
-    steps(include_str!("../../../../docs/develop/contracts.md")).iter().for_each(|step| console.run(step));
-    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 14);
+    let dev = follow(&mut place, include_str!("../../../../docs/develop/contracts.md"));
+    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 19);
     has(&place.fail(&["contract", "query", "tokens", "request.json"], 5).to_string(), &["--file FILE"]);
     let too_many = format!(r#"{{"issue":{{"amount":{}}}}}"#, u64::MAX);
     has(
@@ -197,6 +204,22 @@ fn the_surroundings_of_a_project_change_neither_its_hash_nor_its_checks() {
         document(&place, &format!("contract build {folder}/pay"))["hash"].clone()
     });
     assert_eq!([&hashes[1], &hashes[2]], [&hashes[0]; 2]);
+}
+
+#[test]
+#[ignore = "needs npm: `.ci/run contracts` runs it"]
+fn the_contract_in_assemblyscript_of_the_reference_works() {
+    let (place, page) = (Place::beside_others(277), include_str!("../../../../docs/reference/contracts.md"));
+    let net = place.testnet(&ONE_MEMBER);
+    std::fs::write(net.dir().join("visits.ts"), blocks_in(page, "ts")[0]).unwrap();
+    let mut build = Command::new("sh");
+    build.args(["-ec", blocks_in(page, "sh")[0]]).env("npm_config_update_notifier", "false");
+    assert!(build.current_dir(net.dir()).status().unwrap().success());
+    json(&net, 1, "contract deploy visits --wasm visits.wasm");
+    let outputs = ["Ann", "Zoë", "Ann"]
+        .map(|name| json(&net, 1, &format!("contract call visits {name}"))["output"].clone());
+    assert_eq!(outputs, ["Hello, Ann: visit 1", "Hello, Zoë: visit 1", "Hello, Ann: visit 2"]);
+    has(&refusal(&net, 1, &format!("contract call visits {}", "a".repeat(65)), 5), &["the name is too long"]);
 }
 
 /// Lets `dev` stop its replicas, even if the test fails.

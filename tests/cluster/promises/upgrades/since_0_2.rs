@@ -3,6 +3,7 @@
 
 mod coord;
 mod reopened;
+mod trades;
 
 use super::whole_way::{follow, old, released_ledger};
 use super::{THIS, program};
