@@ -501,7 +501,7 @@ pub struct ReadListRequest {
     /// The time by the client's own clock, which the answer repeats (X4).
     #[prost(uint64, tag = "6")]
     pub asked_ms: u64,
-    #[prost(oneof = "read_list_request::List", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "read_list_request::List", tags = "1, 2, 3, 4, 7")]
     pub list: ::core::option::Option<read_list_request::List>,
 }
 /// Nested message and enum types in `ReadListRequest`.
@@ -517,6 +517,25 @@ pub mod read_list_request {
         #[prost(uint64, tag = "3")]
         pub block_time_ms: u64,
     }
+    /// Lists the keys of an application or a contract in order. The answer's `entries` have only their
+    /// `key`, and its `proof` has the values. A page ends at 256 keys, or once its keys and values total
+    /// 1 MiB. It is never empty if `more` is set. An application that the ledger lacks has no keys.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct AppScan {
+        /// The name of the application or contract.
+        #[prost(string, tag = "1")]
+        pub app: ::prost::alloc::string::String,
+        /// Only keys that begin with this prefix.
+        #[prost(bytes = "vec", tag = "2")]
+        pub prefix: ::prost::alloc::vec::Vec<u8>,
+        /// Only keys that are greater than this one, which may be the empty key. If absent, the list
+        /// begins with the first key. To get the next page, copy the last key of the previous one here.
+        #[prost(bytes = "vec", optional, tag = "3")]
+        pub after: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+        /// The most keys to return. 0 asks for as many as possible.
+        #[prost(uint32, tag = "4")]
+        pub limit: u32,
+    }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum List {
         #[prost(message, tag = "1")]
@@ -530,6 +549,9 @@ pub mod read_list_request {
         /// Each page of this list comes from the newest state.
         #[prost(message, tag = "4")]
         Expiring(ExpiringSince),
+        /// Earlier versions of the node that have ReadList answer this list with `INVALID_ARGUMENT`.
+        #[prost(message, tag = "7")]
+        App(AppScan),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -541,6 +563,10 @@ pub struct ListPage {
     /// after that block and has expired since.
     #[prost(bool, tag = "2")]
     pub may_lack: bool,
+    /// Only for AppScan: one leaf for each of the page's entries, in the same order. Nothing proves
+    /// that the page has all keys.
+    #[prost(message, optional, tag = "3")]
+    pub proof: ::core::option::Option<ProvenState>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KvEntry {
@@ -1807,8 +1833,9 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "ReadLocal"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reads one page of a list, without a proof. Unlike ReadLocal, it can read all pages from the
-        /// state after the same block. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        /// Reads one page of a list. Unlike ReadLocal, it can read all pages from the state after the same
+        /// block. Only the pages of an AppScan have a proof. Earlier versions of the node answer with
+        /// `UNIMPLEMENTED`.
         pub async fn read_list(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadListRequest>,
@@ -2365,8 +2392,9 @@ pub mod ledger_server {
             tonic::Response<super::ReadLocalResponse>,
             tonic::Status,
         >;
-        /// Reads one page of a list, without a proof. Unlike ReadLocal, it can read all pages from the
-        /// state after the same block. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        /// Reads one page of a list. Unlike ReadLocal, it can read all pages from the state after the same
+        /// block. Only the pages of an AppScan have a proof. Earlier versions of the node answer with
+        /// `UNIMPLEMENTED`.
         async fn read_list(
             &self,
             request: tonic::Request<super::ReadListRequest>,

@@ -3,7 +3,7 @@
 
 use crate::error::{ClientError, TRANSACTION};
 use quorate_types::roles::{Grant, LedgerChange};
-use quorate_types::{Operation, Operations, RuleSet, StateKey, limits, rules};
+use quorate_types::{Operation, Operations, RuleSet, StateKey, contracts, limits, rules};
 use std::ops::RangeInclusive;
 
 /// How many keys one read may ask for.
@@ -29,7 +29,7 @@ pub(crate) fn invalid(what: &str, why: String) -> ClientError {
 }
 
 /// Checks that `bytes` is neither empty nor longer than `most`.
-fn named(what: &'static str, bytes: &[u8], most: usize) -> Result<(), ClientError> {
+pub(crate) fn named(what: &'static str, bytes: &[u8], most: usize) -> Result<(), ClientError> {
     if bytes.is_empty() {
         return Err(invalid(what, format!("it is empty; 1 to {most} bytes are allowed")));
     }
@@ -99,6 +99,10 @@ pub(crate) fn check_lease_name(name: &[u8]) -> Result<(), ClientError> {
 
 pub(crate) fn check_application(name: &str) -> Result<(), ClientError> {
     at_most("the application's name", name.len(), limits::MAX_APP_BYTES)
+}
+
+pub(crate) fn check_contract(name: &str) -> Result<(), ClientError> {
+    contracts::check_name(name).map_err(|why| invalid("the contract's name", why.to_string()))
 }
 
 pub(crate) fn check_role_name(name: &str) -> Result<(), ClientError> {

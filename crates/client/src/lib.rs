@@ -32,7 +32,8 @@
 //!
 //! | call | what it guarantees |
 //! |---|---|
-//! | [`Kv::value`], [`Topic::read`] | the same as [`Client::read_current`] |
+//! | [`Kv::value`], [`Topic::read`], [`Contract::get`] | the same as [`Client::read_current`] |
+//! | [`Contract::keys`] | the same for each entry, but a gateway can leave one out |
 //! | [`Kv::list`] | includes every write acknowledged before the call, if the node that answers is honest |
 //! | [`Client::read_current`] | linearizable: includes every write acknowledged before the call |
 //! | [`Client::read_proven`] | the state at one certified block, which may be old |
@@ -97,8 +98,9 @@ pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
 pub use link::{LinkFault, NO_ANSWER};
 pub use read::{
-    Appended, Blocks, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue, ListHeights, Listing,
-    LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
+    AppEntry, AppKeys, AppListing, Appended, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness,
+    Guarantee, KeyValue, ListHeights, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry,
+    VerifiedBlock,
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};

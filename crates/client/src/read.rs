@@ -1,8 +1,10 @@
 //! The ways to read the ledger: local reads, proven reads, linearizable reads and block streams.
 
+mod app_keys;
 mod authors;
 mod block;
 mod blocks;
+mod calls;
 mod certified;
 mod changes;
 mod expiries;
@@ -21,9 +23,11 @@ mod scan;
 mod sources;
 mod topic;
 
+pub use app_keys::{AppEntry, AppKeys, AppListing};
 pub(crate) use authors::{Authored, Authors};
 pub use block::{Appended, Change, VerifiedBlock};
 pub(crate) use blocks::BlockReader;
+pub use calls::{Call, Calls};
 pub(crate) use certified::read_block;
 pub use changes::Changes;
 pub(crate) use expiry::read_expiry;

@@ -1,14 +1,15 @@
-//! Calls, queries and deploys one contract.
+//! Calls, queries, reads and deploys one contract.
 
 use super::{Client, deadline_after};
-use crate::checks::{at_most, invalid};
+use crate::checks::{at_most, check_contract, invalid};
 use crate::error::{ClientError, Error};
 use crate::gateways::{Api, token_header, wall_ms};
+use crate::read::{AppKeys, Calls};
 use crate::submit::Outcome;
 use quorate_api::v1;
-use quorate_types::FailReason;
 use quorate_types::contracts::{self, ContractChange};
 use quorate_types::roles::LedgerChange;
+use quorate_types::{FailReason, StateKey};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -134,6 +135,42 @@ impl Contract<'_> {
         Ok(QueryAnswer { endpoint, height, failure, output, fuel })
     }
 
+    /// Reads the value of one of the contract's keys; `None` if the key is absent. The read is linearizable
+    /// and proven, and works while the contract is paused. For the proof itself, or to accept an older
+    /// block, pass [`StateKey::Of`] to [`Client::read_current`] or [`Client::read_proven`].
+    ///
+    /// # Errors
+    /// Like [`Client::read_current`]. Also if no contract can have this name.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Vec<u8>>, ClientError> {
+        check_contract(self.name)?;
+        let read = self.client.read_current(&[StateKey::Of(self.name, key.as_ref())]).await?;
+        Ok(read.leaf(0).map(<[u8]>::to_vec))
+    }
+
+    /// Lists the contract's keys that start with `prefix`, in order, with their values. Each entry is
+    /// proven, but a gateway can leave one out. The list works while the contract is paused.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
+    /// for entry in client.contract("tokens").keys("balance/").all().await?.entries {
+    ///     println!("{}", entry.key.escape_ascii());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn keys(&self, prefix: impl Into<Vec<u8>>) -> AppKeys {
+        AppKeys::of_contract(self.client.clone(), self.name.to_owned(), prefix.into())
+    }
+
+    /// Streams the contract's committed calls, beginning with the block at height `from`. It shows only
+    /// the transactions that name this contract, and no messages from other contracts.
+    ///
+    /// A watch reads whole blocks. So on a private ledger, the key needs the right to read all
+    /// applications. The right to call is not enough.
+    pub fn watch(&self, from: u64) -> Calls {
+        Calls::new(self.client.blocks(from), self.name.to_owned())
+    }
+
     /// Uploads the module `wasm`, and proposes it as this contract, or as its upgrade. The changes `with`
     /// follow in the same proposal, so that no call comes before the first roles. The client must sign as
     /// an operator. The outcome is that of [`crate::Access::propose_changes`].
@@ -156,7 +193,7 @@ impl Contract<'_> {
     }
 
     fn check(&self, payload: &[u8]) -> Result<(), ClientError> {
-        contracts::check_name(self.name).map_err(|why| invalid("the contract's name", why.to_string()))?;
+        check_contract(self.name)?;
         if !contracts::is_payload(payload) {
             return Err(invalid("the payload", "it must not begin with a zero byte".to_owned()));
         }

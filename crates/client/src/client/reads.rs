@@ -4,8 +4,8 @@ use super::Client;
 use crate::checks::check_keys;
 use crate::error::ClientError;
 use crate::read::{
-    Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry,
-    VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys, read_local,
+    AppKeys, Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries, ProvenRead,
+    TopicEntry, VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys, read_local,
 };
 use quorate_api::v1;
 use quorate_types::StateKey;
@@ -92,6 +92,12 @@ impl Client {
         self.in_time(read_all_keys(&self.pool, prefix, height)).await
     }
 
+    /// Lists the keys of the application `app` that start with `prefix`, each with its proven value.
+    /// For a contract, use [`crate::Contract::keys`], and for `kv`, [`crate::Kv::list`].
+    pub fn app_keys(&self, app: &str, prefix: impl Into<Vec<u8>>) -> AppKeys {
+        AppKeys::of_application(self.clone(), app.to_owned(), prefix.into())
+    }
+
     /// See [`crate::Topic::read_from`].
     pub(crate) async fn topic_entries(&self, wanted: Wanted) -> Result<Vec<TopicEntry>, ClientError> {
         let height = self.read_index().await?;
@@ -118,7 +124,7 @@ impl Client {
 
     /// Returns the read index (X1): a height whose state includes every write that was acknowledged
     /// before this call.
-    pub(super) async fn read_index(&self) -> Result<u64, ClientError> {
+    pub(crate) async fn read_index(&self) -> Result<u64, ClientError> {
         self.with_quorum(read_index(&self.pool, false)).await
     }
 

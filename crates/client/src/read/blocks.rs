@@ -12,7 +12,7 @@ use crate::error::{ClientError, first_kept};
 use crate::gateways::{Api, Gateway, Pool};
 use crate::link::reason;
 use futures_util::future::join_all;
-use quorate_api::v1;
+use quorate_api::{Cause, Reason, v1};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -26,6 +26,9 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// A race costs bandwidth. So while a stream stays behind, the number of periods between two races
 /// doubles, up to this limit.
 const MAX_RACE_INTERVAL: u32 = 4;
+/// Follows a refusal for a missing right.
+const GRANT_BLOCKS: &str =
+    "; a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps";
 
 /// The download behind [`crate::Blocks`]. A scan of old blocks, which no other stream needs, uses it
 /// directly.
@@ -217,7 +220,8 @@ impl BlockReader {
         if denials >= self.pool.witnesses() {
             self.forgive();
             self.has_left = false;
-            return Err(ClientError::MayNotRead(why));
+            let lacks_right = Cause::all_in(&why).any(|cause| cause.reason == Reason::MissingRight);
+            return Err(ClientError::MayNotRead(if lacks_right { why + GRANT_BLOCKS } else { why }));
         }
         self.last_failure = why;
         self.end_round()

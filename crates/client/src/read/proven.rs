@@ -158,12 +158,22 @@ fn check_state(
     wire: v1::ProvenState,
     request: &v1::ProveStateRequest,
 ) -> Result<ProvenState, String> {
-    let mut state = proven_state_from(wire).map_err(|error| error.to_string())?;
-    state.verify_without_certificate(&pool.root(), &request.keys).map_err(|error| error.to_string())?;
-    pool.trust.confirm(&mut state.certificate).map_err(|error| error.to_string())?;
+    let state = verified_state(pool, wire, &request.keys)?;
     let header = &state.header;
     if header.height.get() < request.at_least || header.time.0 < request.not_before_ms {
         return Err(format!("block {} is older than requested", header.height));
     }
+    Ok(state)
+}
+
+/// Checks that `wire` proves the encoded `keys`, and that a quorum has signed its block.
+pub(super) fn verified_state(
+    pool: &Pool,
+    wire: v1::ProvenState,
+    keys: &[Vec<u8>],
+) -> Result<ProvenState, String> {
+    let mut state = proven_state_from(wire).map_err(|error| error.to_string())?;
+    state.verify_without_certificate(&pool.root(), keys).map_err(|error| error.to_string())?;
+    pool.trust.confirm(&mut state.certificate).map_err(|error| error.to_string())?;
     Ok(state)
 }

@@ -17,12 +17,15 @@ pub(super) async fn ask_page(
 ) -> Result<Response<(ReadLocalResponse, bool)>, Status> {
     match api.read_list(ReadListRequest { list: Some(list.clone()), height, asked_ms }).await {
         Err(status) if status.code() == Code::Unimplemented => {}
-        answer => return Ok(answer?.map(|ListPage { page, may_lack }| (page.unwrap_or_default(), may_lack))),
+        answer => {
+            return Ok(answer?.map(|ListPage { page, may_lack, .. }| (page.unwrap_or_default(), may_lack)));
+        }
     }
     let (query, since_ms) = match list {
         List::Keys(scan) => (Query::KvScan(scan), u64::MAX),
         List::Topics(topics) => (Query::TopicPage(topics), u64::MAX),
         List::Expiring(since) => (Query::KvExpiring(since.keys.unwrap_or_default()), since.block_time_ms),
+        List::App(_) => unreachable!("`AppKeys` asks for its pages itself"),
         List::Leases(_) => {
             let why = "its version cannot list leases".to_owned();
             return Err(Cause::from(Reason::Unsupported).into_status(Code::Unimplemented, why));

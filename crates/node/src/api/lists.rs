@@ -1,8 +1,10 @@
 //! Answers `ReadList`: pages of keys, topics and leases that all come from one state.
 
+pub(super) mod apps;
 pub(super) mod held;
 
 use crate::api::access_log;
+use crate::api::auth::{Need, Reader};
 use crate::api::errors::{Reason, refuse};
 use crate::api::expiring::{expiring, may_lack};
 use crate::api::reads::{add_keys, add_topics, max_entries};
@@ -22,24 +24,39 @@ use tonic::Status;
 const EXAMINED_LEASES: usize = 2_048;
 
 impl Service {
-    /// Reads one page. This is a slow read.
-    pub(crate) fn list_page(&self, asked: v1::ReadListRequest) -> Result<v1::ListPage, Status> {
-        let list = asked.list.ok_or_else(|| refuse(Reason::BadRequest, "the request names no list"))?;
+    pub(crate) async fn read_list(
+        &self,
+        reader: &Reader,
+        v1::ReadListRequest { list, height, asked_ms }: v1::ReadListRequest,
+    ) -> Result<v1::ListPage, Status> {
+        let list = list.ok_or_else(|| refuse(Reason::BadRequest, "the request names no list"))?;
+        if let List::App(scan) = &list {
+            apps::check_scan(scan)?;
+        }
+        reader.needs([Need::of_list(&list)])?;
         access_log::reads(|| list_text(&list));
+        match list {
+            List::App(scan) => self.app_list(&scan, height, asked_ms).await,
+            list => self.slowly(move |service| service.list_page(&list, height, asked_ms)).await,
+        }
+    }
+
+    /// Reads one page without a proof. This is a slow read.
+    fn list_page(&self, list: &List, height: u64, asked_ms: u64) -> Result<v1::ListPage, Status> {
         let (newest, response) = self.begin_read()?;
-        let response = v1::ReadLocalResponse { asked_ms: asked.asked_ms, ..response };
+        let response = v1::ReadLocalResponse { asked_ms, ..response };
         let (states, may_hold) = (&self.reading.held_states, !matches!(list, List::Expiring(_)));
-        let held = if may_hold { lock(states).get(asked.height, Instant::now()) } else { None };
+        let held = if may_hold { lock(states).get(height, Instant::now()) } else { None };
         // An error in an old state must not stop the node. If the disk is broken, reading the
         // newest state will show that.
-        if let Some(Ok(found)) = held.map(|state| page(&state, &list, response.clone())) {
+        if let Some(Ok(found)) = held.map(|state| page(&state, list, response.clone())) {
             if !goes_on(&found) {
-                lock(states).release(asked.height);
+                lock(states).release(height);
             }
             return Ok(found);
         }
-        let found = self.or_stop(page(&newest, &list, response))?;
-        if may_hold && asked.height == 0 && goes_on(&found) {
+        let found = self.or_stop(page(&newest, list, response))?;
+        if may_hold && height == 0 && goes_on(&found) {
             held::hold(states, newest);
         }
         Ok(found)
@@ -63,8 +80,9 @@ fn page(state: &Snapshot, list: &List, mut page: v1::ReadLocalResponse) -> io::R
             page.more = Some(!page.next.is_empty());
             lacks = may_lack(state, &keys, &page.next, (since.height, since.block_time_ms))?;
         }
+        List::App(_) => unreachable!("this list is answered with proofs"),
     }
-    Ok(v1::ListPage { page: Some(page), may_lack: lacks })
+    Ok(v1::ListPage { page: Some(page), may_lack: lacks, proof: None })
 }
 
 fn add_leases(state: &Snapshot, scan: &KvScan, page: &mut v1::ReadLocalResponse) -> io::Result<()> {
@@ -116,6 +134,7 @@ fn list_text(list: &List) -> Value {
         List::Topics(topics) => ("topics", &topics.prefix[..]),
         List::Leases(scan) => ("leases", &scan.prefix[..]),
         List::Expiring(since) => ("expiring-keys", since.keys.as_ref().map_or(&[][..], |keys| &keys.prefix)),
+        List::App(scan) => return json!({ "app": scan.app, "keys": access_log::text(&scan.prefix) }),
     };
     json!({ field: access_log::text(prefix) })
 }

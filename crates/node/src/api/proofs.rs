@@ -45,12 +45,6 @@ impl Service {
         self.reach((asked.at_least, asked.not_before_ms), wait).await?;
         self.check_readable()?;
         let Snapshot { height, tree, .. } = self.shared.state.snapshot();
-        if height == Seq::ZERO {
-            return Err(refuse(
-                too_old(height),
-                "no block is committed yet, and the state of the genesis has no signatures",
-            ));
-        }
         let (header, links, certificate) = self.certified(height).await?;
         let is_short = asked.keys.len() <= FEW_KEYS;
         // The values are read last, so that no waiting call holds any.
@@ -92,7 +86,13 @@ impl Service {
 
     /// Waits until a certificate proves the block at `height`, then returns the block's header and
     /// its proof. Only the first calls after a new block read them from the block store.
-    async fn certified(&self, height: Seq) -> Result<ProvenHeader, Status> {
+    pub(super) async fn certified(&self, height: Seq) -> Result<ProvenHeader, Status> {
+        if height == Seq::ZERO {
+            return Err(refuse(
+                too_old(height),
+                "no block is committed yet, and the state of the genesis has no signatures",
+            ));
+        }
         let known = || lock(&self.reading.last_proven).clone().filter(|(header, ..)| header.height == height);
         if let Some(known) = known() {
             return Ok(known);

@@ -137,8 +137,7 @@ impl Ledger for Service {
         &self,
         request: Request<v1::ReadListRequest>,
     ) -> Result<Response<v1::ListPage>, Status> {
-        reader_of(&request).needs(request.get_ref().list.as_ref().map(Need::of_list))?;
-        self.slowly(|service| service.list_page(request.into_inner())).await.map(Response::new)
+        Self::read_list(self, &reader_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn prove_state(

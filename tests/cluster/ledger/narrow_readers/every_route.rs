@@ -7,7 +7,7 @@ use crate::ledger::contracts::{counter, deploy_counter};
 use crate::support::harness::{Place, until};
 use prost::Message;
 use quorate_api::v1::get_state_request::What;
-use quorate_api::v1::read_list_request::{ExpiringSince, List};
+use quorate_api::v1::read_list_request::{AppScan, ExpiringSince, List};
 use quorate_api::v1::read_local_request::{self as query, Query};
 use quorate_api::{transaction_to, v1};
 use quorate_client::{Operation, Operations, Signer};
@@ -125,6 +125,20 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         prove(&[StateKey::Of("members", &quorate_crypto::sha256(&counter(1)).0)], Shows("has_role")),
         prove(&[StateKey::Of("count", b"")], Refused),
     ];
+    let app = |app: &str, prefix: &[u8], after: &[u8], expect| {
+        let scan = AppScan { app: app.into(), prefix: prefix.into(), after: Some(after.into()), limit: 0 };
+        list(List::App(scan), expect)
+    };
+    calls.extend([
+        app("count", b"", b"", Refused),
+        app("kv", b"", b"", Hidden),
+        app("kv", &[4], b"", Hidden),
+    ]);
+    calls.extend([app("", b"", b"", Fails(3)), app(&"a".repeat(256), b"", b"", Fails(3))]);
+    // In the state, the byte 1 precedes each key of `kv`.
+    calls.extend(LISTS.map(|(prefix, after, expect)| {
+        app("kv", format!("\x01{prefix}").as_bytes(), format!("\x01{after}").as_bytes(), expect)
+    }));
     // The paths of absent keys end at other keys' leaves.
     let absent: Vec<_> = (0..64).map(|number| format!("acme/{number}")).collect();
     calls.push(prove(&Vec::from_iter(absent.iter().map(|key| StateKey::Kv(key.as_bytes()))), Works));
@@ -179,6 +193,8 @@ fn http_calls(known: &Known) -> Vec<(&'static str, String, String, Expect)> {
         get("GET /v1/proof/{key}", "other?of=lease", Hidden),
         get("GET /v1/proof/{key}", "other?of=topic", Refused),
         get("GET /v1/proof/{key}", "other?app=kv", Hidden),
+        get("GET /v1/app/{key}", "acme/k?app=count", Refused),
+        get("GET /v1/app", "?app=count&prefix=acme/", Refused),
         get("GET /v1/kv/{key}", "acme/absent", Fails(404)),
         get("GET /v1/tx/{txid}", &id_of(&known.own).to_string(), Shows(OWN)),
         get("GET /v1/tx/{txid}", &id_of(&known.governance).to_string(), Shows("committed")),
@@ -202,7 +218,7 @@ fn http_calls(known: &Known) -> Vec<(&'static str, String, String, Expect)> {
             get(route, "6f74686572?encoding=hex&read=current", Hidden),
         ]);
     }
-    for route in ["GET /v1/kv", "GET /v1/topics", "GET /v1/leases"] {
+    for route in ["GET /v1/kv", "GET /v1/app", "GET /v1/topics", "GET /v1/leases"] {
         calls.extend(
             LISTS.map(|(prefix, after, it)| get(route, &format!("?prefix={prefix}&after={after}"), it)),
         );

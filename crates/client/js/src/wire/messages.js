@@ -40,9 +40,10 @@
  *   session: Session | null, silentMs: bigint, askedMs: bigint, more: boolean | null, next: Uint8Array,
  *   }} ReadLocalResponse
  * @typedef {{ keys: KvScan | null, topics: TopicPage | null, leases: KvScan | null, expiring: ExpiringSince | null,
- *   height: bigint, askedMs: bigint, }} ReadListRequest
+ *   app: AppScan | null, height: bigint, askedMs: bigint, }} ReadListRequest
  * @typedef {{ keys: KvExpiring | null, height: bigint, blockTimeMs: bigint, }} ExpiringSince
- * @typedef {{ page: ReadLocalResponse | null, mayLack: boolean, }} ListPage
+ * @typedef {{ app: string, prefix: Uint8Array, after: Uint8Array | null, limit: number, }} AppScan
+ * @typedef {{ page: ReadLocalResponse | null, mayLack: boolean, proof: ProvenState | null, }} ListPage
  * @typedef {{ key: Uint8Array, value: Uint8Array, height: bigint, index: number, expiresMs: bigint | null, }} KvEntry
  * @typedef {{ topic: Uint8Array, length: bigint, hash: Uint8Array, }} TopicInfo
  * @typedef {{ index: bigint, entry: Uint8Array, txid: Uint8Array, height: bigint, sender: Uint8Array, }} TopicEntry
@@ -128,8 +129,8 @@
  *   ReadLocalRequest: ReadLocalRequest, KvList: KvList, KvKeys: KvKeys, KvScan: KvScan, TopicRead: TopicRead,
  *   TopicList: TopicList, TopicPage: TopicPage, KvExpiring: KvExpiring, SessionQuery: SessionQuery,
  *   ReadLocalResponse: ReadLocalResponse, ReadListRequest: ReadListRequest, ExpiringSince: ExpiringSince,
- *   ListPage: ListPage, KvEntry: KvEntry, TopicInfo: TopicInfo, TopicEntry: TopicEntry, Session: Session,
- *   GetBlockRequest: GetBlockRequest, SubscribeRequest: SubscribeRequest, Block: Block,
+ *   AppScan: AppScan, ListPage: ListPage, KvEntry: KvEntry, TopicInfo: TopicInfo, TopicEntry: TopicEntry,
+ *   Session: Session, GetBlockRequest: GetBlockRequest, SubscribeRequest: SubscribeRequest, Block: Block,
  *   BlockTransaction: BlockTransaction, GetHeadersRequest: GetHeadersRequest, Headers: Headers,
  *   CertifiedHeader: CertifiedHeader, GetHandoversRequest: GetHandoversRequest, Handovers: Handovers,
  *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,

@@ -52,12 +52,15 @@ impl Need {
         })
     }
 
+    /// # Panics
+    /// If the list names an application with more than 255 bytes.
     pub(crate) fn of_list(list: &List) -> Self {
         match list {
             List::Keys(scan) => Self::prefix(StateKey::Kv(&scan.prefix)),
             List::Topics(page) => Self::prefix(StateKey::Topic(&page.prefix)),
             List::Leases(scan) => Self::prefix(StateKey::Lease(&scan.prefix)),
             List::Expiring(_) => Self::Everything,
+            List::App(scan) => Self::prefix(StateKey::Of(&scan.app, &scan.prefix)),
         }
     }
 

@@ -62,13 +62,14 @@ const FOR_REGISTERED: [&str; 20] = [
     "/quorate.v1.Ledger/QueryContract",
 ];
 
-const BY_REQUEST: [&str; 13] = [
+const BY_REQUEST: [&str; 14] = [
     "/v1/kv",
     "/v1/kv/",
     "/v1/topics",
     "/v1/topics/",
     "/v1/leases",
     "/v1/leases/",
+    "/v1/app",
     "/v1/app/",
     "/v1/proof/",
     "/v1/tx/",

@@ -2,6 +2,7 @@
 //! `/v1/openapi.json` describes all routes.
 
 mod access;
+mod apps;
 mod blocks;
 mod changes;
 mod contracts;
@@ -56,7 +57,8 @@ pub(crate) fn routes(service: Service, others: utoipa::openapi::OpenApi) -> Rout
         .routes(routes!(lists::kv_list))
         .routes(routes!(lists::topic))
         .routes(routes!(lists::topics))
-        .routes(routes!(lists::app_get))
+        .routes(routes!(apps::app_get))
+        .routes(routes!(apps::app_list))
         .routes(routes!(leases::lease))
         .routes(routes!(leases::leases))
         .routes(routes!(members::members))

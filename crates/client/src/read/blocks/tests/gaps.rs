@@ -54,7 +54,7 @@ impl Mock {
             ("ReadList", Some((entries, may_lack))) => {
                 let (entries, height) = (entries.clone(), self.blocks.len() as u64);
                 let page = Some(v1::ReadLocalResponse { entries, height, ..Default::default() });
-                Ok(vec![framed(&v1::ListPage { page, may_lack: *may_lack })])
+                Ok(vec![framed(&v1::ListPage { page, may_lack: *may_lack, proof: None })])
             }
             ("ReadLocal", _) => {
                 let v1::ReadLocalRequest { query, asked_ms } = Message::decode(request).unwrap();

@@ -53,7 +53,7 @@ async fn answer(State(mock): State<Arc<Mock>>, request: Request) -> Response {
             let entries =
                 vec![v1::KvEntry { key: vec![1], value: vec![0; LARGE_BYTES], ..Default::default() }];
             let page = Some(v1::ReadLocalResponse { entries, more: Some(false), ..Default::default() });
-            vec![framed(&v1::ListPage { page, may_lack: false })]
+            vec![framed(&v1::ListPage { page, may_lack: false, proof: None })]
         }
         _ => {
             mock.subscriptions.fetch_add(1, Ordering::Relaxed);

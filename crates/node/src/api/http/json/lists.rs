@@ -4,7 +4,7 @@ use super::escaped::Json;
 use super::freshness::{Freshness, Read};
 use super::input::{Encoding, Written, next_entries, next_page};
 use super::problem::{self, Path, Problem, Query};
-use super::shapes::{ApplicationEntry, Entry, Listed, Topic, TopicEntries, Topics};
+use super::shapes::{Entry, Listed, Topic, TopicEntries, Topics};
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
 use crate::api::reads::{max_entries, topic_page};
@@ -14,7 +14,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1::read_local_request::TopicRead;
 use quorate_ledger::{KvScan, Snapshot};
-use quorate_types::{ErrorCode, StateKey, limits, operation};
+use quorate_types::{ErrorCode, StateKey, limits};
 use serde::Deserialize;
 use serde_json::json;
 use std::io;
@@ -44,39 +44,6 @@ pub(super) async fn kv_get(
         Ok(Json(Entry::from((key, stored))).into_response())
     });
     read.await
-}
-
-/// The value of a key of the application that the genesis names. `quorate app get` reads the same.
-#[utoipa::path(
-    get,
-    path = "/v1/app/{key}",
-    params(("key" = String, Path, description = "the key, percent-encoded; slashes need no encoding"), Written),
-    responses((status = 200, body = ApplicationEntry), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
-)]
-pub(super) async fn app_get(
-    State(service): State<Service>,
-    Extension(reader): Extension<Reader>,
-    Path(key): Path<String>,
-    Query(asked): Query<Written>,
-) -> Result<Response, Problem> {
-    let key = asked.encoding.read(key)?;
-    access_log::reads(|| json!({ "key": access_log::text(&key) }));
-    let app = service.shared.trust.genesis().app.clone();
-    reader.needs([Need::key(key_of(&app, &key))])?;
-    let read = Freshness(asked.read, asked.wait_ms).slowly(&service, |service, state| {
-        let value = if app == operation::APP {
-            service.or_stop(state.kv_get(&key))?.map(|stored| stored.value)
-        } else {
-            service.or_stop(state.get(&StateKey::Of(&app, &key)))?.map(|leaf| leaf.to_vec())
-        };
-        Ok(Json(ApplicationEntry { app, key: key.into(), value: value.map(Into::into) }).into_response())
-    });
-    read.await
-}
-
-/// Where the state has the key `key` of the application `app`.
-pub(super) fn key_of<'a>(app: &'a str, key: &'a [u8]) -> StateKey<'a> {
-    if app == operation::APP { StateKey::Kv(key) } else { StateKey::Of(app, key) }
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -126,10 +93,19 @@ impl ListOf {
 
     /// The prefix, and the name after which the page begins.
     pub(super) fn range(&self) -> Result<(Vec<u8>, Option<Vec<u8>>), Problem> {
-        let after = self.encoding.read(self.after.clone())?;
-        let after = Some(after).filter(|after| self.after_empty || !after.is_empty());
-        Ok((self.encoding.read(self.prefix.clone())?, after))
+        range(self.encoding, &self.prefix, &self.after, self.after_empty)
     }
+}
+
+/// Decodes a list's prefix, and the name after which its page begins.
+pub(super) fn range(
+    encoding: Encoding,
+    prefix: &str,
+    after: &str,
+    after_empty: bool,
+) -> Result<(Vec<u8>, Option<Vec<u8>>), Problem> {
+    let after = Some(encoding.read(after.to_owned())?).filter(|after| after_empty || !after.is_empty());
+    Ok((encoding.read(prefix.to_owned())?, after))
 }
 
 /// The path and query of the page that begins after the name `after`.
@@ -138,7 +114,7 @@ pub(super) fn page_after(path: &str, prefix: &[u8], after: &[u8], limit: u32) ->
     if after.is_empty() { page + "&after_empty=true" } else { page }
 }
 
-fn hundred() -> u32 {
+pub(super) fn hundred() -> u32 {
     100
 }
 

@@ -1,8 +1,8 @@
 //! Serves parts of the state with proofs, as files that `quorate receipt verify` checks.
 
+use super::apps::{check_known, key_of};
 use super::freshness::{Freshness, Read};
 use super::input::{DEFAULT_WAIT_MS, Encoding};
-use super::lists::key_of;
 use super::problem::{self, Path, Problem, Query};
 use crate::api::auth::Reader;
 use crate::api::service::Service;
@@ -76,11 +76,7 @@ pub(super) async fn proof(
     Query(asked): Query<Proven>,
 ) -> Result<Response, Problem> {
     let name = asked.encoding.read(key)?;
-    if asked.app.as_ref().is_some_and(|app| !service.shared.state.read().applications().contains(app)) {
-        return Err(Problem::not_found(
-            "this replica knows no such application: /v1/applications lists them",
-        ));
-    }
+    check_known(&service, asked.app.as_deref())?;
     let key = match asked.of {
         Kind::Key => key_of(asked.app.as_ref().unwrap_or(&service.shared.trust.genesis().app), &name),
         _ if asked.app.as_ref().is_some_and(|app| app != operation::APP) => {

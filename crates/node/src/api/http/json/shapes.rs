@@ -47,7 +47,7 @@ impl From<(Vec<u8>, StoredValue)> for Entry {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct ApplicationEntry {
-    /// The application of the genesis.
+    /// The application or contract.
     pub(super) app: String,
     pub(super) key: Bytes,
     /// Null if the key is not set.

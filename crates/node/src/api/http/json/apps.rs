@@ -1,0 +1,208 @@
+//! Serves the keys of applications and contracts from this replica's state.
+
+use super::escaped::Json;
+use super::freshness::{Freshness, Read};
+use super::input::Encoding;
+use super::lists::{hundred, page_after, range};
+use super::problem::{self, Path, Problem, Query};
+use super::shapes::{ApplicationEntry, Bytes};
+use crate::api::access_log;
+use crate::api::auth::{Need, Reader};
+use crate::api::http::paths::escaped;
+use crate::api::lists::apps::{AppPage, app_page, is_app_name};
+use crate::api::reads::max_entries;
+use crate::api::service::Service;
+use axum::Extension;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use quorate_types::{StateKey, operation};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::{IntoParams, ToSchema};
+
+/// Where the state has the key `key` of the application `app`.
+pub(super) fn key_of<'a>(app: &'a str, key: &'a [u8]) -> StateKey<'a> {
+    if app == operation::APP { StateKey::Kv(key) } else { StateKey::Of(app, key) }
+}
+
+fn unknown() -> Problem {
+    Problem::not_found("this replica knows no such application: /v1/applications lists them")
+}
+
+/// Fails if a request has `named` an application that the ledger lacks.
+pub(super) fn check_known(service: &Service, named: Option<&str>) -> Result<(), Problem> {
+    let is_known = |name: &str| service.shared.state.read().applications().iter().any(|app| app == name);
+    if named.is_none_or(is_known) { Ok(()) } else { Err(unknown()) }
+}
+
+/// The application that a request means. Call [`check_known`] only within the read, because a current
+/// one may first have to catch up with the deployment.
+fn meant(service: &Service, named: Option<&str>) -> Result<String, Problem> {
+    let app = named.map_or_else(|| service.shared.trust.genesis().app.clone(), str::to_owned);
+    if is_app_name(&app) { Ok(app) } else { Err(unknown()) }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct KeyOf {
+    /// The application or contract. The default is the application of the genesis.
+    #[param(nullable = false)]
+    app: Option<String>,
+    /// The encoding of the key in the URL.
+    #[serde(default)]
+    #[param(inline)]
+    encoding: Encoding,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
+}
+
+/// The value of a key of an application or a contract. It comes without a proof, which `/v1/proof`
+/// has.
+#[utoipa::path(
+    get,
+    path = "/v1/app/{key}",
+    params(("key" = String, Path, description = "the key, percent-encoded; slashes need no encoding"), KeyOf),
+    responses(
+        (status = 200, body = ApplicationEntry),
+        (status = 400, body = Problem, content_type = problem::TYPE),
+        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica knows no application `app`"),
+        (status = 503, body = Problem, content_type = problem::TYPE)
+    )
+)]
+pub(super) async fn app_get(
+    State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
+    Path(key): Path<String>,
+    Query(asked): Query<KeyOf>,
+) -> Result<Response, Problem> {
+    let (key, app) = (asked.encoding.read(key)?, meant(&service, asked.app.as_deref())?);
+    access_log::reads(|| json!({ "app": app, "key": access_log::text(&key) }));
+    reader.needs([Need::key(key_of(&app, &key))])?;
+    let read = Freshness(asked.read, asked.wait_ms).slowly(&service, move |service, state| {
+        check_known(service, asked.app.as_deref())?;
+        let value = if app == operation::APP {
+            service.or_stop(state.kv_get(&key))?.map(|stored| stored.value)
+        } else {
+            service.or_stop(state.get(&StateKey::Of(&app, &key)))?.map(|leaf| leaf.to_vec())
+        };
+        Ok(Json(ApplicationEntry { app, key: key.into(), value: value.map(Into::into) }).into_response())
+    });
+    read.await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct KeysOf {
+    /// The application or contract. The default is the application of the genesis.
+    #[param(nullable = false)]
+    app: Option<String>,
+    /// List only the keys that begin with this prefix.
+    #[serde(default)]
+    prefix: String,
+    /// List only the keys that come after this one.
+    #[serde(default)]
+    after: String,
+    /// Whether an empty `after` means the empty key, and not the start of the list.
+    #[serde(default)]
+    after_empty: bool,
+    /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
+    /// 1 MiB, or 3 MiB for `kv`. If more entries may follow, the answer's field `next` has the path
+    /// of the next page.
+    #[serde(default = "hundred")]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    limit: u32,
+    /// The encoding of `prefix` and `after`.
+    #[serde(default)]
+    #[param(inline)]
+    encoding: Encoding,
+    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
+    /// before the request, or has status 503. The default is `local`, this replica's state as it
+    /// is.
+    #[serde(default)]
+    #[param(inline)]
+    read: Read,
+    /// How long a current read may take, in milliseconds: at most 30,000, and 10,000 if 0 or
+    /// absent.
+    #[serde(default)]
+    #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
+    wait_ms: Option<u32>,
+    /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
+    #[serde(default)]
+    #[param(value_type = i64, format = "uint64", minimum = 0)]
+    first_height: Option<u64>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct ApplicationKeys {
+    /// The application or contract.
+    app: String,
+    /// The block whose state this page shows.
+    height: u64,
+    /// Whether `height` differs from that of the list's first page.
+    moved: bool,
+    entries: Vec<ApplicationKey>,
+    /// The path of the next page; null if there are no more entries.
+    next: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct ApplicationKey {
+    key: Bytes,
+    value: Bytes,
+}
+
+/// The keys of an application or a contract with their values, in order, from this replica's state.
+#[utoipa::path(
+    get,
+    path = "/v1/app",
+    params(KeysOf),
+    responses(
+        (status = 200, body = ApplicationKeys),
+        (status = 400, body = Problem, content_type = problem::TYPE),
+        (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica knows no application `app`"),
+        (status = 503, body = Problem, content_type = problem::TYPE)
+    )
+)]
+pub(super) async fn app_list(
+    State(service): State<Service>,
+    Extension(reader): Extension<Reader>,
+    Query(asked): Query<KeysOf>,
+) -> Result<Response, Problem> {
+    let (prefix, after) = range(asked.encoding, &asked.prefix, &asked.after, asked.after_empty)?;
+    let (freshness, app) = (Freshness(asked.read, asked.wait_ms), meant(&service, asked.app.as_deref())?);
+    access_log::reads(|| json!({ "app": app, "keys": access_log::text(&prefix) }));
+    reader.needs([Need::prefix(key_of(&app, &prefix))])?;
+    let read = freshness.slowly(&service, move |service, state| {
+        check_known(service, asked.app.as_deref())?;
+        let (after, most) = (after.as_deref(), max_entries(asked.limit));
+        let found = if app == operation::APP {
+            let found = service.or_stop(state.kv_scan(&prefix, after, most, true))?;
+            let entries = found.entries.into_iter().map(|(key, stored)| (key, stored.value)).collect();
+            AppPage { entries, next: found.next }
+        } else {
+            service.or_stop(app_page(state, &app, &prefix, after, most))?
+        };
+        let height = state.height.get();
+        let paging = freshness.page(asked.first_height, height);
+        let next = found.next.map(|last| {
+            let page = page_after("/v1/app", &prefix, &last, asked.limit);
+            paging.next(format!("{page}&app={}", escaped(app.as_bytes())))
+        });
+        let entry =
+            |(key, value): (Vec<u8>, Vec<u8>)| ApplicationKey { key: key.into(), value: value.into() };
+        let entries = found.entries.into_iter().map(entry).collect();
+        Ok(Json(ApplicationKeys { app, height, moved: paging.has_moved, entries, next }).into_response())
+    });
+    read.await
+}
