@@ -2,6 +2,7 @@
 //! because the client library checks them before signing.
 
 use crate::failure::{Failure, Result};
+use crate::names::word;
 use quorate_client::Client;
 use quorate_types::operation::APP;
 
@@ -19,6 +20,19 @@ pub(crate) async fn has_keys(client: &Client) -> Result {
     .fix("send the application a payload: quorate tx submit --payload TEXT")
     .fix("read its state: quorate app get KEY")
     .fix("or let the operators add kv: quorate app add kv"))
+}
+
+/// The application that the user has `named`, or else that of the genesis. Fails if the ledger lacks it.
+pub(crate) async fn application(client: &Client, named: Option<String>) -> Result<String> {
+    let Some(app) = named else { return Ok(client.trust().genesis().app.clone()) };
+    if client.access().applications().await?.contains(&app) {
+        return Ok(app);
+    }
+    Err(Failure::input(
+        format!("the ledger has no application {}", word(&app)),
+        "a name must be spelled exactly as in the ledger",
+    )
+    .fix("list the applications: quorate app list"))
 }
 
 /// Fails if `name` is empty. `what` is the noun to use in the error message, such as "key".

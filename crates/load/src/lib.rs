@@ -28,8 +28,10 @@ pub struct Load {
     pub size: usize,
     /// Appends this many values to a topic in each transaction, instead of putting one key.
     pub appends: Option<usize>,
-    /// Sends this payload to the ledger's application, instead of operations of `kv`.
+    /// Sends this payload, instead of operations of `kv`.
     pub payload: Option<Vec<u8>>,
+    /// The application or contract that gets `payload`.
+    pub app: String,
     /// Reads at this consistency level (`current`, `proven` or `local`), instead of writing.
     pub reads: Option<String>,
 }
@@ -77,7 +79,7 @@ impl Load {
 
     async fn write(&self, number: u64) -> Result<Outcome, ClientError> {
         if let Some(payload) = &self.payload {
-            return self.client.execute_payload(&self.client.trust().genesis().app, payload).await;
+            return self.client.execute_payload(&self.app, payload).await;
         }
         let value = vec![b'x'; self.size];
         let operations = match self.appends {

@@ -3,6 +3,7 @@
 mod deployments;
 mod faults;
 mod projects;
+mod reads;
 
 use crate::ledger::http::{Answer, ask, send};
 use crate::operate::proposals::{has, json, refusal, text};

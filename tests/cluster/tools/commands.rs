@@ -228,7 +228,7 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(
         contracts
             .map(|verb| format!("contract {verb}"))
-            .chain(["app pause", "app resume"].map(str::to_owned)),
+            .chain(["app keys", "app pause", "app resume"].map(str::to_owned)),
     );
     // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());

@@ -18,8 +18,8 @@ use tokio::runtime::Runtime;
 /// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
 /// `dev` and `testnet` sign, but only through the nodes that they have started. tests/compat/faults
 /// lies to `proxy`.
-const OTHERS: &str = "app get, app list, backup, block, client list, client show, completions, console, \
-    contract build, contract new, contract query, contract test, contract watch, debug, \
+const OTHERS: &str = "app get, app keys, app list, backup, block, client list, client show, completions, \
+    console, contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
     node check, node downgrade, node init, node run, node set-aside, node status, password, proxy, receipt, \
     reopen, role list, role show, rules show, schema, status, testnet, tls, topic history, topic list, topic read, \

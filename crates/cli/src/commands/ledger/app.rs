@@ -1,5 +1,8 @@
 //! `quorate app`: lists, adds and upgrades applications, and reads the state of one other than `kv`.
 
+mod keys;
+
+use crate::checks::application;
 use crate::commands::ledger::contract::Switch;
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
@@ -9,9 +12,9 @@ use crate::governance::council::Council;
 use crate::governance::wait::Wait;
 use crate::names::{self, word};
 use crate::output::{bytes, time};
-use crate::schema::Document;
+use crate::schema::{Document, LIST};
 use clap::Subcommand;
-use quorate_client::ErrorCode;
+use quorate_client::{Client, ErrorCode};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{StateKey, operation};
 use serde_json::json;
@@ -43,6 +46,15 @@ pub(crate) enum App {
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
     },
+    /// List the keys of the application's state in order, with proven values
+    ///
+    /// The list includes everything that was committed before it began. Each entry is proven, but a
+    /// gateway could leave one out. The list is the state after one block. If the gateway cannot hold
+    /// that state until the list ends, the command warns, and the JSON field `snapshot` is false.
+    #[command(
+        after_help = "Examples:\n  quorate app keys --app tokens balance/\n  quorate app keys --hex 62616c --limit 10"
+    )]
+    Keys(keys::Keys),
     /// Add a built-in application to the ledger, for good
     ///
     /// A ledger whose genesis names another application can thus gain keys, topics and locks (kv).
@@ -74,6 +86,7 @@ pub(crate) enum App {
 pub(crate) async fn run(context: &Context, command: App) -> Result {
     match command {
         App::Get { name, app, hex, receipt } => get(context, (app, name), hex, receipt).await,
+        App::Keys(asked) => keys::run(context, asked).await,
         App::Add { name, wait } => {
             names::check_new(&name)?;
             let council = Council::meet_on_roles(&wait.onto(context)).await?;
@@ -104,40 +117,40 @@ async fn list(context: &Context) -> Result {
     Ok(())
 }
 
+/// The bytes of a key on the command line. `what` is the noun for the error.
+fn key_from(given: Vec<u8>, is_hex: bool, what: &str) -> Result<Vec<u8>> {
+    if !is_hex {
+        return Ok(given);
+    }
+    hex::decode(&given).map_err(|error| {
+        Failure::input(format!("with --hex, the {what} must consist of hex digits"), error.to_string())
+            .fix("write two digits for each byte, or leave --hex out")
+    })
+}
+
+/// The application whose state a command reads. `for_kv` is the command that does the same for `kv`.
+async fn other_than_kv(client: &Client, named: Option<String>, for_kv: &str) -> Result<String> {
+    let app = application(client, named).await?;
+    if app != operation::APP {
+        return Ok(app);
+    }
+    Err(Failure::input(
+        "the command names no application other than kv",
+        "quorate app reads the state of other applications",
+    )
+    .fix(format!("read its keys: {for_kv}"))
+    .fix("or name a contract: --app NAME"))
+}
+
 async fn get(
     context: &Context,
     (app, name): (Option<String>, OsString),
     hex: bool,
     receipt: Option<PathBuf>,
 ) -> Result {
-    let key = name.into_vec();
-    let key = if hex {
-        hex::decode(&key).map_err(|error| {
-            Failure::input("with --hex, the key must consist of hex digits", error.to_string())
-                .fix("write two digits for each byte, or leave --hex out")
-        })?
-    } else {
-        key
-    };
+    let key = key_from(name.into_vec(), hex, "key")?;
     let client = context.client(None).await?;
-    if let Some(app) = &app
-        && !client.access().applications().await?.contains(app)
-    {
-        return Err(Failure::input(
-            format!("the ledger has no application {}", word(app)),
-            "a name must be spelled exactly as in the ledger",
-        )
-        .fix("list the applications: quorate app list"));
-    }
-    let application = app.unwrap_or_else(|| client.trust().genesis().app.clone());
-    if application == operation::APP {
-        return Err(Failure::input(
-            "the command names no application other than kv",
-            "quorate app reads the state of other applications",
-        )
-        .fix("read its keys: quorate kv get KEY")
-        .fix("or name a contract: --app NAME"));
-    }
+    let application = other_than_kv(&client, app, "quorate kv get KEY").await?;
     let state_key = StateKey::Of(&application, &key);
     let read = client.read_current(&[state_key]).await?;
     if let Some(path) = &receipt {
@@ -169,5 +182,6 @@ pub(super) const DOCUMENTS: &[Document] = &[
         &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
         &[("block_time", "time"), ("signers", "integer")],
     ),
+    ("app.keys", LIST, &[("application", "string"), ("entries", "[{key: bytes, value: bytes}]")]),
     ("app.list", &[("height", "integer"), ("applications", "[{name: string, origin: any}]")], &[]),
 ];

@@ -3,7 +3,7 @@
 mod floor;
 mod report;
 
-use crate::checks::has_keys;
+use crate::checks::{application, has_keys};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::{duration, size};
@@ -39,9 +39,13 @@ pub(crate) struct Bench {
     /// Append this many values to a topic in each transaction, instead of putting one key
     #[arg(long, value_name = "COUNT")]
     pub(crate) appends: Option<usize>,
-    /// Send this payload in each transaction. Use this if the ledger's application is not `kv`
+    /// Send this payload in each transaction. Use this for a contract, or if the ledger's application
+    /// is not `kv`
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["appends", "reads"], allow_hyphen_values = true)]
     pub(crate) payload: Option<OsString>,
+    /// Application or contract that gets --payload; by default, the application of the genesis
+    #[arg(long, value_name = "NAME", requires = "payload", conflicts_with_all = ["appends", "reads", "writer"])]
+    pub(crate) app: Option<String>,
     /// Measure reads at this consistency level, instead of writes. With `current`, the client
     /// combines concurrent reads into shared requests to the replicas
     #[arg(long, value_parser = ["current", "proven", "local"], conflicts_with = "appends", value_name = "CONSISTENCY")]
@@ -116,9 +120,10 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
     }
     let client = context.client(None).await?;
     fits(&client, options).await?;
+    let app = application(&client, options.app.clone()).await?;
     let limits = statuses(&client).await.first().and_then(|status| status.limits).unwrap_or_default();
     let floor = if options.floor { Some(floor::measure(options.keys)?) } else { None };
-    let loads = loads(context, &client, options)?;
+    let loads = loads(context, &client, options, &app)?;
     if options.reads.is_some() {
         set_read_keys(&loads[0].client, options.size).await?;
     }
@@ -161,7 +166,7 @@ async fn statuses(client: &Client) -> Vec<v1::Status> {
     client.status().await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
 }
 
-fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load>> {
+fn loads(context: &Context, client: &Client, options: &Bench, app: &str) -> Result<Vec<Load>> {
     let keys = if options.keys == 1 {
         let own = || context.local_key("client.pem");
         let path = context.global.key.clone().or_else(own);
@@ -187,6 +192,7 @@ fn loads(context: &Context, client: &Client, options: &Bench) -> Result<Vec<Load
         size: options.size,
         appends: options.appends,
         payload: options.payload.clone().map(OsStringExt::into_vec),
+        app: app.to_owned(),
         reads: options.reads.clone(),
     };
     Ok((0..options.clients).map(load).collect())
