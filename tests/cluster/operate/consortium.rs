@@ -123,6 +123,11 @@ fn a_client_replaces_its_key(net: &Net<'_>, after_an_hour: impl Fn()) {
     new_key(net, "till2.pem");
     new_key(net, "till3.pem");
     net.json(&["client", "rotate", "--to", "till2.pem", "--key", "till.pem"]);
+    let said = |words: &[&str]| String::from_utf8(net.run(words).stdout).unwrap();
+    let [old, new] = ["till.pem", "till2.pem"].map(|key| said(&["client", "show", key]));
+    let first =
+        format!("first key, which contracts see: {}", said(&["-q", "key", "show", "till.pem"]).trim());
+    assert!(new.contains(&first) && !old.contains("first key"), "{old}{new}");
     write(net, "till.pem");
     write(net, "till2.pem");
     for key in ["till.pem", "till2.pem"] {

@@ -93,7 +93,10 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
     if has_roles(access.rules_version(raise::LEDGER).await?) {
         roles = role::show::of_client(&access.client_rights(key).await?, &mut document);
     }
-    context.output.data(&document, || rights_text_with(&rights, roles));
+    let first = rights.record.as_ref().map(|record| record.first).filter(|first| *first != rights.key);
+    let first =
+        first.map(|first| format!("\n  first key, which contracts see: {}", public_key_to_text(&first)));
+    context.output.data(&document, || rights_text_with(&rights, roles) + &first.unwrap_or_default());
     Ok(())
 }
 
