@@ -6,6 +6,7 @@ whether that document is correct and complete.
 
 from .aio import AsyncClient
 from .blocks import Block, Blocks, Change, Changes, Entry
+from .calls import Call, Calls
 from .changes import (
     AccessChange,
     AccessProposal,
@@ -131,6 +132,8 @@ __all__ = [
     "Block",
     "Blocks",
     "BlocksError",
+    "Call",
+    "Calls",
     "Cas",
     "Certificate",
     "Change",

@@ -760,7 +760,7 @@ class AsyncClient(Registry):
     # Contracts.
 
     def contract(self, name: str) -> AsyncContract:
-        """Returns a handle that calls, queries and deploys the contract `name`, which need not exist yet."""
+        """Returns a handle that calls, queries, reads and deploys the contract `name`, which need not exist yet."""
         return AsyncContract(self, name)
 
     # Writers.

@@ -95,6 +95,10 @@ class _Loop:
         future.add_done_callback(self._running.discard)
         return future
 
+    def iterate(self, stream: _Stream[_Found], ready: deque[_Found]) -> StreamIterator[_Found]:
+        """Lets other threads read a stream that runs on this loop."""
+        return StreamIterator(self, stream, ready)
+
     def run(self, work: Coroutine[Any, Any, _Found]) -> _Found:
         ended = threading.Event()
         # Pass the result through this list, not through the future. If the future held the result,
@@ -173,7 +177,7 @@ class _Loop:
 
 
 class StreamIterator(Iterator[_Found]):
-    """A stream of blocks, changes or entries, in order. A `for` loop waits for the next item.
+    """A stream of blocks, changes, calls or entries, in order. A `for` loop waits for the next item.
 
     After a `BlocksError`, calling `next` or starting a new `for` loop resumes the stream where it
     stopped.

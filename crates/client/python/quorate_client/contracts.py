@@ -1,4 +1,4 @@
-"""The handles that call, query and deploy one contract."""
+"""The handles that call, query, read and deploy one contract."""
 
 from __future__ import annotations
 
@@ -9,21 +9,25 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from .calls import Call, Calls
 from .changes import DeployContract, LedgerChange, encode_changes
-from .checks import as_bytes, check_contract, check_length, check_number
+from .checks import as_bytes, check_contract, check_length, check_number, key_bytes
+from .contract_keys import read_keys
 from .errors import InputError
 from .helptext import documented_like
 from .modules import ContractRecord, Module, part_key, split, upload_payload
 from .outcome import Failed, Outcome
 from .payloads import payload_of
 from .queries import QueryAnswer, query
-from .reading import _OnlyStandbyError
+from .reading import _BLOCK_WAIT_S, _OnlyStandbyError
 from .role_proofs import many_leaves
 from .roles import application_key
+from .snapshots import Items
+from .state import app_key
 
 if TYPE_CHECKING:
     from .aio import AsyncClient
-    from .client import _Loop
+    from .client import StreamIterator, _Loop
 
 _MEMBERS = "members"
 # The first and the longest pause before a busy call is signed again. No debt lasts longer than a second.
@@ -77,6 +81,45 @@ class AsyncContract:
                 return await client._at_read_index(lambda height: query(client, self.name, payload, height))
         return await query(client, self.name, payload, client._own_height if at_least is None else at_least)
 
+    async def get(self, key: str | bytes, *, at_least: int | None = None) -> bytes | None:
+        """The proven value of one of the contract's keys; `None` if the key is absent.
+
+        The read includes every call that was acknowledged before, and works while the contract is paused.
+
+        at_least: Accept any state from the block at this height on. This needs no quorum of gateways.
+        """
+        client, wanted = self._client, app_key(self.name, key_bytes(key))
+        if at_least is None:
+            return (await client._current_leaf(wanted))[1]
+        check_number(at_least, "at_least")
+        return (await client._read([wanted], at_least, 0, _BLOCK_WAIT_S)).state.leaves[0][0]
+
+    async def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None) -> Items:
+        """The contract's keys with this prefix and their values, in the order of the keys.
+
+        Each entry is proven and as recent as a `get`, but a gateway can leave one out. The list is the
+        state after the block at its `height`. If the gateway cannot hold that state until the list ends,
+        its `is_snapshot` is false, and the client issues an `IncompleteWarning`.
+        """
+        wanted = as_bytes(prefix, "the prefix")
+        if at_least is not None:
+            check_number(at_least, "at_least")
+        height = await self._client._current_height() if at_least is None else at_least
+        return await read_keys(self._client, self.name, wanted, height)
+
+    def watch(self, start: int | None = None, *, failed: bool = False) -> Calls:
+        """Streams the contract's committed calls from the block at `start` on; by default, from the next new block.
+
+        It shows only the transactions that name this contract, and no messages from other contracts.
+        A watch reads whole blocks. So on a private ledger, the key needs the right to read all
+        applications. The right to call is not enough.
+
+        failed: Also yield the calls that have failed, and so changed nothing.
+        """
+        if start is not None:
+            check_number(start, "the first height")
+        return Calls(self._client, self.name, start, failed)
+
     async def record(self) -> ContractRecord | None:
         """The contract's record, with a proof, and as recent as a `query`. `None` if the ledger has no such contract."""
         (leaf,) = await self._leaves([application_key(self.name)])
@@ -125,6 +168,20 @@ class Contract:
     def query(self, request: object, *, at_least: int | None = None) -> QueryAnswer:
         """See `AsyncContract.query`."""
         return self._loop.run(self._contract.query(request, at_least=at_least))
+
+    def get(self, key: str | bytes, *, at_least: int | None = None) -> bytes | None:
+        """See `AsyncContract.get`."""
+        return self._loop.run(self._contract.get(key, at_least=at_least))
+
+    def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None) -> Items:
+        """See `AsyncContract.keys`."""
+        return self._loop.run(self._contract.keys(prefix, at_least=at_least))
+
+    def watch(self, start: int | None = None, *, failed: bool = False) -> StreamIterator[Call]:
+        """See `AsyncContract.watch`."""
+        calls = self._contract.watch(start, failed=failed)
+        self._loop.run(calls.begin())
+        return self._loop.iterate(calls, calls._found)
 
     def record(self) -> ContractRecord | None:
         """See `AsyncContract.record`."""

@@ -15,6 +15,8 @@ from .trust import ProofError
 if TYPE_CHECKING:
     from .reading import Reading
 
+_GRANT_BLOCKS = "a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps"
+
 
 class BehindError(NoAnswer):
     """The gateway has not yet executed or certified the block that the read requires."""
@@ -59,7 +61,9 @@ def blocks_error(reading: Reading, height: int, errors: Sequence[Exception]) -> 
     """The `conclusion` for a stream that does not get the block at `height`."""
     found = conclusion(reading, "", errors)
     is_removed, kind = isinstance(found, RemovedError), _BadBlocksError if isinstance(found, ProofError) else BlocksError
-    why = found if isinstance(found, ReadDeniedError) else summary(errors)
+    why = summary(errors)
+    if isinstance(found, ReadDeniedError):
+        why = f"{found}; {_GRANT_BLOCKS}" if found.missing_right else str(found)
     error = kind(f"no gateway sends block {height}{f' ({found.code})' if is_removed else ''}: {why}")._coded(found.code)
     error.is_removed, error.removed_by, error.first_kept = is_removed, sum(map(says_removed, errors)), first_kept(errors, height)
     return error

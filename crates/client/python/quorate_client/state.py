@@ -21,6 +21,11 @@ def kv_key(key: bytes) -> bytes:
     return u8(2) + b"kv" + u8(1) + key
 
 
+def app_key(app: str, key: bytes) -> bytes:
+    """The state key under which a contract, or an application other than `kv`, stores `key`."""
+    return u8(len(app.encode())) + app.encode() + key
+
+
 def lease_key(name: bytes) -> bytes:
     """The state key of the lease `name`."""
     return u8(2) + b"kv" + u8(3) + name

@@ -30,6 +30,8 @@ from quorate_client import (
     QueryFailedError,
     ResumeContract,
     SetApprovals,
+    TooOldError,
+    contract_keys,
 )
 from quorate_client.layout import u32, u64
 from quorate_client.modules import upload_payload
@@ -61,6 +63,48 @@ def test_calls_and_queries(net: Net, operator: Client) -> None:
             done.json()
         client.put("after", "the calls").committed()
         assert next(changes)[1].key == b"after"
+
+
+def test_keys_are_proven_and_a_list_stays_in_one_state(net: Net, operator: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    keys = sorted(Key.read(net.directory / f"keys/{name}.pem").public for name in ("client", "operator"))
+    with connect(net, "client") as client:
+        counter = client.contract("counter")
+        operator.contract("counter").call("x").committed()
+        done = counter.call("x").committed()
+        own = done.receipt.transaction.transaction.sender
+        assert counter.get(own) == counter.get(own, at_least=done.height) == done.json().to_bytes(8, "little")
+        assert counter.get("absent") is None and counter.keys(own[:8]) == {own: counter.get(own)}
+        with pytest.raises(TooOldError):
+            counter.keys(at_least=1 << 40)
+        before, read_page = [(key, counter.get(key)) for key in keys], contract_keys._page
+
+        async def before_calls(reading: AsyncClient, *arguments: Any) -> Any:
+            page = await read_page(reading, *arguments)
+            for caller in (client, operator):
+                (await asyncio.to_thread(caller.contract("counter").call, "x")).committed()
+            return page
+
+        monkeypatch.setattr(contract_keys, "_PAGE", 1)
+        monkeypatch.setattr(contract_keys, "_page", before_calls)
+        with connect(net, "client", endpoints=gateways(net)[:1], follow_members=False) as alone:
+            listed = alone.contract("counter").keys(at_least=done.height)
+        assert (list(listed.items()), listed.is_snapshot, listed.unproven) == (before, True, ["completeness"])
+
+
+def test_a_watch_yields_the_calls_of_its_contract(net: Net) -> None:
+    async def first_since(height: int) -> Any:
+        async with await AsyncClient.connect(net.directory / "genesis.toml", timeout=TIMEOUT) as client:
+            return await anext(client.contract("counter").watch(height, failed=True))
+
+    with connect(net, "client") as client:
+        counter = client.contract("counter")
+        calls, put = counter.watch(), client.put("no", "call").committed()
+        assert not counter.call("r")
+        done = counter.call("o[1]").committed()
+        seen, sender = next(calls), done.receipt.transaction.transaction.sender
+        assert (seen.txid, seen.height, seen.sender, seen.payload, seen.json()) == (done.txid, done.height, sender, b"o[1]", [1])
+    failed = asyncio.run(first_since(put.height))
+    assert (seen.reason, failed.output) == (None, b"no") and failed.reason
 
 
 def test_failures_say_why(net: Net) -> None:
@@ -107,6 +151,8 @@ def test_an_upgrade_resumes_its_upload_and_keeps_data_and_pause(operator: Client
     record = contract.record()
     assert (record.paused, record.deployed, record.module.hash) == (True, done.height, sha256(wasm).digest())
     assert "the contract is paused" in str(contract.call({}))
+    caller = next(contract.watch(1)).sender
+    assert contract.keys() == {caller: contract.get(caller)} == {caller: (1).to_bytes(8, "little")}
     assert "another module" in operator.propose([ResumeContract("upgraded", bytes(32))]).refusal
     operator.propose([ResumeContract("upgraded", record.module.hash)]).committed()
     assert contract.call({}).json() == 11
@@ -156,3 +202,23 @@ def test_a_stale_or_malformed_answer_is_refused(net: Net, lie: Change) -> None:
         with connect(net, "client", endpoints=[liar.address, *honest[1:]]) as client:
             answer = client.contract("counter").query({})
             assert answer.json() == count + 1 and answer.node != liar.address
+
+
+def _unordered(answer: Any) -> None:
+    answer.page.entries.append(answer.page.entries[0])
+    answer.proof.leaves.append(answer.proof.leaves[0])
+
+
+def _endless(answer: Any) -> None:
+    del answer.page.entries[:], answer.proof.leaves[:]
+    answer.page.more = True
+
+
+@pytest.mark.parametrize("lie", [lambda answer: setattr(answer.proof.leaves[0], "value", b"9"), _unordered, _endless])
+def test_a_gateway_cannot_forge_a_list_of_keys(net: Net, operator: Client, lie: Change) -> None:
+    honest, height = gateways(net), operator.contract("counter").call("x").committed().height
+    with lying(honest[0], "ReadList", lie) as liar:
+        with connect(net, "client", endpoints=[liar.address]) as client, pytest.raises(ProofError):
+            client.contract("counter").keys(at_least=height)
+        with connect(net, "client", endpoints=[liar.address, *honest[1:]]) as client:
+            assert client.contract("counter").keys() == operator.contract("counter").keys()

@@ -270,6 +270,11 @@ def test_a_narrow_reader_of_a_private_ledger(private_net: Net, monkeypatch: pyte
             acme.block()
         with pytest.raises(BlocksError, match="roles lack the right to"):
             next(acme.blocks(1))
+        with pytest.raises(BlocksError, match="quorate role allow ROLE read --all-apps"):
+            next(acme.contract("tokens").watch())
+        for read_contract in (acme.contract("tokens").get, acme.contract("tokens").keys):
+            with pytest.raises(ReadDeniedError, match='of the application "tokens"'):
+                read_contract("acme/")
 
         # Only whole blocks could mend a list whose pages are of different moments.
         read_page = lists._page
