@@ -33,6 +33,8 @@ export { NoAnswerError } from "./wire/grpc.js";
 export { decodeMessage, encodeMessage } from "./wire/protobuf.js";
 export { grpcWeb } from "./wire/web.js";
 
+/** @typedef {import("./contracts/calls.js").Call} Call */
+/** @typedef {import("./contracts/keys.js").ContractEntry} ContractEntry */
 /** @typedef {import("./contracts/queries.js").QueryAnswer} QueryAnswer */
 /** @typedef {import("./contracts/recent.js").RecentCalls} RecentCalls */
 /** @typedef {import("./ledger/blocks.js").Block} Block */

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import wabt from "wabt";
 import { encodeRequest } from "../src/contracts/payloads.js";
-import { Contract, decodeJson, decodeMembersPayload, generateKey, loadKey, utf8 } from "../src/node.js";
+import { Contract, decodeJson, decodeMembersPayload, generateKey, hex, loadKey, utf8 } from "../src/node.js";
 import { approve, assembleCounter, contractChange, upload } from "./support/contracts.js";
+import { flip, refusal } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
 import { change, operatorOf } from "./support/roles.js";
 import { until } from "./support/testnet.js";
@@ -146,6 +147,70 @@ test("recent calls are proven, whatever one gateway lists", async () => {
   }
 });
 
+const shown = (entries) => entries.map(({ key, value }) => [hex(key), hex(value)]);
+/** The two keys of `counter`, in order, with their values. */
+const counters = async () =>
+  shown(
+    await Promise.all(
+      [world.net.key, other].map(async ({ publicKey: key }) => ({ key, value: (await counter.get(key)).value })),
+    ),
+  ).sort();
+
+test("keys are proven, and a list stays in the state of its first page", async () => {
+  const own = world.net.key.publicKey;
+  const { value, height } = await counter.call("");
+  const read = await counter.get(own);
+  assert.deepEqual([read.value[0], read.guarantee, read.height >= height], [value, "current", true]);
+  assert.equal((await counter.get("absent", { guarantee: "proven", atLeast: height })).value, null);
+  assert.deepEqual(shown(await counter.keys(own.subarray(0, 8)).toArray()), [[hex(own), hex(read.value)]]);
+
+  const [before, list, found] = [await counters(), counter.keys("", { pageSize: 1 }), []];
+  for await (const entry of list) {
+    found.push(entry);
+    await counter.call("");
+    await everywhere(await world.direct.withKey(other).contract("counter").call(""));
+  }
+  assert.deepEqual([shown(found), list.isSnapshot, list.unproven], [before, true, ["completeness"]]);
+  assert.deepEqual(shown(await counter.keys("", { after: found[0].key }).toArray()), (await counters()).slice(1));
+  await assert.rejects(counter.keys("", { since: 1n << 40n }).toArray(), { name: "TooOldError" });
+});
+
+test("a gateway cannot forge a key, and an earlier one says that it has no list", async () => {
+  const [[liar], truth, since] = [world.proxies, await counters(), 1];
+  const alone = async () => (await world.connect({ endpoints: [liar.address] })).ledger.contract("counter");
+  for (const lie of [
+    ({ proof }) => flip(proof.leaves[0].value),
+    ({ page }) => flip(page.entries[1].key),
+    ({ page, proof }) => [page.entries, proof.leaves].forEach((list) => list.reverse()),
+    ({ page, proof }) => ([page.entries, proof.leaves, page.more] = [[], [], true]),
+    (answer) => (answer.proof = null),
+  ]) {
+    liar.lies.ReadList = lie;
+    await assert.rejects((await alone()).keys("", { since }).toArray(), { name: "ProofError" }, String(lie));
+    assert.deepEqual(shown(await (await world.connect()).ledger.contract("counter").keys().toArray()), truth);
+  }
+  liar.lies.ProveState = ({ leaves }) => flip(leaves[0].value);
+  await assert.rejects((await alone()).get(other.publicKey, { guarantee: "proven" }), { name: "ProofError" });
+  for (const earlier of [(request) => (request.app = null), () => Promise.reject(refusal("UNIMPLEMENTED"))]) {
+    liar.before.ReadList = earlier;
+    await assert.rejects((await alone()).keys("", { since }).toArray(), /its version cannot list the keys/);
+  }
+});
+
+test("a watch yields the contract's calls, and goes on in a new loop", async () => {
+  const watch = counter.watch();
+  const from = await watch.begin();
+  await world.direct.put("no", "call");
+  const [failed, first, second] = [await counter.attempt("r"), await counter.call("o[1]"), await counter.call("o2")];
+  const [[seen], [next]] = [await take(watch, 1), await take(watch, 1)];
+  assert.deepEqual(
+    [String(seen.txid), seen.height, text(seen.payload), seen.value, hex(seen.sender), next.height],
+    [String(first.txid), first.height, "o[1]", [1], hex(world.net.key.publicKey), second.height],
+  );
+  const [refused] = await take(counter.watch({ from, failed: true }), 1);
+  assert.deepEqual([refused.kind, refused.height, text(refused.output)], ["failed", failed.height, "no"]);
+});
+
 test("proposals state their changes, and a last approval its refusal", async () => {
   await assert.rejects(propose(resume("counter", module.hash)), /the contract is not paused/);
   const second = await generateKey();
@@ -166,4 +231,6 @@ test("proposals state their changes, and a last approval its refusal", async () 
   );
   const { record } = await counter.record();
   assert.deepEqual([record.paused, record.module], [true, module]);
+  assert.deepEqual(shown(await counter.keys().toArray()), await counters());
+  assert.equal((await take(counter.watch({ from: 1 }), 1))[0].value, 1);
 });

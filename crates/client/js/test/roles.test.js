@@ -162,6 +162,12 @@ for (const [name, lie] of Object.entries(LIES)) {
   });
 }
 
+test("a narrow reader neither lists nor watches a contract, and learns what it lacks", async () => {
+  const tokens = acme.contract("tokens");
+  await assert.rejects(tokens.keys().toArray(), ReadDeniedError);
+  await assert.rejects(take(tokens.watch({ from: 1 }), 1), { code: "Q0304", message: /allow ROLE read --all-apps/ });
+});
+
 test("gateways cannot invent a role, an application or a budget, nor hide the role default", async () => {
   const { ledger } = await world.connect({ key: acmeKey });
   const lieWith = (lie) => world.proxies.forEach((proxy) => (proxy.lies.GetAccess = lie));

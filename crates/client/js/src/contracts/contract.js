@@ -1,19 +1,27 @@
-// A handle for one contract: its calls, its queries and its record.
+// A handle for one contract: its calls, its queries, its keys and its record.
 import { asU64 } from "../format/bytes.js";
 import { asContractName } from "../format/contracts.js";
+import { appKey } from "../format/leaves.js";
+import { keyBytes } from "../format/operations.js";
 import { CALL, READ, checkOptions } from "../format/options.js";
 import { asDuration } from "../ledger/core.js";
 import { TimeUp } from "../ledger/hedging.js";
-import { asLimit } from "../ledger/lists.js";
+import { Listing, asLimit, asScan } from "../ledger/lists.js";
 import { committed } from "../ledger/outcome.js";
+import { readLeaf } from "../ledger/values.js";
 import { sleep } from "../wire/waiting.js";
+import { Calls } from "./calls.js";
+import { readKeys } from "./keys.js";
 import { decodeJson, encodeRequest } from "./payloads.js";
 import { MAX_RECENT, recentCalls } from "./recent.js";
 import { provenRecord } from "./records.js";
 
+/** @import { BytesLike } from "../format/bytes.js" */
 /** @import { CallOptions, Core } from "../ledger/core.js" */
+/** @import { Pages } from "../ledger/lists.js" */
 /** @import { Sender } from "../ledger/sender.js" */
 /** @import { Freshness } from "../ledger/state.js" */
+/** @import { ContractEntry } from "./keys.js" */
 /** @import { ContractRequest } from "./payloads.js" */
 /** @import { Queries } from "./queries.js" */
 
@@ -85,6 +93,48 @@ export class Contract {
     const lowest = async (/** @type {AbortSignal} */ signal) =>
       since ?? (await provenRecord(this.#core, this.name, {}, signal)).height;
     return this.#core.result(options, (signal) => this.#queries.run(this.name, payload, lowest, signal));
+  }
+
+  /**
+   * Reads one of the contract's keys; by default `current`: linearizable and proven. `value` is null if the key is
+   * absent. This works while the contract is paused, and so does `keys`.
+   * @param {BytesLike} key @param {CallOptions & Freshness} [options]
+   */
+  async get(key, options = {}) {
+    checkOptions(options, READ);
+    const stateKey = appKey(this.name, keyBytes(key));
+    return this.#core.result(options, async (signal) => {
+      const { leaf, ...place } = await readLeaf(this.#core, stateKey, options, signal);
+      return { value: leaf, ...place };
+    });
+  }
+
+  /**
+   * The contract's keys with a prefix, in order, with their values. Each is proven, but a gateway could leave one out.
+   * With `since`, any state from that block on will do, which needs no quorum.
+   * @param {BytesLike} [prefix]
+   * @param {CallOptions & { after?: BytesLike | null, pageSize?: number, since?: bigint | number }} [options]
+   */
+  keys(prefix = "", options = {}) {
+    checkOptions(options, ["after", "pageSize", "since", ...CALL]);
+    /** @type {Pages<ContractEntry>} */
+    const pages = {
+      read: (scan, signal, from) => readKeys(this.#core, this.name, scan, signal, from),
+      unproven: ["completeness"],
+      since: options.since === undefined ? undefined : asU64(options.since, "since"),
+    };
+    return new Listing(this.#core, pages, asScan("keys", { ...options, prefix }), options, (entry) => entry);
+  }
+
+  /**
+   * The contract's committed calls from the block `from` on; by default from the next new block. With `failed`, also
+   * those that have failed. It shows only the transactions that name this contract, and no messages from other
+   * contracts. A watch reads whole blocks, so on a private ledger its key needs the right to read all applications.
+   * @param {{ from?: bigint | number, failed?: boolean, signal?: AbortSignal }} [options]
+   */
+  watch(options = {}) {
+    checkOptions(options, ["from", "failed", "signal"]);
+    return new Calls(this.#core, this.name, options.from === undefined ? null : asU64(options.from, "from"), options);
   }
 
   /**

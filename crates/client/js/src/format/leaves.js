@@ -1,7 +1,7 @@
 // The keys of the ledger's state, and the values of their leaves: see docs/reference/formats.md#the-state-tree.
 
 import { LayoutError } from "../errors.js";
-import { concat, startsWith } from "./bytes.js";
+import { concat, startsWith, utf8 } from "./bytes.js";
 import { REGISTRY_MODES } from "./genesis.js";
 import { Reader, tag, u64 } from "./layout.js";
 import { sha256 } from "./sha256.js";
@@ -24,6 +24,8 @@ export const REGISTRY_KEY = Uint8Array.of(0, 15, 2);
 
 /** @param {Uint8Array} key */
 export const kvKey = (key) => concat(KV, key);
+/** @param {string} app A contract, or an application other than `kv`. @param {Uint8Array} key */
+export const appKey = (app, key) => concat(Uint8Array.of(utf8(app).length), utf8(app), key);
 /** @param {Uint8Array} topic */
 export const topicKey = (topic) => concat(TOPIC, topic);
 /** @param {Uint8Array} name */

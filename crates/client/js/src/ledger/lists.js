@@ -97,7 +97,16 @@ export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = 
         return askLocal(core, gateway, { [kind === "keys" ? "kvList" : "topicPage"]: scan }, signal, check);
       }
     });
-  // Only the gateway of the previous page holds its state, so that one gets more time.
+  return fromHolder(core, ask, signal, previous);
+}
+
+/**
+ * The first valid page. Only the gateway of the previous page holds its state, so that one gets more time.
+ * @template T
+ * @param {Core} core @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask @param {AbortSignal} signal
+ * @param {Page<unknown>} [previous]
+ */
+export function fromHolder(core, ask, signal, previous) {
   const hedgeMs = previous ? DELIVERING_HEDGE_MS : LIST_HEDGE_MS;
   return core.firstValid(ask, signal, { hedgeMs, prefer: previous && core.listed[previous.gateway] });
 }
@@ -139,9 +148,27 @@ export async function collected(items) {
 }
 
 /**
+ * How a `Listing` gets its pages.
+ * @template Item
+ * @typedef {object} Pages
+ * @property {(scan: Scan, signal: AbortSignal, from: { atLeast: bigint, previous?: Page<Item> }) => Promise<Page<Item>>} read
+ * @property {string[]} unproven
+ * @property {bigint} [since] Accepts any state from this block on, in place of a current one.
+ */
+
+/**
+ * @template {keyof Items} Kind
+ * @param {Core} core @param {Kind} kind
+ * @returns {Pages<Items[Kind]>}
+ */
+export function reportedPages(core, kind) {
+  return { read: (scan, signal, from) => readPage(core, kind, scan, signal, from), unproven: ["*"] };
+}
+
+/**
  * A whole list, which is read page by page as the program iterates. It includes every write that was acknowledged
  * before the iteration began. The timeout applies to each page.
- * @template {keyof Items} Kind
+ * @template Item
  * @template T
  */
 export class Listing {
@@ -149,18 +176,18 @@ export class Listing {
   height = 0n;
   /** Whether all pages so far are from one state. A gateway holds it for 30 s between two pages. */
   isSnapshot = true;
-  unproven = ["*"];
   #iterate;
 
   /**
    * @param {Core} core
-   * @param {Kind} kind
+   * @param {Pages<Item>} pages
    * @param {Scan} scan
    * @param {CallOptions} options
-   * @param {(item: Items[Kind]) => T} pick
+   * @param {(item: Item) => T} pick
    */
-  constructor(core, kind, scan, options, pick) {
-    this.#iterate = () => this.#items(core, kind, scan, options, pick);
+  constructor(core, pages, scan, options, pick) {
+    this.unproven = pages.unproven;
+    this.#iterate = () => this.#items(core, pages, scan, options, pick);
     withJson(this);
   }
 
@@ -174,20 +201,20 @@ export class Listing {
 
   /**
    * @param {Core} core
-   * @param {Kind} kind
+   * @param {Pages<Item>} pages
    * @param {Scan} scan
    * @param {CallOptions} options
-   * @param {(item: Items[Kind]) => T} pick
+   * @param {(item: Item) => T} pick
    */
-  async *#items(core, kind, scan, options, pick) {
-    const atLeast = await core.within(options, (signal) => core.readIndex.height(signal));
-    /** @type {Page<Items[Kind]> | undefined} */
+  async *#items(core, pages, scan, options, pick) {
+    const atLeast = pages.since ?? (await core.within(options, (signal) => core.readIndex.height(signal)));
+    /** @type {Page<Item> | undefined} */
     let previous;
     // Empty pages share one timeout, or a gateway could send them for ever.
     const nextItems = async (/** @type {AbortSignal} */ signal) => {
       do {
         const asked = { ...scan, after: previous?.next ?? scan.after };
-        const page = await readPage(core, kind, asked, signal, { atLeast, previous });
+        const page = await pages.read(asked, signal, { atLeast, previous });
         this.isSnapshot = !previous || (this.isSnapshot && page.height === previous.height);
         if (!previous || page.height > this.height) this.height = page.height;
         previous = page;

@@ -5,7 +5,7 @@ import { leaseBytes, topicBytes } from "../format/operations.js";
 import { CALL, READ, checkOptions } from "../format/options.js";
 import { readBlock } from "./blocks.js";
 import { MAX_HEADERS, readHeaders } from "./headers.js";
-import { Listing, MAX_ITEMS, asLimit, asScan, readPage } from "./lists.js";
+import { Listing, MAX_ITEMS, asLimit, asScan, readPage, reportedPages } from "./lists.js";
 import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
 import { asRoleName, provenApplications, provenRightsOf, provenRole, provenRoles } from "./roles.js";
 import { provenLease, provenNames, provenRights, provenTopic } from "./values.js";
@@ -216,7 +216,13 @@ export class LedgerReader {
    */
   keys(prefix = "", options = {}) {
     checkOptions(options, ["pageSize", ...LIST]);
-    return new Listing(this.core, "keys", asScan("keys", { ...options, prefix }), options, (item) => item.key);
+    return new Listing(
+      this.core,
+      reportedPages(this.core, "keys"),
+      asScan("keys", { ...options, prefix }),
+      options,
+      (item) => item.key,
+    );
   }
 
   /**
@@ -227,7 +233,7 @@ export class LedgerReader {
   items(prefix = "", options = {}) {
     checkOptions(options, ["pageSize", ...LIST]);
     const scan = asScan("keys", { ...options, prefix, values: true });
-    return new Listing(this.core, "keys", scan, options, (item) => ({
+    return new Listing(this.core, reportedPages(this.core, "keys"), scan, options, (item) => ({
       ...item,
       value: item.value ?? new Uint8Array(),
       unproven: ["*"],
@@ -241,7 +247,13 @@ export class LedgerReader {
    */
   topics(prefix = "", options = {}) {
     checkOptions(options, ["pageSize", ...LIST]);
-    return new Listing(this.core, "topics", asScan("topics", { ...options, prefix }), options, (item) => item.name);
+    return new Listing(
+      this.core,
+      reportedPages(this.core, "topics"),
+      asScan("topics", { ...options, prefix }),
+      options,
+      (item) => item.name,
+    );
   }
 
   /**

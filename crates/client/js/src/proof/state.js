@@ -30,10 +30,11 @@ export class ProvenState {
   /**
    * Reads a gateway's answer, without verifying it.
    * @param {import("../format/message.js").Message | null | undefined} answer
+   * @param {number} [mostLeaves]
    */
-  static fromMessage(answer) {
+  static fromMessage(answer, mostLeaves = MAX_PROVEN_KEYS) {
     const message = present(answer, "the state");
-    const leaves = atMost(message.leaves, MAX_PROVEN_KEYS, "leaves").map((leaf) => ({
+    const leaves = atMost(message.leaves, mostLeaves, "leaves").map((leaf) => ({
       value: leaf.value ?? null,
       path: StatePath.fromMessage(leaf),
     }));

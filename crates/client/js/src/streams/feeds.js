@@ -4,7 +4,16 @@
 // a stream that is behind. It lets a second gateway race against the first, and keeps the one that delivers sooner.
 
 import { ClientError, ReadDeniedError, RemovedError } from "../errors.js";
-import { caughtLie, firstKept, hasStatus, isAgreed, isFailure, saysRemoved, summary } from "../ledger/failures.js";
+import {
+  caughtLie,
+  firstKept,
+  hasStatus,
+  isAgreed,
+  isFailure,
+  saysReadDenied,
+  saysRemoved,
+  summary,
+} from "../ledger/failures.js";
 import { honestFirst } from "../ledger/hedging.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, onAbort, sleep } from "../wire/waiting.js";
@@ -15,6 +24,7 @@ import { provenRuns } from "./feed.js";
 /** @import { Gateway } from "../ledger/gateway.js" */
 /** @import { Core } from "../ledger/core.js" */
 
+const GRANT_BLOCKS = "a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps";
 // Each time the caller has waited this long for blocks in total, the client asks the gateways how far they are.
 const PERIOD_MS = 2_000;
 // A race costs bandwidth. While a stream stays behind, the periods between two races double, up to this number.
@@ -40,7 +50,8 @@ export class BlocksError extends ClientError {
     const lie = caughtLie(failures);
     const isDenied = failures.some((one) => hasStatus(one, "UNAUTHENTICATED"));
     const code = lie?.code ?? (isRemoved ? RemovedError.CODE : isDenied ? ReadDeniedError.CODE : undefined);
-    super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}`, {
+    const fix = code === ReadDeniedError.CODE && failures.some(saysReadDenied) ? `; ${GRANT_BLOCKS}` : "";
+    super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}${fix}`, {
       code,
       ...(lie && { cause: lie }),
     });
