@@ -8,6 +8,7 @@ from functools import cache
 from hashlib import sha256
 from queue import SimpleQueue
 
+import grpc
 import pytest
 import wasmtime
 from quorate_client import Acquire, Append, Cas, Key, Put
@@ -16,7 +17,7 @@ from quorate_client.wire import SERVICE
 
 from driver import COMMANDS
 from forging import fit
-from gateway import Gateways
+from gateway import OPTIONS, Gateways
 from ledger import PATIENCE_S, ROOT, digits, running, until
 from lies import COVERS, Lie, all_fields, lies_about, name_of, paths
 from truth import differences, unproven_fields
@@ -84,7 +85,7 @@ def calls(ledger, other):
             for words in [
                 *((call, first.txid.hex()) for call in ("outcome", "transaction")),
                 *((call, first.height) for call in ("block", "headers")),
-                *((call, "counter") for call in ("query", "recent_calls")),
+                *((call, "counter") for call in ("query", "recent_calls", "contract_keys")),
                 ("list", "ship/"),
                 ("entries", "log", 0),
                 ("history", "ship/1", first.height),
@@ -207,6 +208,7 @@ def test_all_lies_and_each_field_in_each_call(trial, client):
 NEEDED_BY = {
     "GetBlock": ("rust", "block", "Q0602"),
     "ProveState": ("rust", "proven", "Q0602"),
+    "ReadList": ("rust", "contract_keys", "Q0602"),
     "GetHandovers": ("rust", "proven", "Q0602"),
     "GetState": ("rust", "state", "Q0602"),
     "GetHeaders": ("javascript", "headers", "Q0602"),
@@ -249,7 +251,16 @@ def forgeries(field, cover):
 
 FORGED = {
     "Transaction.sender": ["block", "newest", "blocks", "watch", "history", "topic_history", "entries"],
-    "ProvenLeaf.value": ["current", "proven", "entries", "topic_history", "history", "rights", "contracts"],
+    "ProvenLeaf.value": [
+        "current",
+        "proven",
+        "entries",
+        "topic_history",
+        "history",
+        "rights",
+        "contracts",
+        "contract_keys",
+    ],
     "Genesis.text": ["by id"],
     "Handover.next_members": ["proven"],
 }
@@ -277,6 +288,19 @@ def test_a_caught_lie_is_called_a_lie_and_one_liar_stops_no_call(trial, client):
 def test_lowered_marks_make_no_read_current(trial, client):
     """On an idle ledger, a client that believed them would still give the true result."""
     assert trial.tell(client, "current", forgeries("Mark.executed", "")).error
+
+
+@pytest.mark.parametrize("client", COMMANDS)
+def test_an_earlier_node_gives_an_error_for_the_keys_of_a_contract(trial, client):
+    """It does not know the field that names the list, so it answers as any node does to an empty request."""
+
+    def earlier(passing):
+        if passing.method == "ReadList":
+            with grpc.insecure_channel(trial.ledger.nodes[0], OPTIONS) as channel:
+                channel.unary_unary(f"/{SERVICE.full_name}/ReadList")(b"")
+
+    result = trial.run(client, "contract_keys", earlier)
+    assert result.error and "its version cannot list the keys of a contract" in result.text, result
 
 
 def test_fitting_leaves_a_true_answer_as_it_is(trial):

@@ -52,6 +52,7 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "lease": ("lease show {0}", None),
     "rights": ("client show {0}", None),
     "query": ("contract query {0} x", None),
+    "contract_keys": ("app keys --app {0}", None),
     "why": ("why", None),
     **{
         f"{name}s": (f"{name} list", None)

@@ -95,6 +95,8 @@ def call(client: Client, words: list[Any]) -> Answer:
             return {"gist": str(held.fence)}
         case ["rights", key]:
             return both(client.rights_of(public_key_from_text(key)))
+        case ["contract_keys", name]:
+            return both(client.contract(name).keys())
         case ["query", name]:
             return both(client.contract(name).query("x"))
     return both(getattr(client, words[0])())

@@ -241,6 +241,10 @@ async fn call(request: Request) -> Result<Value, Error> {
             marked((), &known, known.unproven())
         }
         "contracts" => listed(&access.contracts().await?),
+        "contract_keys" => {
+            let list = client.contract(word(0)).keys("").all().await?;
+            marked((), &list, list.unproven())
+        }
         "query" => {
             let answer = client.contract(word(0)).query("x").await?;
             marked((), &answer, answer.unproven())

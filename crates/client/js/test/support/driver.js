@@ -50,6 +50,7 @@ const calls = {
   members: async (ledger) => both(await ledger.members()),
   contracts: async (ledger) => both(await ledger.contracts()),
   query: async (ledger, name) => both(await ledger.contract(name).query("x")),
+  contract_keys: (ledger, name) => listed(ledger.contract(name).keys(), () => null),
   async recent_calls(ledger, name) {
     const { unprovenFields, ...found } = await ledger.contract(name).recentCalls();
     return both({ ...found, unproven: unprovenFields });
