@@ -6,7 +6,7 @@ use crate::operate::proposals::{has, json, refusal, text};
 use crate::promises::stored_ledgers::unpacked;
 use crate::support::harness::{Net, Place, until};
 use quorate_client::{Client, Ed25519Signer, Session, Signer, public_key_to_text};
-use quorate_types::{PublicKey, StateKey};
+use quorate_types::{AccessChange, NamedKey, PublicKey, StateKey};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -53,7 +53,7 @@ async fn the_templates_can_be_trusted_with_money() {
     let net = place.testnet(&ONE_MEMBER);
     let mut market = Market::open(&net).await;
     market.a_failed_trade_changes_no_key(&net).await;
-    market.settles_beside_24_flooders().await;
+    market.settles_beside_24_flooders(&net).await;
     market.random_trades_conserve_both_supplies(&net).await;
     market.only_a_valid_key_signs(&net).await;
 }
@@ -244,12 +244,27 @@ impl Market {
     }
 
     /// The flooders run out of fuel at once, so they need little CPU. No settlement is signed twice.
-    async fn settles_beside_24_flooders(&self) {
+    async fn settles_beside_24_flooders(&self, net: &Net<'_>) {
         for number in 0..6 {
             self.ask(0, "bonds", &offer(&format!("f{number}"), &self.keys[2], (1, 1), 3_600)).await.unwrap();
         }
         let flooders =
             [(); 24].map(|()| self.traders[0].signing_as(Ed25519Signer::generate(), Session::random()));
+        let add = |(at, flooder): (usize, &Client)| {
+            AccessChange::AddClient(NamedKey {
+                name: format!("flooder{at}"),
+                key: flooder.public_key().unwrap(),
+            })
+            .into()
+        };
+        let operator = connect(net, "operator").await;
+        operator
+            .access()
+            .propose_changes(flooders.iter().enumerate().map(add).collect())
+            .await
+            .unwrap()
+            .committed()
+            .unwrap();
         let burn = async |flooder: &Client| {
             flooder.execute_payload("count", b"e").await.unwrap().done().unwrap().is_busy()
         };
