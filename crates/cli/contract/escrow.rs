@@ -3,7 +3,8 @@
 
 pub mod quorate;
 #[cfg(test)]
-#[path = "../token/src/lib.rs"]
+#[allow(clippy::duplicate_mod)]
+#[path = "token.rs"]
 pub mod token;
 
 use quorate::{Key, Ledger, Result, Standing};
@@ -40,8 +41,18 @@ enum Message {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Note {
-    Offer { deal: String, buyer: Key, want: Terms, seconds: u64 },
-    Take { deal: String, want: Terms },
+    Offer {
+        deal: String,
+        buyer: Key,
+        want: Terms,
+        seconds: u64,
+    },
+    /// With `seller`, nobody else can slip in an equal offer under the same id.
+    Take {
+        deal: String,
+        want: Terms,
+        seller: Option<Key>,
+    },
 }
 
 /// The value of `deal/ID`. It stays for good, so an id is used once, and the outcome can be proven.
@@ -85,7 +96,10 @@ fn receive(ledger: &mut Ledger, token: &str, Message::Paid { from, amount, note 
         Note::Offer { deal: id, buyer, want, seconds } => {
             need((1..=ID_BYTES).contains(&id.len()), "a deal's id must have 1 to 64 bytes")?;
             need((1..=MAX_SECONDS).contains(&seconds), "an offer must last from a second to 31 days")?;
-            need(want.1 > 0 && (1..=32).contains(&want.0.len()), "the price must be a token and an amount above 0")?;
+            need(
+                want.1 > 0 && (1..=32).contains(&want.0.len()),
+                "the price must be a token and an amount above 0",
+            )?;
             need(ledger.get::<Deal>(&key_of(&id))?.is_none(), "this deal's id is used")?;
             let (buyer, standing) = ledger.client_of(buyer);
             need(!matches!(standing, Standing::Unknown | Standing::Removed), "the buyer is no client")?;
@@ -93,10 +107,14 @@ fn receive(ledger: &mut Ledger, token: &str, Message::Paid { from, amount, note 
             let deal = Deal { state: State::Open, seller: from, buyer, goods: paid, price: want, until_ms };
             ledger.put(&key_of(&id), &deal)
         }
-        Note::Take { deal: id, want } => {
+        Note::Take { deal: id, want, seller } => {
             let mut deal = load(ledger, &id)?;
             // The signer reads each refusal, so none names the terms.
             need(from == deal.buyer, "the offer is for another buyer")?;
+            need(
+                seller.is_none_or(|key| ledger.client_of(key).0 == deal.seller),
+                "the offer is from another seller",
+            )?;
             need(paid == deal.price && want == deal.goods, "the offer has other terms")?;
             need(ledger.time_ms() <= deal.until_ms, "the deadline has passed")?;
             close(ledger, &id, &mut deal, State::Settled)?;
@@ -152,7 +170,8 @@ mod tests {
     fn offered() -> TestLedger {
         let mut ledger = TestLedger::default();
         ledger.deploy("escrow", super::call);
-        for (name, holder, amount) in [("cash", BUYER, 2_000), ("coins", BUYER, 2_000), ("bonds", SELLER, 50)] {
+        for (name, holder, amount) in [("cash", BUYER, 2_000), ("coins", BUYER, 2_000), ("bonds", SELLER, 50)]
+        {
             ledger.deploy(name, token::call).give("issuer", holder);
             ledger.call(holder, json!({ "issue": { "amount": amount } })).unwrap();
         }
@@ -180,11 +199,23 @@ mod tests {
     fn other_terms_move_nothing() {
         let mut ledger = offered();
         for (token, request) in [("cash", take(949, 10)), ("cash", take(950, 11)), ("coins", take(950, 10))] {
-            assert_eq!(ledger.at(token).call(BUYER, request).unwrap_err(), "escrow: the offer has other terms");
+            assert_eq!(
+                ledger.at(token).call(BUYER, request).unwrap_err(),
+                "escrow: the offer has other terms"
+            );
         }
-        assert_eq!(ledger.at("bonds").call(SELLER, take(1, 10)).unwrap_err(), "escrow: the offer is for another buyer");
+        assert_eq!(
+            ledger.at("bonds").call(SELLER, take(1, 10)).unwrap_err(),
+            "escrow: the offer is for another buyer"
+        );
+        let from =
+            |seller| pay(950, json!({ "take": { "deal": "d7", "want": ["bonds", 10], "seller": seller } }));
+        assert_eq!(
+            ledger.at("cash").call(BUYER, from(STRANGER)).unwrap_err(),
+            "escrow: the offer is from another seller"
+        );
         ledger.set_standing(SELLER, Standing::Removed);
-        assert!(ledger.at("cash").call(BUYER, take(950, 10)).unwrap_err().starts_with("cash: "));
+        assert!(ledger.call(BUYER, from(SELLER)).unwrap_err().starts_with("cash: "));
         assert_eq!(balances(&mut ledger), json!([[0, 40], [2_000, 0]]));
     }
 
@@ -192,9 +223,15 @@ mod tests {
     fn anyone_refunds_after_the_deadline() {
         let (mut ledger, refund) = (offered(), json!({ "refund": { "deal": "d7" } }));
         ledger.time_ms = 600_000;
-        assert_eq!(ledger.at("escrow").call(SELLER, refund.clone()).unwrap_err(), "the deadline has not passed");
+        assert_eq!(
+            ledger.at("escrow").call(SELLER, refund.clone()).unwrap_err(),
+            "the deadline has not passed"
+        );
         ledger.time_ms += 1;
-        assert_eq!(ledger.at("cash").call(BUYER, take(950, 10)).unwrap_err(), "escrow: the deadline has passed");
+        assert_eq!(
+            ledger.at("cash").call(BUYER, take(950, 10)).unwrap_err(),
+            "escrow: the deadline has passed"
+        );
         assert_eq!(ledger.at("escrow").call(STRANGER, refund.clone()), Ok(Value::Null));
         assert_eq!(ledger.call(SELLER, refund).unwrap_err(), "the deal is closed");
         assert_eq!(balances(&mut ledger), json!([[0, 50], [2_000, 0]]));

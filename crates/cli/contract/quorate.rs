@@ -82,7 +82,7 @@ pub enum Standing {
     Replaced,
     /// Operators have frozen its client.
     Frozen,
-    /// Operators have removed its client, for good.
+    /// Operators have removed its client, or the operator whose key it was.
     Removed,
 }
 
@@ -620,7 +620,8 @@ mod native {
             self.world.roles.entry(client).or_default().push(format!("{}.{role}", self.chosen));
         }
 
-        /// Replaces the key of `client` at once. It signs its further calls with the key `new`.
+        /// Replaces the key of `client` at once. It signs its further calls with the key `new`. On a
+        /// ledger, the old key stays valid for an hour, unless the client passes `--at-once`.
         pub fn rotate(&mut self, client: Key, new: Key) {
             self.world.replaced.insert(self.senders.insert(client, new).unwrap_or(client));
             self.world.first_keys.insert(new, client);
@@ -660,6 +661,7 @@ mod native {
         /// why the call failed.
         pub fn call(&mut self, client: Key, request: Value) -> Result<Value, String> {
             self.height += 1;
+            let (client, _) = self.world.client_of(&client.0);
             let keys = [client.0, self.senders.get(&client).unwrap_or(&client).0].concat();
             let input = self.input(&self.chosen, &keys, request.to_string().as_bytes());
             let (world, contract, caller) = (self.world.clone(), self.chosen.clone(), Some(client));

@@ -4,7 +4,7 @@
 use quorate_crypto::sha256;
 use quorate_types::contracts::{
     BUSY_OUTPUT, CallContext, ContractChange, ContractKey, ContractRecord, ContractRefusal, Module,
-    PAUSED_OUTPUT, Reserve, Totals, check_name, upload_payload,
+    PAUSED_OUTPUT, Pruned, Pruning, Reserve, Totals, check_name, upload_payload,
 };
 use quorate_types::roles::{LedgerChange, PendingChanges, RoleKey};
 use quorate_types::{Digest, LedgerTime, PublicKey, Seq, TransactionId};
@@ -84,7 +84,15 @@ fn input() -> Value {
         "id": hex::encode(context.id.0),
         "payload": hex::encode(payload),
         "bytes": hex::encode(context.input(payload)),
+        "message_to_escrow": hex::encode(context.message((NAME, "escrow"), payload)),
     })
+}
+
+/// Both name the hash `replaced`.
+fn pruning() -> Value {
+    let pruning = Pruning { from: REPLACED };
+    let outputs = [None, Some(pruning)].map(|next| hex::encode(Pruned { parts: 3, next }.to_bytes()));
+    json!({ "payload": hex::encode(pruning.to_payload()), "outputs_for_3_parts": outputs })
 }
 
 #[test]
@@ -97,6 +105,8 @@ fn the_vectors_of_contracts_are_current() {
     };
     let refusal = |refusal: ContractRefusal| json!({ "code": refusal.code(), "text": refusal.to_string() });
     let refusals: Vec<_> = (0..=u8::MAX).filter_map(ContractRefusal::from_code).map(refusal).collect();
+    let small_reserves =
+        [None, Some(CLIENT)].map(|owner| hex::encode(ContractKey::SmallReserve(owner).to_bytes()));
     let vectors = json!({
         "client": hex::encode(CLIENT.0),
         "replaced": hex::encode(REPLACED.0),
@@ -107,6 +117,8 @@ fn the_vectors_of_contracts_are_current() {
         "refusals": refusals,
         "leaves": leaves(),
         "input": input(),
+        "pruning": pruning(),
+        "small_reserves": small_reserves,
         "outputs": { "busy": hex::encode(BUSY_OUTPUT), "paused": hex::encode(PAUSED_OUTPUT) },
     });
     let text = serde_json::to_string_pretty(&vectors).unwrap() + "\n";

@@ -50,6 +50,6 @@ pub enum Standing {
     Replaced = 2,
     /// Operators have frozen its client.
     Frozen = 3,
-    /// Operators have removed its client.
+    /// Operators have removed its client, or the operator whose key it was.
     Removed = 4,
 }

@@ -471,6 +471,11 @@ def calls() -> None:
     ours = call["contract"].encode().ljust(32, b"\0") + bytes.fromhex(call["client"] + call["sender"])
     ours += u64(call["height"]) + u32(call["index"]) + u64(call["time_ms"]) + bytes.fromhex(call["id"] + call["payload"])
     equal("input of a call", ours, call["bytes"])
+    message = b"escrow".ljust(32, b"\0") + call["contract"].encode().ljust(64, b"\0") + ours[96:]
+    equal("input of a message", message, call["message_to_escrow"])
+    pruning = {"payload": "09" + file["replaced"], "outputs_for_3_parts": [u32(3).hex(), u32(3).hex() + file["replaced"]]}
+    equal("pruning", pruning, file["pruning"])
+    equal("keys of small reserves", ["001c", "001c" + file["client"]], file["small_reserves"])
     equal("outputs", {"busy": b"busy".hex(), "paused": b"the contract is paused".hex()}, file["outputs"])
 
 

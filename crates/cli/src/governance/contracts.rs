@@ -120,9 +120,10 @@ pub(crate) fn refused(refusal: ContractRefusal) -> Failure {
         Why::BadName | Why::ReservedName => "choose another name",
         Why::TooMuchCode => "pause a contract that is not needed: quorate contract pause NAME",
         Why::TooManyChecks => "run the command again",
-        Why::MissingPart | Why::WrongParts | Why::BadModule => {
-            "propose the module again: quorate contract deploy NAME"
+        Why::MissingPart => {
+            "upload the module again, which also mends a waiting proposal: quorate contract deploy NAME"
         }
+        Why::WrongParts | Why::BadModule => "propose the module again: quorate contract deploy NAME",
         _ => "see the contracts and their modules: quorate contract list",
     })
 }

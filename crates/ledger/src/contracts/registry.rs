@@ -55,6 +55,9 @@ impl Registry<'_> {
             Standing::Valid
         } else if own.ends.is_some() {
             Standing::Replaced
+        } else if (self.leaf)(&StateKey::OperatorRecord(key).to_bytes()).is_some() {
+            // The key of a present operator is registered, and that of a former one is never taken again.
+            Standing::Removed
         } else {
             Standing::Unknown
         };

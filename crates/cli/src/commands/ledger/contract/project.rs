@@ -30,13 +30,18 @@ pub(crate) enum Template {
 
 pub(super) fn create(output: Output, name: &str, template: Template) -> Result {
     check_name(name)?;
+    // In this crate, the token lies beside the escrow, and both have the same SDK.
+    let escrow = &*include_str!("../../../../contract/escrow.rs").replace(
+        "#[allow(clippy::duplicate_mod)]\n#[path = \"token.rs\"]",
+        "#[path = \"../token/src/lib.rs\"]",
+    );
     let (source, give) = match template {
         Template::Token => (TOKEN, " --give issuer=client"),
         Template::Approvals => (
             include_str!("../../../../contract/approvals.rs"),
             " --give approver=client --give approver=operator",
         ),
-        Template::Escrow => (include_str!("../../../../contract/escrow.rs"), ""),
+        Template::Escrow => (escrow, ""),
     };
     let mut files = Vec::from(files_of(name, name, source));
     if matches!(template, Template::Escrow) {

@@ -211,6 +211,11 @@ fn w9_a_contract_learns_the_client_of_any_key() {
         assert_eq!(council.enact(&[change.into()]), DONE);
         assert_eq!(known(&mut council)[..3], [[standing, 0, 2]; 3]);
     }
+    assert_eq!(council.enact(&[AccessChange::RemoveOperator(key(12)).into()]), DONE);
+    assert_eq!(
+        [b"k\x0b", b"k\x0c"].map(|script| text(council.result(1, script))),
+        ["\x01\0\x0b", "\x04\0\x0c"]
+    );
     let id = quorate_crypto::genesis_ledger_id(&council.ledger.genesis);
     assert_eq!(council.result(1, b"d"), TransactionResult::Committed { output: id.0.into() });
 }
