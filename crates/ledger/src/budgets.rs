@@ -1,9 +1,9 @@
 //! Counts the bytes that clients add to the ledger, against their budgets (A15).
 
 use crate::config::LedgerConfig;
-use crate::governance::registry::registry_mode;
 use crate::leaves::{Leaves, Lookup};
 use crate::namespace::BlockState;
+use crate::registry::registry_mode;
 use crate::roles::{first_key, read_role, role_names};
 use quorate_types::roles::{Allowance, Budget, DEFAULT, RoleKey, Usage};
 use quorate_types::rules::RoleRules;

@@ -7,7 +7,7 @@
 //! 3. [`members`] changes the members, which ends the epoch.
 //!
 //! A proposal of the last two kinds waits in the state until enough operators have approved it.
-//! [`registry`] reads the result: who may send transactions, and which settings apply.
+//! [`crate::registry`] reads the result: who may send transactions, and which settings apply.
 //! [`decisions`] refuses a proposal that a later decision has overtaken.
 //! [`code`] stores and prunes the parts of modules, and checks a module for the last approval.
 
@@ -16,7 +16,6 @@ mod code;
 mod decisions;
 pub(crate) mod members;
 mod raise;
-pub(crate) mod registry;
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;

@@ -43,6 +43,7 @@ pub mod machine;
 pub mod namespace;
 pub mod panics;
 mod program;
+mod registry;
 pub mod reopen;
 mod roles;
 mod sessions;

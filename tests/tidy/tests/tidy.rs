@@ -16,7 +16,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("codec", "types"),
     ("pbft", "types crypto"),
     ("state", "types crypto"),
-    ("sandbox", ""),
+    ("sandbox", "types crypto"),
     ("ledger", "types crypto state sandbox"),
     ("storage", "types crypto codec pbft ledger"),
     ("engine", "types crypto pbft ledger proof"),

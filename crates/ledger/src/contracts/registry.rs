@@ -1,8 +1,8 @@
 //! What a call learns about contracts, keys and roles. It sees the state before its block.
 
 use crate::config::LedgerConfig;
-use crate::governance::registry::{is_registered, read_record};
 use crate::leaves::Leaves;
+use crate::registry::{is_registered, read_record};
 use crate::roles::first_key;
 use quorate_sandbox::Standing;
 use quorate_types::contracts::{ContractRecord, check_name};

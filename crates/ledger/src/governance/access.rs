@@ -8,9 +8,9 @@
 mod draft;
 
 use crate::application::Execution;
-use crate::governance::registry::{approvals, person};
 use crate::governance::{GovernanceCall, Refused, decisions, failed};
 use crate::namespace::BlockState;
+use crate::registry::{approvals, person};
 use draft::Draft;
 use quorate_crypto::{Claim, Rule};
 use quorate_state::tree::Changes;

@@ -2,7 +2,7 @@
 
 use super::OpeningError;
 use crate::governance::members;
-use crate::governance::registry::read_record;
+use crate::registry::read_record;
 use crate::state::State;
 use quorate_types::{
     Genesis, GenesisMember, KeyRecord, LedgerTime, MemberSet, NamedKey, PublicKey, StateKey, limits,

@@ -6,9 +6,9 @@ mod contracts;
 mod roles;
 
 use super::own_proposals;
-use crate::governance::registry::{approvals, person, persons, read_record, registry_mode};
 use crate::governance::{GovernanceCall, members};
 use crate::namespace::BlockState;
+use crate::registry::{approvals, person, persons, read_record, registry_mode};
 use quorate_state::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::rules::AccessRules;

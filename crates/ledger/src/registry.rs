@@ -1,5 +1,5 @@
 //! The registry of keys that may send transactions: clients and operators. These keys are leaves of
-//! the state. The initial keys come from the genesis; `access.rs` adds and removes keys.
+//! the state. The initial keys come from the genesis; `governance` adds and removes keys.
 
 use crate::config::LedgerConfig;
 use crate::leaves::{Leaves, Lookup, prefixed};
