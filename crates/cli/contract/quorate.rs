@@ -102,11 +102,13 @@ impl Ledger {
 
     /// The caller's first key. Use it for ownership: it stays when the client replaces its key.
     /// A message has no caller, so there this fails the transaction, as `sender` and `has_role` do.
+    #[track_caller]
     pub fn client(&self) -> Key {
         self.caller(32)
     }
 
     /// The key that signed the call.
+    #[track_caller]
     pub fn sender(&self) -> Key {
         self.caller(64)
     }
@@ -228,8 +230,9 @@ impl Ledger {
         self.input[at..at + N].try_into().expect("the range has N bytes")
     }
 
+    #[track_caller]
     fn caller(&self, at: usize) -> Key {
-        assert!(!self.is_message, "a message has no caller");
+        assert!(!self.is_message, "a message has no caller: let its sender name the client");
         Key(self.field(at))
     }
 }

@@ -126,7 +126,9 @@ pub(super) async fn query(context: &Context, request: Request) -> Result {
 
 /// Says why a call of the contract `name` has failed. `source` says who has found that.
 fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8]), source: &str) -> Failure {
-    let (name, text) = receiver_in(output).unwrap_or((name, output));
+    let unreached = [MISSING_OUTPUT, NO_CALL_OUTPUT, PAUSED_OUTPUT, DEAF_OUTPUT];
+    let (name, text) =
+        named_in(output).filter(|(_, text)| unreached.contains(text)).unwrap_or((name, output));
     let (what, fix) = match (reason, text) {
         (FailReason::LimitExceeded, BUSY_OUTPUT) => (
             "has no fuel or no room for a heavy call at present",
@@ -149,12 +151,12 @@ fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8])
         ),
         (_, MISSING_OUTPUT) => ("does not exist", "list the contracts: quorate contract list".to_owned()),
         (_, DEAF_OUTPUT) => {
-            ("takes no messages", "upgrade it to a module that does: see docs/develop/trades.md".to_owned())
+            ("takes no messages", "upgrade it to a module that does; in Rust, write contract!(handle, receive)".to_owned())
         }
         // These two texts are the SDK's.
         _ if output.starts_with(b"bad request: ") => (
             "cannot read the request",
-            r#"write one request in JSON, such as '{"NAME":{}}', or read it with --file FILE"#.to_owned(),
+            r#"write one of the contract's requests in JSON, such as '{"NAME":{}}', or read it with --file FILE"#.to_owned(),
         ),
         _ if output.starts_with(b"this needs the role ") => (
             "has refused the call",
@@ -162,18 +164,21 @@ fn explained(failure: Failure, name: &str, (reason, output): (FailReason, &[u8])
         ),
         _ => (
             "has refused the call",
-            "the call has changed nothing; the contract's source says what it accepts".to_owned(),
+            match named_in(output) {
+                Some((other, _)) => format!("the call has changed nothing; if {other} is a contract, its source says which messages it accepts"),
+                None => "the call has changed nothing; the contract's source says what it accepts".to_owned(),
+            },
         ),
     };
     failure.what(format!("the contract {name} {what}")).why(format!("{} ({source})", shown(output))).fix(fix)
 }
 
-/// The receiver of a message, if `output` says that the ledger could not reach it, and the ledger's text. Other
-/// texts may begin with a word and a colon too.
-fn receiver_in(output: &[u8]) -> Option<(&str, &[u8])> {
+/// The name with which `output` begins, and the rest. A failed message names its receiver so, but a contract's own
+/// text may begin with a word and a colon too.
+fn named_in(output: &[u8]) -> Option<(&str, &[u8])> {
     let (name, text) = str::from_utf8(output).ok()?.split_once(": ")?;
-    let is_ledgers = [MISSING_OUTPUT, NO_CALL_OUTPUT, PAUSED_OUTPUT, DEAF_OUTPUT].contains(&text.as_bytes());
-    (is_ledgers && contracts::check_name(name).is_ok()).then_some((name, text.as_bytes()))
+    (contracts::check_name(name).is_ok() && !["panic", "trap"].contains(&name))
+        .then_some((name, text.as_bytes()))
 }
 
 pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watch: Watch) -> Result {

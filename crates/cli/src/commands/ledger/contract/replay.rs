@@ -72,9 +72,8 @@ impl Modules {
     fn with_file(&mut self, file: &Path) -> Result<Arc<Contract>> {
         let file =
             self.folder.ancestors().find_map(|root| root.join(file).canonicalize().ok()).unwrap_or_default();
-        let folder =
-            file.ancestors().find(|folder| folder.join("Cargo.toml").is_file()).unwrap_or(&self.folder);
-        self.of(&folder.to_owned())
+        let folder = file.ancestors().find(|folder| folder.join("Cargo.toml").is_file());
+        self.of(&folder.map_or_else(|| self.folder.clone(), Path::to_owned))
     }
 }
 
