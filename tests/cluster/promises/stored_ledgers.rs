@@ -161,6 +161,6 @@ fn a_ledger_with_contracts_replays_to_the_same_headers() {
 fn a_ledger_with_trades_replays_to_the_same_headers() {
     let place = Place::beside_others(284);
     let verified = unpacked(&place, "rules-7", "trades").json(&["verify", "node0", "--replay"]);
-    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &0.into()));
-    assert_eq!(verified["head"], "HEAD7");
+    assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &96.into()));
+    assert_eq!(verified["head"], "8aad60d3fe30e38949346a4f980801251b6b5a93557842cd62a362de299a3cb7");
 }
