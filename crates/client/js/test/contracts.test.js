@@ -110,7 +110,8 @@ test("calls and queries say why they fail", async () => {
 
 test("a busy call is signed again, takes effect once, and stays failed when the time is up", async () => {
   const ledger = world.direct.withKey(other);
-  const spend = () => Promise.all([1, 2, 3].map(() => ledger.attemptPayload("counter", "e")));
+  // Two calls put the large reserve into debt, and two more the small one.
+  const spend = () => Promise.all([1, 2, 3, 4].map(() => ledger.attemptPayload("counter", "e")));
   const busy = await until(async () => (await spend()).find(({ isBusy }) => isBusy));
   assert.match(busy.why, /the ledger is busy/);
   // On a slow machine, the debt can end before the call. Its number shows whether it was signed again.

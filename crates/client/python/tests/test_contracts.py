@@ -129,7 +129,8 @@ def test_failures_say_why(net: Net) -> None:
 def test_a_busy_call_is_signed_again_and_counts_once(net: Net) -> None:
     async def was_busy() -> bool:
         async with await AsyncClient.connect(net.directory / "genesis.toml", key=Key.generate(), timeout=TIMEOUT) as client:
-            wasted = await asyncio.gather(*(client.execute_payload("counter", b"e") for _ in range(3)))
+            # Two calls put the large reserve into debt, and two more the small one.
+            wasted = await asyncio.gather(*(client.execute_payload("counter", b"e") for _ in range(4)))
             done = await client.contract("counter").call("h")
             assert done.json() == 1
             return any("is busy" in str(one) for one in wasted) and done.receipt.transaction.transaction.number > len(wasted)

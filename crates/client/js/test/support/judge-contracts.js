@@ -23,6 +23,8 @@ export async function contracts(sdk, file, expect) {
   for (const { part, payload } of file.uploads) {
     await expect(`the part ${part}`, () => decodeMembersPayload(fromHex(payload)), { kind: "upload", part });
   }
+  const pruning = { kind: "prune", from: file.replaced };
+  await expect("a pruning", () => decodeMembersPayload(fromHex(file.pruning.payload)), pruning);
   const [name, parts] = ["tokens", file.uploads.map(({ part }) => fromHex(part))];
   const module = { hash: sha256(...parts), bytes: 8, parts: parts.map((part) => sha256(part)) };
   const changes = [

@@ -220,7 +220,8 @@ fn engine_failed(failure: EngineFailure) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::{Color, Format};
+    use crate::colour::Color;
+    use crate::output::Format;
 
     #[test]
     fn a_call_that_ends_otherwise_in_the_sandbox_is_named() {
