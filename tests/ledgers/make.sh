@@ -26,7 +26,7 @@
 #
 # The archive in rules-6 does the same for version 6. It is from the commit "Store a sample of version 6
 # of the rules", and needs Rust's target for WebAssembly and Python's package wasmtime.
-# rules-6/token.rs is the template of that release.
+# rules-6/token.txt is the source of that token, which the tests of trades build with the present SDK.
 #
 # The archive in rules-7 does the same for version 7. It is from the commit "Publish version 7 of the rules",
 # and has the same needs.

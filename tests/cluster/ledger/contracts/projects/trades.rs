@@ -38,7 +38,7 @@ async fn the_templates_can_be_trusted_with_money() {
         keep(&place, folder, file);
     }
     for (source, file) in [
-        (include_str!("../../../../ledgers/rules-6/token.rs"), "rebuilt.wasm"),
+        (include_str!("../../../../ledgers/rules-6/token.txt"), "rebuilt.wasm"),
         (include_str!("notary.txt"), "notary.wasm"),
     ] {
         std::fs::write(place.path("escrow/src/lib.rs"), source).unwrap();

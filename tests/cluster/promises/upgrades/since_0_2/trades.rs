@@ -80,12 +80,6 @@ fn released_clients_settle_a_trade() {
     net.succeed(&["kv", "put", "after", "1"]);
     let followed = old_command(&net, &["kv", "watch", "after", "--from", "1", "--once"]).output().unwrap();
     has(&String::from_utf8_lossy(&followed.stdout), &["after"]);
-    let client = hex::encode(
-        quorate_client::public_key_from_text(
-            net.json(&["key", "show", "keys/client.pem"])["key"].as_str().unwrap(),
-        )
-        .unwrap()
-        .0,
-    );
+    let client = net.json(&["key", "show", "keys/client.pem"])["hex"].as_str().unwrap().to_owned();
     assert_eq!(json(&net, 1, &format!("app get --app bonds --hex {client}"))["value"], "\x03\0\0\0\0\0\0\0");
 }
