@@ -4,7 +4,7 @@ use crate::support::harness::{Net, Place, TIME_LIMIT, until};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::v1::outcome::Result::{Receipt, Refused};
 use quorate_api::{transaction_to, v1};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_types::{
     LedgerId, LedgerTime, Number, Operation, Operations, SessionId, SignedTransaction, Transaction,
 };
@@ -80,10 +80,14 @@ async fn a_replay_spends_nothing_of_its_authors_rate() {
     let mut place = Place::waiting(295);
     place.environment.push(("QUORATE_API__CLIENT_RATE", "5".into()));
     let net = place.testnet(&[]);
-    let gateway = Gateway::of(&net, 1).await;
+    // The testnet has just spent the rate of its own client.
+    let gateway = Gateway { key: Ed25519Signer::generate(), ..Gateway::of(&net, 1).await };
+    let author = public_key_to_text(&gateway.key.public_key());
+    net.succeed(&["client", "add", "author", &author, "--key", "keys/operator.pem"]);
     let (first, second) = (gateway.put(0, 1, 120_000).await, gateway.put(1, 1, 120_000).await);
-    for tx in std::iter::repeat_n(first, 50).chain([second]) {
-        assert!(matches!(gateway.clone().submit(tx).await, Receipt(_)));
+    for (at, tx) in std::iter::repeat_n(first, 50).chain([second]).enumerate() {
+        let outcome = gateway.clone().submit(tx).await;
+        assert!(matches!(outcome, Receipt(_)), "{at}: {outcome:?}");
     }
 }
 
