@@ -64,12 +64,18 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
   test(`the page names the gateway that falsifies a ${name}, and shows the truth`, async () => {
     const [liar, ...honest] = proxies;
     // The honest ones answer later, or the page might never read the lie.
-    let hasLied = false;
+    let [hasLied, held] = [false, 0];
     liar.lies[method] = (answer, request) => {
       lie(answer);
       hasLied ||= request.slot !== 0n;
     };
-    for (const proxy of honest) proxy.before[method] = (request) => request.slot === 0n || until(() => hasLied);
+    async function hold(request) {
+      if (hasLied || request.slot === 0n) return;
+      // The page has three calls open at most, and asks the liar last if that was slow once.
+      if (++held > 2) throw refusal("UNAVAILABLE", "ask the liar first");
+      await until(() => hasLied);
+    }
+    for (const proxy of honest) proxy.before[method] = hold;
     const page = await open(route);
     await Promise.all([truth(page), shows(page, ".lie", `node0 sent a false ${what}.`)]);
     assert.match(await page.locator(".lie").innerText(), check);
