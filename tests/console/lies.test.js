@@ -77,7 +77,10 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
     }
     for (const proxy of honest) proxy.before[method] = hold;
     const page = await open(route);
-    await Promise.all([truth(page), shows(page, ".lie", `node0 sent a false ${what}.`)]);
+    await Promise.all([truth(page), shows(page, ".lie", `node0 sent a false ${what}.`)]).catch(async (cause) => {
+      const text = await page.locator("body").innerText();
+      throw new Error(`lied: ${hasLied}, held calls: ${held}, the page says: ${text}`, { cause });
+    });
     assert.match(await page.locator(".lie").innerText(), check);
     await press(page, "Show the false answer");
     await shows(page, ".lie pre", /signature/);
