@@ -77,6 +77,15 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
     }
     for (const proxy of honest) proxy.before[method] = hold;
     const page = await open(route);
+    // On a slow machine, the page's one search for a receipt can time out before it has reached the liar.
+    const again = page.getByRole("button", { name: "Ask again" });
+    await until(async () => {
+      if (hasLied || !(await again.isVisible())) return hasLied;
+      held = 0;
+      await again.click();
+      await page.locator(".busy").first().waitFor({ state: "detached" });
+      return hasLied;
+    });
     await Promise.all([truth(page), shows(page, ".lie", `node0 sent a false ${what}.`)]).catch(async (cause) => {
       const text = await page.locator("body").innerText();
       throw new Error(`lied: ${hasLied}, held calls: ${held}, the page says: ${text}`, { cause });
