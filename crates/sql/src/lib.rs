@@ -1,0 +1,1 @@
+//! A copy of a ledger in SQL.
