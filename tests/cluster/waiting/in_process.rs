@@ -1,19 +1,20 @@
 //! Runs four nodes in one process, each with its own threads, sockets and data directory. The tests
 //! commit transactions, and stop and restart the nodes.
 
+use crate::support::harness::{TIME_LIMIT, pause};
 use crate::support::turns::{Kind, Turn};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{receipt_from, transaction_to, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
-use quorate_node::{FileConfig, init, run};
+use quorate_node::{FileConfig, NodeError, init, run};
 use quorate_proof::{Receipt, TrustRoot, genesis_file};
 use quorate_types::{
-    Genesis, LedgerTime, Number, Operation, Operations, SessionId, SignedTransaction, Transaction,
+    ErrorCode, Genesis, LedgerTime, Number, Operation, Operations, SessionId, SignedTransaction, Transaction,
     genesis::{GenesisMember, NamedKey, Parameters, RegistryMode},
 };
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -36,7 +37,7 @@ struct Cluster {
     trust: TrustRoot,
     client: Ed25519Signer,
     peers: Vec<SocketAddr>,
-    running: Vec<(SocketAddr, oneshot::Sender<()>, JoinHandle<()>)>,
+    running: Vec<(SocketAddr, oneshot::Sender<()>, JoinHandle<Result<(), NodeError>>)>,
     _turn: Turn,
 }
 
@@ -109,21 +110,28 @@ impl Cluster {
         }
     }
 
+    /// Waits until the port is free. A socket of this process outlives its node: closing connections
+    /// still use it, and each child that another test spawns has a copy until it calls `exec`.
     async fn start_node(&mut self, config: FileConfig) {
-        let (ready, is_ready) = oneshot::channel();
-        let (stop, stopped) = oneshot::channel::<()>();
-        let node = tokio::spawn(async move {
+        let start = Instant::now();
+        loop {
+            let (ready, is_ready) = oneshot::channel();
+            let (stop, stopped) = oneshot::channel::<()>();
             let ready = |node: &quorate_node::RunningNode| ready.send(node.api).unwrap();
-            let stopped = async move { stopped.await.unwrap_or(()) };
-            run(config, ready, stopped).await.unwrap();
-        });
-        self.running.push((is_ready.await.unwrap(), stop, node));
+            let node = tokio::spawn(run(config.clone(), ready, async move { stopped.await.unwrap_or(()) }));
+            if let Ok(api) = is_ready.await {
+                return self.running.push((api, stop, node));
+            }
+            let error = node.await.unwrap().unwrap_err();
+            assert!(error.code() == ErrorCode::PortInUse && start.elapsed() < TIME_LIMIT, "{error}");
+            tokio::task::block_in_place(|| pause(start));
+        }
     }
 
     async fn stop(&mut self) {
         for (_, stop, node) in self.running.drain(..) {
             stop.send(()).unwrap();
-            node.await.unwrap();
+            node.await.unwrap().unwrap();
         }
     }
 
@@ -208,9 +216,8 @@ async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
     cluster.stop().await;
     let mut config = cluster.config(0);
     config.peer.addresses.insert("nobody".to_owned(), cluster.peers[1].to_string());
-    let (started, has_started) = tokio::sync::oneshot::channel();
-    let stop = async { drop(has_started.await) };
-    run(config, |_| started.send(()).unwrap(), stop).await.unwrap();
+    cluster.start_node(config).await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
