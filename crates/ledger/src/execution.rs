@@ -16,6 +16,7 @@ use crate::program::Chosen;
 use crate::registry::{is_registered, remove_ended_keys};
 use crate::sessions::{Sessions, check_validity};
 use crate::state::State;
+use crate::trace::Trace;
 use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
@@ -75,6 +76,8 @@ pub(crate) struct BlockExecution<'a> {
     /// `None` if the rules have no contracts.
     reserves: Option<Reserves<'a>>,
     contract_calls: Vec<ContractCall>,
+    /// Gets the writes of each transaction, if it is set.
+    pub(crate) trace: Option<&'a mut Trace>,
 }
 
 impl<'a> BlockExecution<'a> {
@@ -117,6 +120,7 @@ impl<'a> BlockExecution<'a> {
             panics: Vec::new(),
             reserves: active.ledger.contracts.map(|rules| Reserves::new(before.leaves(), rules, time)),
             contract_calls: Vec::new(),
+            trace: None,
         }
     }
 
@@ -262,7 +266,13 @@ impl<'a> BlockExecution<'a> {
         if matches!(execution, Execution::Failed { .. }) {
             return (execution, 0);
         }
-        self.state.merge(changes);
+        match &mut self.trace {
+            Some(trace) => {
+                let index = u32::try_from(self.results.len()).unwrap_or(u32::MAX);
+                trace.writes.push((index, self.state.merge_traced(changes)));
+            }
+            None => self.state.merge(changes),
+        }
         (execution, put_cost)
     }
 

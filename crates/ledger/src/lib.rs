@@ -52,6 +52,7 @@ pub mod state;
 mod test_ledger;
 #[cfg(test)]
 mod testing;
+mod trace;
 mod versions;
 
 pub use admission::{Admission, AdmissionControl};
@@ -71,6 +72,7 @@ pub use snapshot::{KvPage, KvScan, Snapshot};
 pub use state::{SharedState, State};
 pub use store::{StateProof, StoredState};
 pub use test_ledger::TestLedger;
+pub use trace::{Trace, Write, Writes};
 pub use transfer::{
     Assembly, Fetched, PartLeaves, PartedState, ResumedTransfer, TransferError, TransferRecord,
 };

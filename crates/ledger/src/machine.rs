@@ -15,13 +15,16 @@ use crate::panics;
 use crate::program::{Chosen, Program};
 use crate::registry::next_key_end;
 use crate::state::{SharedState, State};
+use crate::trace::Trace;
 use crate::versions::Versions;
+use quorate_crypto::sparse::key_hash;
 use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest};
 use quorate_state::store::StoredState;
 use quorate_state::tree::{Changes, Tree};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    Epoch, Genesis, Header, LedgerTime, Members, PendingWork, Seq, StateKey, TransactionResult,
+    Batch, Digest, Epoch, Genesis, Header, LedgerTime, Members, PendingWork, Seq, SignedTransaction,
+    StateKey, TransactionResult,
 };
 use std::collections::VecDeque;
 use std::io;
@@ -203,6 +206,38 @@ impl Machine {
         seq: Seq,
         batch: Option<Arc<HashedBatch>>,
     ) -> io::Result<Arc<ExecutedBlock>> {
+        let digest = batch.as_ref().map_or_else(null_batch_digest, |batch| batch.digest());
+        self.run(seq, (batch, digest), None)
+    }
+
+    /// Executes the `transactions` of the certified `header` again, and tells what they have changed.
+    /// Returns `None` if they give another header. The machine is then of no further use.
+    ///
+    /// # Errors
+    /// Fails like [`Machine::try_execute`].
+    ///
+    /// # Panics
+    /// Panics like [`Machine::try_execute`].
+    pub fn follow(
+        &mut self,
+        header: &Header,
+        transactions: Vec<SignedTransaction>,
+    ) -> io::Result<Option<Trace>> {
+        // A block lacks the time of its batch, which is earlier than the header's if clocks have stepped
+        // back (N11). Only the batch's digest depends on that.
+        let batch = (header.batch_digest != null_batch_digest())
+            .then(|| Arc::new(HashedBatch::new(Arc::new(Batch { time: header.time, transactions }))));
+        let mut trace = Trace::default();
+        let block = self.run(header.height, (batch, header.batch_digest), Some(&mut trace))?;
+        Ok((block.header == *header).then_some(trace))
+    }
+
+    fn run(
+        &mut self,
+        seq: Seq,
+        (batch, digest): (Option<Arc<HashedBatch>>, Digest),
+        mut trace: Option<&mut Trace>,
+    ) -> io::Result<Arc<ExecutedBlock>> {
         let state = self.state.read();
         let active = self.program.rules_in(state.leaves()).expect("the caller must have checked the rules");
         assert_eq!(seq, state.height().next(), "blocks are executed in order, exactly once");
@@ -211,12 +246,13 @@ impl Machine {
         let place = (&self.epochs, seq, time);
         let rules = (&*self.config, active);
         let mut execution = BlockExecution::new(rules, &self.program, &state, place);
+        execution.trace = trace.as_deref_mut();
         for (id, signed) in batch.iter().flat_map(|batch| batch.transactions()) {
             execution.transaction(id, signed);
         }
         let outcome = execution.finish()?;
         drop(state);
-        let block = self.seal(seq, time, batch, outcome)?;
+        let block = self.seal(seq, time, (batch, digest), outcome, trace)?;
         self.release_garbage()?;
         if seq.is_checkpoint(self.config.parameters.checkpoint_every) {
             self.save()?;
@@ -228,8 +264,9 @@ impl Machine {
         &mut self,
         seq: Seq,
         time: LedgerTime,
-        batch: Option<Arc<HashedBatch>>,
+        (batch, batch_digest): (Option<Arc<HashedBatch>>, Digest),
         effects: BlockEffects,
+        mut trace: Option<&mut Trace>,
     ) -> io::Result<Arc<ExecutedBlock>> {
         let BlockEffects {
             mut results,
@@ -254,7 +291,11 @@ impl Machine {
         let results_tree = blind_puts.is_empty().then(|| hash_results(&results));
         let (own_changes, oversized_leaf) = (own_changes(&changes), OversizedLeaf::among(&changes));
         // The sweeps work on a copy, so readers need not wait for them.
-        let swept = sweeps.carry_out(&self.state.read().tree, time)?;
+        let swept = sweeps.carry_out(&self.state.read().tree, time, |key| {
+            if let Some(trace) = &mut trace {
+                trace.swept.push(key_hash(key));
+            }
+        })?;
         let mut state = self.state.write();
         if let Some(swept) = swept {
             state.tree = swept;
@@ -276,7 +317,7 @@ impl Machine {
                 height: seq,
                 parent,
                 time,
-                batch_digest: batch.as_ref().map_or_else(null_batch_digest, |batch| batch.digest()),
+                batch_digest,
                 transactions_root: transactions_tree.root(),
                 results_root: results_tree.root(),
                 state_root,
@@ -285,6 +326,13 @@ impl Machine {
                     .expect("a batch must have fewer than 2^32 transactions"),
             }
         });
+        if let Some(trace) = trace {
+            trace.leaves = changes;
+            for key in tails.into_keys() {
+                let value = state.tree.get(&key)?;
+                trace.leaves.insert(key, value);
+            }
+        }
         drop(state);
         self.pending_work = pending_work(&self.program, &self.epochs, &self.state.read())?;
         let trees = (transactions_tree, results_tree);

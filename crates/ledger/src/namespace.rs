@@ -8,6 +8,7 @@ mod searches;
 use crate::error::Refused;
 use crate::leaves::Leaves;
 use crate::roles::{ClientRights, first_key, role_names};
+use crate::trace::{Write, Writes};
 use crate::versions::ActiveRules;
 use key::Key;
 use layer::Found;
@@ -153,6 +154,18 @@ impl<'a> BlockState<'a> {
 
     pub(crate) fn merge(&mut self, changes: Layer) {
         self.changes.merge(changes);
+    }
+
+    /// Like [`BlockState::merge`], and returns what has changed.
+    pub(crate) fn merge_traced(&mut self, changes: Layer) -> Writes {
+        let old = |key: &Key| matches!(changes.get(key), Some(None)).then(|| self.get(key)).flatten();
+        let keys: Vec<_> = changes.keys().map(|key| (key.to_vec(), old(key))).collect();
+        self.merge(changes);
+        let write = |(key, old): (Vec<u8>, Option<Arc<[u8]>>)| {
+            let write = old.map(Write::Removed).or_else(|| self.get(&key).map(Write::Set))?;
+            Some((key, write))
+        };
+        keys.into_iter().filter_map(write).collect()
     }
 
     /// Like [`BlockState::merge`], for the ledger's own leaves. If the block adds a leaf and then

@@ -92,6 +92,7 @@ pub mod limits;
 pub mod members;
 pub mod message;
 pub mod mutants;
+pub mod names;
 pub mod notice;
 pub mod operation;
 pub mod probes;

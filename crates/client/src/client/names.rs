@@ -6,12 +6,10 @@ use crate::error::ClientError;
 use crate::read::{Freshness, read_keys};
 use futures_util::future::try_join_all;
 use quorate_crypto::Signer;
-use quorate_types::{KeyRecord, OperatorRecord, PublicKey, StateKey};
+use quorate_types::PublicKey;
+use quorate_types::names::{LEAVES, leaves_of, name_in};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of state leaves that the client reads to find the name of one key's owner.
-/// [`leaves_of`] lists them.
-const LEAVES: usize = 4;
 /// How many names the client asks for at once.
 const KEYS_AT_ONCE: usize = 128;
 
@@ -56,31 +54,3 @@ impl Client {
         Ok(names)
     }
 }
-
-/// The leaves of the state tree in which the name of `key`'s owner may be stored. If the key has
-/// been replaced or removed, the name is still in the `KeyRecord` or `OperatorRecord` leaf.
-fn leaves_of(key: PublicKey) -> [StateKey<'static>; LEAVES] {
-    [StateKey::Client(key), StateKey::Operator(key), StateKey::KeyRecord(key), StateKey::OperatorRecord(key)]
-}
-
-/// Extracts the name of a key's owner. `leaves` must hold the values of the four state leaves that
-/// [`leaves_of`] lists for the key, in the same order.
-fn name_in(leaves: &[Option<Vec<u8>>]) -> Option<String> {
-    let [client, operator, record, operator_record] = leaves else { return None };
-    let current = client.as_ref().or(operator.as_ref());
-    let name = match current {
-        Some(name) => String::from_utf8_lossy(name).into_owned(),
-        None => {
-            let record = record.as_ref().and_then(|leaf| KeyRecord::from_bytes(leaf).ok());
-            let operator = || OperatorRecord::from_bytes(operator_record.as_ref()?).ok();
-            record
-                .map(|record| record.name)
-                .filter(|name| !name.is_empty())
-                .or_else(|| Some(operator()?.name))?
-        }
-    };
-    Some(name).filter(|name| !name.is_empty())
-}
-
-#[cfg(test)]
-mod tests;

@@ -45,6 +45,11 @@ impl Layer {
         self.get(key).is_some() || self.tails.contains_key(key)
     }
 
+    /// Every key that the layer has changed. A key may occur twice.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.written.keys().chain(&self.removed).chain(self.tails.keys())
+    }
+
     pub(super) fn set(&mut self, key: Key, value: Option<Arc<[u8]>>) {
         self.tails.remove(&key);
         if value.is_some() || StateKey::is_own(&key) {

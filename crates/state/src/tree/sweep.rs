@@ -63,10 +63,11 @@ struct Removal<'a> {
 impl Tree {
     /// Returns a copy of the tree without those candidates that meet their condition, or `None` if
     /// none does. `candidates` must list the same each time that it is called. A key may be absent,
-    /// and may be listed more than once with the same condition.
+    /// and may be listed more than once with the same condition. `removed` gets each key that goes.
     pub fn swept<'a, I: Iterator<Item = io::Result<Candidate<'a>>>>(
         &self,
         candidates: impl Fn() -> I,
+        mut removed: impl FnMut(&[u8]),
     ) -> io::Result<Option<Self>> {
         let mut tree = self.clone();
         let is_removed = tree.remove_leaves(candidates())?;
@@ -77,6 +78,7 @@ impl Tree {
         for (candidate, is_removed) in candidates().zip(is_removed) {
             let (key, _) = candidate?;
             if is_removed {
+                removed(&key);
                 bytes += key.len();
                 batch.push(key);
             }

@@ -40,8 +40,13 @@ impl Sweeps {
     }
 
     /// Carries out the sweeps on a copy of `tree`, which is the state before the block. Returns
-    /// `None` if they remove nothing.
-    pub(crate) fn carry_out(self, tree: &Tree, time: LedgerTime) -> io::Result<Option<Tree>> {
+    /// `None` if they remove nothing. `removed` gets each key that goes.
+    pub(crate) fn carry_out(
+        self,
+        tree: &Tree,
+        time: LedgerTime,
+        removed: impl FnMut(&[u8]),
+    ) -> io::Result<Option<Tree>> {
         if self.leases.is_empty() && self.last_expiry.is_none() {
             return Ok(None);
         }
@@ -54,7 +59,7 @@ impl Sweeps {
         let passed = |last| {
             tree.keys(&cursor, &from).take_while(move |entry| !entry.as_ref().is_ok_and(|entry| entry > last))
         };
-        tree.swept(|| {
+        let candidates = || {
             let expiries = self.last_expiry.iter().flat_map(passed).flat_map(|entry| {
                 // The namespace is the application's name behind its length.
                 let due = entry.as_ref().ok().and_then(|entry| due_of(&entry[1 + APP.len()..]));
@@ -63,7 +68,8 @@ impl Sweeps {
                 key.map(Ok).into_iter().chain([entry.map(|entry| (entry.into(), &Condition::Always))])
             });
             expiries.chain(self.leases.iter().map(|key| Ok((key.into(), &lease))))
-        })
+        };
+        tree.swept(candidates, removed)
     }
 }
 

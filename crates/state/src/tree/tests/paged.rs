@@ -357,7 +357,7 @@ fn a_large_value_without_an_outline_is_read_once() {
 
 /// Sweeps the keys `numbers`.
 fn swept(tree: &Tree, numbers: &[u16], condition: &Condition<'_>) -> Option<Tree> {
-    tree.swept(|| numbers.iter().map(|number| Ok((key(*number).into(), condition)))).unwrap()
+    tree.swept(|| numbers.iter().map(|number| Ok((key(*number).into(), condition))), |_| {}).unwrap()
 }
 
 #[test]
