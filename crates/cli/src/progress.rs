@@ -12,12 +12,12 @@ const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Progress {
     Bar(ProgressBar),
-    /// `keys` says what is done to the keys, if the display counts those and not bytes.
+    /// `counted` says what is done to which things, if the display does not count bytes.
     Lines {
         output: Output,
         total: u64,
         last: Cell<Instant>,
-        keys: Option<&'static str>,
+        counted: Option<(&'static str, &'static str)>,
     },
 }
 
@@ -29,13 +29,22 @@ impl Progress {
 
     /// Creates a progress display for `doing` something to `total` keys.
     pub(crate) fn keys(output: Output, doing: &'static str, total: u64) -> Self {
-        let template = format!("  {doing:9} {{bar:30}} {{human_pos}}/{{human_len}} keys  {{eta}} left");
-        Self::new(output, total, Some(doing), &template)
+        Self::things(output, (doing, "keys"), total)
     }
 
-    fn new(output: Output, total: u64, keys: Option<&'static str>, template: &str) -> Self {
+    fn things(output: Output, (doing, things): (&'static str, &'static str), total: u64) -> Self {
+        let template = format!("  {doing:9} {{bar:30}} {{human_pos}}/{{human_len}} {things}  {{eta}} left");
+        Self::new(output, total, Some((doing, things)), &template)
+    }
+
+    fn new(
+        output: Output,
+        total: u64,
+        counted: Option<(&'static str, &'static str)>,
+        template: &str,
+    ) -> Self {
         if output.quiet || output.is_json() || !std::io::stderr().is_terminal() {
-            return Self::Lines { output, total, last: Cell::new(Instant::now()), keys };
+            return Self::Lines { output, total, last: Cell::new(Instant::now()), counted };
         }
         let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
         Self::Bar(ProgressBar::new(total).with_style(style))
@@ -66,10 +75,12 @@ impl Progress {
     pub(crate) fn at(&self, done: u64) {
         match self {
             Self::Bar(bar) => bar.set_position(done),
-            Self::Lines { output, total, last, keys } if last.get().elapsed() >= LINE_INTERVAL => {
+            Self::Lines { output, total, last, counted } if last.get().elapsed() >= LINE_INTERVAL => {
                 last.set(Instant::now());
-                output.note(match keys {
-                    Some(doing) => format!("  {doing}: {} of {} keys", HumanCount(done), HumanCount(*total)),
+                output.note(match counted {
+                    Some((doing, things)) => {
+                        format!("  {doing}: {} of {} {things}", HumanCount(done), HumanCount(*total))
+                    }
                     None => format!("  {} of {}", HumanBytes(done), HumanBytes(*total)),
                 });
             }
@@ -81,5 +92,39 @@ impl Progress {
         if let Self::Bar(bar) = self {
             bar.finish_and_clear();
         }
+    }
+}
+
+/// Shows the progress of one step after another, and clears it when it is dropped.
+pub(crate) struct Steps {
+    output: Output,
+    shown: Option<((&'static str, &'static str), Progress)>,
+}
+
+impl Steps {
+    pub(crate) fn new(output: Output) -> Self {
+        Self { output, shown: None }
+    }
+
+    /// Shows that `done` of `all` `things` have had their turn. Other words begin a new step.
+    pub(crate) fn at(&mut self, doing: &'static str, things: &'static str, done: u64, all: u64) {
+        let step = (doing, things);
+        if let Some((_, ended)) = self.shown.take_if(|(shown, _)| *shown != step) {
+            ended.finish();
+        }
+        let (_, progress) =
+            self.shown.get_or_insert_with(|| (step, Progress::things(self.output, step, all)));
+        match progress {
+            Progress::Bar(bar) if bar.length() != Some(all) => bar.set_length(all),
+            Progress::Bar(_) => {}
+            Progress::Lines { total, .. } => *total = all,
+        }
+        progress.at(done.min(all));
+    }
+}
+
+impl Drop for Steps {
+    fn drop(&mut self) {
+        self.shown.iter().for_each(|(_, progress)| progress.finish());
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct Watch {
 /// How long a watch waits for a quorum to say which block is the newest.
 const QUORUM_WAIT: Duration = Duration::from_secs(2);
 /// How long to wait before trying again when no gateway can be reached.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a watch says again that no gateway can be reached.
 const REMINDER: Duration = Duration::from_secs(60);
 

@@ -28,7 +28,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("testnet", "types crypto storage proof node client"),
     ("load", "types client"),
     ("proxy", "types crypto ledger api client"),
-    ("sql", "types crypto ledger proof"),
+    ("sql", "types crypto codec ledger proof"),
     ("console", "types proof client testnet"),
     ("cli", "console testnet load proxy sql node client proof storage ledger sandbox types crypto"),
     ("examples", "crypto client"),

@@ -10,6 +10,7 @@ mod hold;
 mod kv;
 mod leases;
 mod receipt;
+mod sql;
 mod topic;
 mod tx;
 
@@ -17,7 +18,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::options::KeyUse;
 use crate::runtime::online;
-use crate::schema::Document;
+use crate::schema::{Derived, Document};
 use app::App;
 use block::Block;
 use clap::Subcommand;
@@ -48,6 +49,9 @@ pub(crate) enum Command {
                             a key, this command must fetch and check all blocks back to that write. If \
                             that takes too long, limit the search with --down-to.")]
     History(History),
+    /// Ask questions in SQL of a verified copy, in SQLite or PostgreSQL
+    #[command(subcommand)]
+    Sql(sql::Sql),
     /// List and add applications, and read the state of one other than `kv`
     #[command(subcommand, alias = "apps")]
     App(App),
@@ -93,13 +97,17 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     leases::DOCUMENTS,
     block::DOCUMENTS,
     receipt::DOCUMENTS,
+    sql::DOCUMENTS,
 ];
+
+pub(super) const DERIVED: &[Derived] = sql::DERIVED;
 
 impl Command {
     pub(super) fn key_use(&self) -> KeyUse {
         match self {
             Self::Kv(Kv::Get(get)) => get.key_use(),
             Self::History(_)
+            | Self::Sql(_)
             | Self::App(App::Get { .. } | App::List)
             | Self::Contract(Contract::List | Contract::Show { .. } | Contract::Watch { .. })
             | Self::Kv(Kv::History { .. } | Kv::List { .. } | Kv::Watch { .. })
@@ -120,6 +128,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Kv(command) => online(kv::run(context, command)),
         Command::Topic(command) => online(topic::run(context, command)),
         Command::History(asked) => online(history::run(context, asked)),
+        Command::Sql(command) => sql::run(context, command),
         Command::App(command) => online(app::run(context, command)),
         Command::Contract(command) => contract::run(context, command),
         Command::Lock(hold) => return online(hold::run(context, &hold, false)),

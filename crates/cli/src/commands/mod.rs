@@ -91,7 +91,7 @@ pub(crate) fn run(context: &Context, command: Command, program: fn() -> clap::Co
 /// The documents that any command writes.
 fn documents() -> Catalogue {
     let tables = GROUPS.iter().flat_map(|group| group.documents.concat()).collect();
-    Catalogue { tables, derived: operate::DERIVED.to_vec() }
+    Catalogue { tables, derived: [ledger::DERIVED, operate::DERIVED].concat() }
 }
 
 #[cfg(test)]

@@ -1,0 +1,132 @@
+//! Says why a copy cannot be used, and what to do about it.
+
+use crate::failure::Failure;
+use quorate_client::{Client, ClientError};
+use quorate_ledger::LedgerError;
+use quorate_sql::{Error, Location};
+use quorate_types::ErrorCode;
+
+const NEW_COPY: &str = "begin a new copy with another --db";
+
+/// Why a follower has stopped.
+pub(super) enum Stop {
+    Copy(Error),
+    Ledger(ClientError),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Copy(error)
+    }
+}
+
+impl From<ClientError> for Stop {
+    fn from(error: ClientError) -> Self {
+        Self::Ledger(error)
+    }
+}
+
+impl Stop {
+    /// Why it has stopped, if waiting may help.
+    pub(super) fn passing(&self) -> Option<String> {
+        match self {
+            Self::Copy(error) => error.may_pass().then(|| format!("the database: {error}")),
+            Self::Ledger(error) => may_pass(error).then(|| error.to_string()),
+        }
+    }
+
+    pub(super) async fn explained(self, client: &Client, location: &Location) -> Failure {
+        let error = match self {
+            Self::Copy(error) => return failure(location, error),
+            Self::Ledger(error) => error,
+        };
+        if is_replaced(client).await {
+            Failure::new(ErrorCode::WrongLedger)
+                .what("the gateways now serve another ledger")
+                .why("the ledger was reopened or replaced, and a copy holds one ledger")
+                .fix(format!("name the new genesis, and {NEW_COPY}; keep {location} as an archive"))
+        } else if error.is_pruned() {
+            Failure::from(error)
+                .what("the replicas have removed the next block of the copy")
+                .why("a copy is one unbroken run of blocks")
+                .only_fix(format!("{NEW_COPY}; keep {location} as an archive, and ask it with --offline"))
+                .fix("or ask a replica that keeps all blocks: --endpoint URL")
+        } else if matches!(error, ClientError::MayNotRead(_)) {
+            Failure::from(error)
+                .what("this key may not read everything, which a copy needs")
+                .only_fix("pass a registered key that may: --key FILE")
+                .fix("or ask an operator: quorate role allow ROLE read --all-apps")
+        } else {
+            error.into()
+        }
+    }
+}
+
+pub(super) fn may_pass(error: &ClientError) -> bool {
+    !error.is_pruned()
+        && matches!(
+            error,
+            ClientError::Unreachable(_) | ClientError::BadAnswer { .. } | ClientError::NotFound(_)
+        )
+}
+
+/// Whether more gateways than can lie say that they serve another ledger.
+pub(super) async fn is_replaced(client: &Client) -> bool {
+    let (trust, statuses) = (client.trust(), client.status().await);
+    let others = statuses
+        .iter()
+        .filter(|(_, status)| status.as_ref().is_ok_and(|it| it.ledger_id != trust.ledger().0));
+    others.count() >= trust.members().quorums().weak().min(statuses.len()).max(1)
+}
+
+pub(super) fn failure(location: &Location, error: Error) -> Failure {
+    const UPGRADE: &str = "run the program that the replicas run";
+    let (code, what, fix) = match &error {
+        Error::Location(_) => (ErrorCode::BadInput, format!("{location} cannot be used"), "correct that, or name another --db".to_owned()),
+        Error::Away(_) | Error::Overtaken => {
+            (ErrorCode::Busy, format!("{location} is not available"), "check that the database runs, and try again".to_owned())
+        }
+        Error::Full(_) => (
+            ErrorCode::Io,
+            format!("the disk of {location} is full"),
+            "free space, and run the command again; the copy ends at its last whole block".to_owned(),
+        ),
+        Error::Temporary(_) => (
+            ErrorCode::Io,
+            format!("the temporary files in {} cannot be used", std::env::temp_dir().display()),
+            "free space there, or name another directory in TMPDIR; they take up to three times the ledger's state".to_owned(),
+        ),
+        Error::Foreign(_) | Error::OtherLedger(_) => (
+            if matches!(error, Error::Foreign(_)) { ErrorCode::BadInput } else { ErrorCode::WrongLedger },
+            format!("{location} is no copy of this ledger"),
+            format!("{NEW_COPY}; this one is unchanged"),
+        ),
+        Error::Empty => (ErrorCode::NotFound, format!("there is no copy in {location}"), "make one: quorate sql query 'select height from head'".to_owned()),
+        Error::Layout(_) => (ErrorCode::StoreTooNew, format!("{location} has another layout"), format!("use the program that wrote it, or {NEW_COPY}")),
+        Error::Program(LedgerError::Application(_)) => (
+            ErrorCode::ProgramTooOld,
+            "this program lacks the ledger's application".to_owned(),
+            format!("{UPGRADE}; it has the command sql too"),
+        ),
+        Error::Program(_) => (ErrorCode::ProgramTooOld, "this program cannot follow the ledger".to_owned(), format!("{UPGRADE}; it continues the copy")),
+        Error::Diverged(_) => (ErrorCode::ReplayDiffers, "this program cannot follow the ledger".to_owned(), format!("{UPGRADE}; if this is that one, report the error")),
+        Error::Wrong { .. } | Error::OtherHistory(_) => (
+            ErrorCode::LedgerInvalid,
+            format!("{location} is not what the members signed"),
+            format!("restore the copy from a backup, or {NEW_COPY}"),
+        ),
+        Error::Missing(_) => (
+            ErrorCode::NotFound,
+            "the copy does not reach that far".to_owned(),
+            "see what it has: quorate sql query 'select base, height from head'".to_owned(),
+        ),
+        Error::Query(_) => (ErrorCode::BadInput, "the database refuses the SQL".to_owned(), "correct it; for the tables, see: quorate sql query --help".to_owned()),
+        Error::NotAQuery => (
+            ErrorCode::BadInput,
+            "the SQL is no query".to_owned(),
+            "give one SELECT; to change the ledger, send a transaction: quorate kv put".to_owned(),
+        ),
+        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check this user's rights, and any index or trigger that you have added".to_owned()),
+    };
+    Failure::new(code).what(what).why(error.to_string()).fix(fix)
+}

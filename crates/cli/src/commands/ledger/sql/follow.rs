@@ -1,0 +1,233 @@
+//! `quorate sql follow`: keeps a copy current, through outages of the ledger and of the database.
+
+use super::Db;
+use super::failures::{Stop, is_replaced, may_pass};
+use super::health::Health;
+use super::start::{Source, current_height};
+use crate::clock::wall_ms;
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::progress::Steps;
+use crate::runtime;
+use crate::schema::Typed;
+use crate::watch::RETRY_PAUSE;
+use clap::Args;
+use quorate_client::Client;
+use quorate_sql::{Follower, LedgerCopy, Location};
+use quorate_types::Seq;
+use serde::Serialize;
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use utoipa::ToSchema;
+
+/// How often a quorum is asked for the newest block.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(5);
+/// While it catches up, a follower commits only if it is full, or no block has come for this long.
+const IDLE: Duration = Duration::from_millis(100);
+/// How long a follower may take to stop. Ending it at any moment is safe, but leaves SQLite's log behind.
+const STOP_LIMIT: Duration = Duration::from_secs(5);
+
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Follow {
+    #[command(flatten)]
+    db: Db,
+    /// Serve /livez, /readyz and /metrics at IP:PORT, without TLS
+    #[arg(long, value_name = "ADDRESS")]
+    metrics: Option<SocketAddr>,
+    /// Begin a new copy with the state of the last checkpoint, without earlier history
+    #[arg(long)]
+    from_checkpoint: bool,
+}
+
+/// Printed once, when the copy is current for the first time.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Following {
+    /// The file, or the URL without user and password.
+    db: String,
+    height: u64,
+    /// Where health and metrics are served.
+    metrics: Option<String>,
+}
+
+impl Typed for Following {
+    const NAME: &'static str = "sql.follow";
+}
+
+struct Service<'a> {
+    source: Source<'a>,
+    location: Location,
+    from_checkpoint: bool,
+    health: Health,
+    metrics: Option<SocketAddr>,
+    /// Heights that were the newest, each with the time by which it was.
+    currents: mpsc::Receiver<(Seq, u64)>,
+    has_connected: bool,
+    was_current: bool,
+}
+
+pub(super) fn run(context: &Context, asked: &Follow) -> Result {
+    let (runtime, health) = (runtime::new(0)?, Health::default());
+    health.facts().obstacle = Some("the follower is starting".to_owned());
+    let done = runtime.block_on(connect(context, asked, &health)).and_then(|(client, metrics)| {
+        let (sender, currents) = mpsc::channel();
+        runtime.spawn(ask_for_heights(client.clone(), sender));
+        let mut service = Service {
+            source: Source { runtime: &runtime, client: &client, output: context.output },
+            location: asked.db.location(client.trust().ledger())?,
+            from_checkpoint: asked.from_checkpoint,
+            health,
+            metrics,
+            currents,
+            has_connected: false,
+            was_current: false,
+        };
+        service.run().map_err(|stop| runtime.block_on(stop.explained(&client, &service.location)))
+    });
+    runtime.shutdown_background();
+    done
+}
+
+async fn connect(context: &Context, asked: &Follow, health: &Health) -> Result<(Client, Option<SocketAddr>)> {
+    let listen = |kind| signal(kind).expect("the system must report signals");
+    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt()), listen(SignalKind::terminate()));
+    tokio::spawn(async move {
+        tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
+        IS_STOPPING.store(true, Ordering::Relaxed);
+        tokio::time::sleep(STOP_LIMIT).await;
+        std::process::exit(0)
+    });
+    let mut served = None;
+    if let Some(address) = asked.metrics {
+        let listener = tokio::net::TcpListener::bind(address)
+            .await
+            .map_err(|error| Failure::listen("tcp", address, &error))?;
+        served = listener.local_addr().ok();
+        tokio::spawn(axum::serve(listener, health.routes()).into_future());
+    }
+    Ok((context.client(None).await?, served))
+}
+
+async fn ask_for_heights(client: Client, currents: mpsc::Sender<(Seq, u64)>) {
+    loop {
+        let asked_ms = wall_ms();
+        if let Ok(height) = current_height(&client).await {
+            let _ = currents.send((height, asked_ms));
+        }
+        tokio::time::sleep(CONFIRM_INTERVAL).await;
+    }
+}
+
+impl Service<'_> {
+    /// After any trouble with the database, even a lost answer to a commit, only the copy knows where it is.
+    fn run(&mut self) -> Result<(), Stop> {
+        while !IS_STOPPING.load(Ordering::Relaxed) {
+            let Err(stop) = self.attempt() else { break };
+            let is_gone = matches!(stop, Stop::Ledger(_))
+                && self.source.runtime.block_on(is_replaced(self.source.client));
+            let Some(why) = stop.passing().filter(|_| self.has_connected && !is_gone) else {
+                return Err(stop);
+            };
+            self.health.facts().restarts += 1;
+            self.hindered(format!("{why}; trying again every second"));
+            std::thread::sleep(RETRY_PAUSE);
+        }
+        Ok(())
+    }
+
+    /// Notes an obstacle once.
+    fn hindered(&self, why: String) {
+        if self.health.facts().obstacle.replace(why.clone()).as_ref() != Some(&why) {
+            self.source.output.note(why);
+        }
+    }
+
+    fn attempt(&mut self) -> Result<(), Stop> {
+        let mut copy = LedgerCopy::writer(&self.location, self.source.client.trust().ledger())?;
+        self.has_connected = true;
+        while !copy.try_lock()? {
+            self.hindered("another follower writes to the copy; this one takes over when it ends".to_owned());
+            self.currents.try_iter().for_each(drop);
+            if IS_STOPPING.load(Ordering::Relaxed) {
+                return Ok(());
+            }
+            std::thread::sleep(IDLE);
+        }
+        let follower = self.source.follower(copy, self.from_checkpoint)?;
+        self.source.output.note(format!(
+            "following from block {} into {}",
+            follower.height().next(),
+            self.location
+        ));
+        self.health.facts().obstacle = None;
+        self.follow(follower)
+    }
+
+    fn follow(&mut self, mut follower: Follower) -> Result<(), Stop> {
+        let Source { runtime, client, output } = self.source;
+        let (first, mut blocks, mut steps) =
+            (follower.height(), self.source.blocks(&follower), Steps::new(output));
+        let mut unconfirmed = VecDeque::new();
+        while !IS_STOPPING.load(Ordering::Relaxed) {
+            unconfirmed.extend(self.currents.try_iter());
+            let wanted = unconfirmed.back().map_or(Seq::ZERO, |(height, _)| *height);
+            let next =
+                runtime.block_on(async { tokio::time::timeout(IDLE, blocks.recv()).await }).ok().flatten();
+            let is_waiting = match next {
+                Some(Ok(block)) => {
+                    follower.add(block, &client.trust())?;
+                    self.health.facts().obstacle = None;
+                    follower.height() < wanted || !blocks.is_empty()
+                }
+                Some(Err(error)) if may_pass(&error) && !runtime.block_on(is_replaced(client)) => {
+                    self.hindered(format!(
+                        "no gateway is sending blocks ({error}); trying again every second"
+                    ));
+                    false
+                }
+                Some(Err(error)) => {
+                    return follower.commit(&client.trust()).map_err(Stop::from).and(Err(error.into()));
+                }
+                None => false,
+            };
+            if !is_waiting {
+                follower.commit(&client.trust())?;
+            }
+            if follower.height() < wanted && !self.was_current {
+                steps.at(
+                    "copying",
+                    "blocks",
+                    follower.height().get() - first.get(),
+                    wanted.get() - first.get(),
+                );
+            }
+            let reached =
+                unconfirmed.iter().take_while(|(height, _)| *height <= follower.committed()).count();
+            if let Some((_, time_ms)) = unconfirmed.drain(..reached).next_back() {
+                follower.confirm(time_ms)?;
+                steps = Steps::new(output);
+                self.confirmed(follower.committed(), time_ms);
+            }
+            let mut facts = self.health.facts();
+            (facts.height, facts.history_rows) = (follower.committed().get(), follower.history_rows());
+            facts.ledger_height = facts.ledger_height.max(wanted.get());
+        }
+        Ok(follower.commit(&client.trust())?)
+    }
+
+    fn confirmed(&mut self, height: Seq, time_ms: u64) {
+        let mut facts = self.health.facts();
+        (facts.obstacle, facts.height, facts.confirmed_ms) = (None, height.get(), time_ms);
+        drop(facts);
+        if !std::mem::replace(&mut self.was_current, true) {
+            let (db, metrics) = (self.location.to_string(), self.metrics.map(|address| address.to_string()));
+            let document = Following { db, height: height.get(), metrics }.document();
+            self.source.output.event(&document, || format!("current at block {height}"));
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads the value of `--at`: a block, or a time as people write it.
+
+use crate::clock::{millis, wall_ms};
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan};
+use quorate_sql::At;
+use quorate_types::{LedgerTime, Seq};
+
+const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+
+pub(super) fn parse(text: &str) -> Result<At, &'static str> {
+    let text = text.trim();
+    let time = || time(text, wall_ms()).map(|time| At::Time(LedgerTime(time)));
+    text.parse().ok().map(|height| At::Block(Seq::new(height))).or_else(time).ok_or(
+        "it must be a block such as 812, a day such as 2027-01-15, friday or yesterday, \
+         a time such as '2027-01-15 18:00' or 2027-01-15T18:00+01:00, or a span such as '2h ago'",
+    )
+}
+
+/// A day means its end. Without an offset, days and times are in UTC.
+fn time(text: &str, now_ms: u64) -> Option<u64> {
+    let words = text.to_lowercase();
+    if let Some(span) = words.strip_suffix("ago") {
+        return Some(now_ms.saturating_sub(millis(humantime::parse_duration(span.trim()).ok()?)));
+    }
+    let today = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(now_ms.try_into().ok()?).ok()?).date();
+    let is_named = |day: &Date| {
+        let weekday = WEEKDAYS[usize::from(day.weekday().to_monday_zero_offset().unsigned_abs())];
+        words == "yesterday" || words.strip_prefix("last ").unwrap_or(&words) == weekday
+    };
+    let named = || today.series((-1).day()).skip(1).take(7).find(is_named);
+    let day = if text.contains(':') { None } else { text.parse().ok().or_else(named) };
+    let in_utc = |time: DateTime| TimeZone::UTC.to_timestamp(time).ok();
+    let time = match day {
+        Some(day) => in_utc(day.to_datetime(Time::MAX))?,
+        // A named time zone, in brackets, would be ignored.
+        None => text.parse().ok().or_else(|| in_utc(text.parse().ok().filter(|_| !text.contains('['))?))?,
+    };
+    Some(time.as_millisecond().try_into().unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::time;
+
+    #[test]
+    fn times_are_read_as_people_write_them() {
+        let ms =
+            |text: &str| u64::try_from(text.parse::<jiff::Timestamp>().unwrap().as_millisecond()).unwrap();
+        let friday_noon = ms("2027-01-15T12:00Z");
+        for (text, expected) in [
+            ("2027-01-10", "2027-01-10T23:59:59.999Z"),
+            ("2027-01-10 18:00", "2027-01-10T18:00Z"),
+            ("2027-01-10 18:00:01.250+00", "2027-01-10T18:00:01.25Z"),
+            ("2027-01-10T18:00+01:00", "2027-01-10T17:00Z"),
+            ("yesterday", "2027-01-14T23:59:59.999Z"),
+            ("Monday", "2027-01-11T23:59:59.999Z"),
+            ("last Friday", "2027-01-08T23:59:59.999Z"),
+            ("2 hours ago", "2027-01-15T10:00Z"),
+        ] {
+            assert_eq!(time(text, friday_noon), Some(ms(expected)), "{text}");
+        }
+        for text in ["01/02/2027", "18:00", "soon", "ago", "2027-02-30", "2027-01-10T18:00[Europe/Paris]", ""]
+        {
+            assert_eq!(time(text, friday_noon), None, "{text}");
+        }
+    }
+}

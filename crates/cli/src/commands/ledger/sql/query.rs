@@ -1,0 +1,206 @@
+//! `quorate sql query`: brings the copy up to date, and prints its answer.
+
+use super::Db;
+use super::failures::{Stop, failure};
+use super::moment;
+use super::start::{Source, current_height};
+use crate::context::Context;
+use crate::failure::{Failure, Result};
+use crate::output::{List, time};
+use crate::progress::Steps;
+use crate::runtime;
+use clap::Args;
+use quorate_sql::{At, Cell, Error, LedgerCopy, Location};
+use quorate_types::{ErrorCode, LedgerId, Seq};
+use serde_json::{Value, json};
+use std::cell::OnceCell;
+use std::collections::HashSet;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// How long a follower may take for its next commit, unless the user gives `--timeout`. At its start it
+/// reads the whole state.
+const FOLLOWER_PATIENCE: Duration = Duration::from_secs(120);
+const LOOK_INTERVAL: Duration = Duration::from_millis(25);
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Query {
+    /// One SELECT, or - to read it from stdin
+    #[arg(value_name = "SQL")]
+    sql: String,
+    #[command(flatten)]
+    db: Db,
+    /// Let the view `state` show a past block or time: 812, 2027-01-15, friday, '2h ago'
+    ///
+    /// A day means its end. Days and times are in UTC, unless they have an offset, as in
+    /// 2027-01-15T18:00+01:00.
+    #[arg(long, value_name = "BLOCK|TIME", value_parser = moment::parse)]
+    at: Option<At>,
+    /// Ask the copy as it is, without any gateway
+    #[arg(long)]
+    offline: bool,
+}
+
+pub(super) fn run(context: &Context, asked: &Query) -> Result {
+    let output = context.output;
+    let sql = if asked.sql == "-" { crate::values::read_text(Path::new("-"))? } else { asked.sql.clone() };
+    let (ledger, location) = if asked.offline {
+        let ledger = context.ledger()?;
+        (ledger, asked.db.location(ledger)?)
+    } else {
+        catch_up(context, &asked.db)?
+    };
+    let (names, headings, mut list) = (OnceCell::new(), OnceCell::new(), None);
+    let copy = LedgerCopy::reader(&location, ledger).map_err(|error| failure(&location, error))?;
+    let answered = copy.query(&sql, asked.at, &mut |head, shown, page| {
+        let names: &Vec<String> = names.get_or_init(|| distinct(page.columns));
+        let list = list.get_or_insert_with(|| {
+            if asked.offline {
+                output.note(format!("the copy ends at block {}, of {}", head.height, time(head.time.0)));
+            }
+            if matches!(asked.at, Some(At::Time(_))) {
+                output.note(format!("state shows block {shown}"));
+            }
+            let head = json!({
+                "schema": "quorate.sql.query.v1", "columns": names, "height": head.height.get(),
+                "block_time": time(head.time.0), "state_height": shown.get(), "current": !asked.offline,
+            });
+            let headings: &Vec<&str> = headings.get_or_init(|| names.iter().map(String::as_str).collect());
+            List::new(output, head, "rows", headings)
+        });
+        let document = |row: &Vec<Cell>| names.iter().cloned().zip(row.iter().map(in_json)).collect();
+        list.page(page.rows, document, |row| row.iter().map(in_text).collect());
+    });
+    answered.map_err(|error| failure(&location, error))?;
+    list.into_iter().for_each(|list| list.end(&Value::Null));
+    Ok(())
+}
+
+/// Returns once the copy has all that was committed before this call.
+fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
+    let or_offline = |failure: Failure| match failure.code {
+        ErrorCode::Unreachable | ErrorCode::NoQuorum | ErrorCode::Busy => {
+            failure.with_default_fix().fix("or ask the copy as it is: --offline")
+        }
+        _ => failure,
+    };
+    let runtime = runtime::new(0)?;
+    let done = runtime.block_on(context.client(None)).and_then(|client| {
+        let ledger = client.trust().ledger();
+        let location = db.location(ledger)?;
+        let patience =
+            if context.global.has_timeout_option { context.global.timeout } else { FOLLOWER_PATIENCE };
+        match reach(
+            &Source { runtime: &runtime, client: &client, output: context.output },
+            &location,
+            patience,
+        ) {
+            Ok(()) => Ok((ledger, location)),
+            Err(stop) => Err(runtime.block_on(stop.explained(&client, &location))),
+        }
+    });
+    runtime.shutdown_background();
+    done.map_err(or_offline)
+}
+
+fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result<(), Stop> {
+    let Source { runtime, client, output } = *source;
+    let mut copy = LedgerCopy::writer(location, client.trust().ledger())?;
+    let (asked_ms, wanted) = (crate::clock::wall_ms(), runtime.block_on(current_height(client))?);
+    let mut steps = Steps::new(output);
+    let (mut seen, mut since) = (None, Instant::now());
+    loop {
+        let height = copy.head()?.map(|head| head.height);
+        if height >= Some(wanted) {
+            return Ok(());
+        } else if copy.try_lock()? {
+            break;
+        } else if height != seen {
+            (seen, since) = (height, Instant::now());
+        } else if since.elapsed() > patience {
+            let at = height.unwrap_or(Seq::ZERO);
+            return Err(Error::Away(format!(
+                "its follower stays at block {at}, and the ledger is at {wanted}"
+            ))
+            .into());
+        }
+        steps.at("waiting", "blocks", height.unwrap_or(Seq::ZERO).get(), wanted.get());
+        std::thread::sleep(LOOK_INTERVAL);
+    }
+    drop(steps);
+    let (mut follower, mut steps) = (source.follower(copy, false)?, Steps::new(output));
+    let (first, mut blocks) = (follower.height(), source.blocks(&follower));
+    while follower.committed() < wanted {
+        let block = blocks.blocking_recv().expect("the task ends only with its receiver");
+        if block.is_err() {
+            follower.commit(&client.trust())?;
+        }
+        follower.add(block?, &client.trust())?;
+        if follower.height() >= wanted {
+            follower.commit(&client.trust())?;
+        }
+        steps.at("copying", "blocks", follower.height().get() - first.get(), wanted.get() - first.get());
+    }
+    Ok(follower.confirm(asked_ms)?)
+}
+
+/// A JSON object would lose one of two columns with the same name.
+fn distinct(columns: &[String]) -> Vec<String> {
+    let mut taken = HashSet::new();
+    let free = |name: &String| {
+        let numbered = (2..).map(|number| format!("{name}:{number}"));
+        std::iter::once(name.clone())
+            .chain(numbered)
+            .find(|name| taken.insert(name.clone()))
+            .unwrap_or_default()
+    };
+    columns.iter().map(free).collect()
+}
+
+fn in_text(cell: &Cell) -> String {
+    match cell {
+        Cell::Int(number) => number.to_string(),
+        Cell::Text(text) | Cell::Number(text) => text.clone(),
+        Cell::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
+        Cell::Bool(truth) => truth.to_string(),
+        _ => String::new(),
+    }
+}
+
+fn in_json(cell: &Cell) -> Value {
+    match cell {
+        Cell::Int(number) => json!(number),
+        Cell::Text(text) => json!(text),
+        // A number that would lose digits stays text.
+        Cell::Number(text) => {
+            let digits = |text: &str| {
+                let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+                mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
+            };
+            let is_exact =
+                |number: &f64| number.is_finite() && digits(&format!("{number:e}")) == digits(text);
+            text.parse().ok().filter(is_exact).map_or_else(|| json!(text), |number| json!(number))
+        }
+        Cell::Bytes(bytes) => json!({ "hex": hex::encode(bytes) }),
+        Cell::Bool(truth) => json!(truth),
+        _ => Value::Null,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_loses_neither_digits_nor_columns() {
+        let number = |text: &str| in_json(&Cell::Number(text.to_owned()));
+        assert_eq!(
+            [number("2.5000"), number("-0.1"), number("1e21")],
+            [json!(2.5), json!(-0.1), json!(1e21)]
+        );
+        for text in ["18446744073709551615", "0.33333333333333333333", "NaN", "inf"] {
+            assert_eq!(number(text), json!(text));
+        }
+        assert_eq!(distinct(&["a", "a", "a:2"].map(String::from)), ["a", "a:2", "a:2:2"]);
+    }
+}

@@ -1,0 +1,162 @@
+//! What a copy needs of a database. Statements that both understand stand with their callers.
+
+mod postgres;
+mod sqlite;
+
+pub(crate) use sqlite::Sqlite;
+
+use crate::cell::{Cell, Row};
+use crate::error::{Error, Result};
+use crate::layout::Table;
+use crate::query::Page;
+use std::collections::VecDeque;
+use std::fmt;
+use std::path::PathBuf;
+
+/// How many bytes of rows a reader holds at once.
+const PAGE_BYTES: usize = 2 << 20;
+const PAGE_ROWS: usize = 1_000;
+
+/// Where a copy is: a file of SQLite, or a database of PostgreSQL.
+#[derive(Clone, Debug)]
+pub struct Location(Place);
+
+#[derive(Clone, Debug)]
+enum Place {
+    File(PathBuf),
+    Server(Box<postgres::Url>),
+}
+
+impl Location {
+    /// Takes `text` for a URL if it has a scheme, and else for a path.
+    ///
+    /// # Errors
+    /// If it is a malformed URL, or one of another database.
+    pub fn parse(text: PathBuf) -> Result<Self> {
+        let whole = text.to_string_lossy();
+        match whole.split_once("://") {
+            Some(("postgres" | "postgresql", _)) => {
+                Ok(Self(Place::Server(Box::new(postgres::Url::parse(&whole)?))))
+            }
+            Some((scheme, _)) => Err(Error::Location(format!("{scheme}:// is no URL of PostgreSQL"))),
+            None => Ok(Self(Place::File(text))),
+        }
+    }
+
+    pub(crate) fn open(&self, access: Access) -> Result<Box<dyn Database>> {
+        Ok(match &self.0 {
+            Place::File(path) => Box::new(Sqlite::open(path, access)?),
+            Place::Server(url) => Box::new(postgres::Postgres::connect(url)?),
+        })
+    }
+}
+
+/// Leaves out the password.
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Place::File(path) => path.display().fmt(f),
+            Place::Server(url) => url.fmt(f),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    Write,
+}
+
+/// A connection. Dropping it rolls back, and frees the follower's lock.
+pub(crate) trait Database: Send {
+    /// Whether the database has nothing where a copy would stand.
+    fn is_empty(&mut self) -> Result<bool>;
+    /// Whether a table `head` has the columns `layout` and `ledger`.
+    fn has_head(&mut self) -> Result<bool>;
+    /// Tries to become the only follower.
+    fn try_lock(&mut self) -> Result<bool>;
+    /// Begins a transaction. One that reads sees a single snapshot.
+    fn begin(&mut self, access: Access) -> Result;
+    /// Makes the tables and views.
+    fn create(&mut self) -> Result;
+    /// Fails unless the tables and views are defined as [`Database::create`] defines them, and show what
+    /// they hold.
+    fn check_definitions(&mut self) -> Result;
+    fn run(&mut self, statements: &str) -> Result;
+    /// Returns the number of changed rows. `$1`, `$2` and so on must first occur in this order, and no
+    /// value may be null.
+    fn change(&mut self, statement: &str, values: &[Cell]) -> Result<u64>;
+    /// Passes rows to `each` while that returns true.
+    fn select(&mut self, query: &str, values: &[Cell], each: &mut dyn FnMut(Row) -> bool) -> Result;
+    fn insert(&mut self, table: &Table, rows: &[Row]) -> Result;
+    /// Removes the rows with these keys.
+    fn remove(&mut self, table: &Table, keys: &[Row]) -> Result;
+    /// For each pair of a height and a leaf's hash, ends that leaf's row of `history` at the height.
+    fn end_rows(&mut self, ends: &[Row]) -> Result;
+    /// Runs a user's query, so that it can change nothing. `state` replaces the view of this name. `page`
+    /// is called at least once. The connection is of no further use.
+    fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result;
+}
+
+impl dyn Database {
+    pub(crate) fn rows(&mut self, query: &str, values: &[Cell]) -> Result<Vec<Row>> {
+        let mut rows = Vec::new();
+        self.select(query, values, &mut |row| {
+            rows.push(row);
+            true
+        })?;
+        Ok(rows)
+    }
+
+    /// The result of `select` and `what`, which must be one number. Null counts as 0.
+    pub(crate) fn number(&mut self, what: &str) -> Result<u64> {
+        Ok(self.rows(&format!("select {what}"), &[])?.first().and_then(|row| row[0].unsigned()).unwrap_or(0))
+    }
+}
+
+/// Reads a table of any size in the order of its key, beside other scans.
+pub(crate) struct Scan {
+    query: String,
+    key: String,
+    /// The key of the last row that was fetched.
+    last: Option<Cell>,
+    limit: usize,
+    rows: VecDeque<Row>,
+}
+
+impl Scan {
+    pub(crate) fn of(table: &Table) -> Self {
+        Self::new(format!("select {} from {}", table.list(""), table.name), table.key())
+    }
+
+    /// The first column of `query` must be `key`.
+    pub(crate) fn new(query: String, key: &str) -> Self {
+        Self { query, key: key.to_owned(), last: None, limit: 16, rows: VecDeque::new() }
+    }
+
+    pub(crate) fn peek(&mut self, db: &mut dyn Database) -> Result<Option<&Row>> {
+        if self.rows.is_empty() && self.limit > 0 {
+            let Self { query, key, last, limit, rows } = self;
+            let after = if last.is_some() { format!("where {key} > $1") } else { String::new() };
+            let mut bytes = 0;
+            db.select(
+                &format!("{query} {after} order by {key} limit {limit}"),
+                last.as_slice(),
+                &mut |row| {
+                    bytes += Cell::size_of(&row);
+                    rows.push_back(row);
+                    bytes < PAGE_BYTES
+                },
+            )?;
+            *last = rows.back().map(|row| row[0].clone());
+            // A server sends all rows that were asked for, so ask for few more than fit.
+            *limit = rows.len().checked_ilog2().map_or(0, |log| (2 << log).min(PAGE_ROWS));
+        }
+        Ok(self.rows.front())
+    }
+
+    pub(crate) fn next(&mut self, db: &mut dyn Database) -> Result<Option<Row>> {
+        self.peek(db)?;
+        Ok(self.rows.pop_front())
+    }
+}

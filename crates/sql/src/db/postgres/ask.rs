@@ -1,0 +1,98 @@
+//! Runs a user's query on PostgreSQL.
+
+use crate::cell::Cell;
+use crate::db::{PAGE_BYTES, PAGE_ROWS};
+use crate::error::{Error, Result};
+use crate::query::Page;
+use postgres::error::SqlState;
+use postgres::types::Type;
+use postgres::{Client, Column, SimpleQueryMessage};
+
+/// A transaction that only reads still lets a superuser write files, as with `lo_export`. A plain change
+/// of the role would not help, since a query can change it back. Inside this function it cannot.
+const AS_READER: &str = "
+    create function pg_temp.as_reader(query text) returns setof record security definer language plpgsql
+        as 'begin return query execute query; end';
+    alter function pg_temp.as_reader owner to pg_read_all_data";
+
+pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_>)) -> Result {
+    let privileged = "select rolsuper from pg_roles where rolname = session_user";
+    let is_superuser: bool = client.query_one(privileged, &[])?.get(0);
+    if is_superuser {
+        client.batch_execute(AS_READER)?;
+    }
+    client.batch_execute(
+        "set transaction read only; set local search_path = quorate, public; set local timezone = 'UTC';
+         set local datestyle = 'ISO'; set local bytea_output = 'hex'",
+    )?;
+    // Only one statement can be prepared. One without columns, such as COPY or DO, is no query.
+    let statement = client.prepare(query).map_err(refused)?;
+    let columns = statement.columns();
+    if columns.is_empty() {
+        return Err(Error::NotAQuery);
+    }
+    let names: Vec<String> = columns.iter().map(|column| column.name().to_owned()).collect();
+    // The simple protocol has the server print every type.
+    let mut fetch = |client: &mut Client, statement: &str| {
+        let messages = client.simple_query(statement).map_err(refused)?;
+        let cells = |message: &SimpleQueryMessage| match message {
+            SimpleQueryMessage::Row(row) => Some(
+                columns.iter().enumerate().map(|(at, column)| cell(column.type_(), row.get(at))).collect(),
+            ),
+            _ => None,
+        };
+        let rows: Vec<Vec<Cell>> = messages.iter().filter_map(cells).collect();
+        page(Page { columns: &names, rows: &rows });
+        Ok::<_, Error>((rows.len(), rows.iter().map(|row| Cell::size_of(row)).sum::<usize>()))
+    };
+    if is_superuser {
+        let typed: Vec<String> = columns.iter().enumerate().map(definition).collect();
+        let rows = format!("select * from pg_temp.as_reader($1) as answer({})", typed.join(", "));
+        client.execute(&format!("declare answer no scroll cursor for {rows}"), &[&query]).map_err(refused)?;
+    } else if names == ["QUERY PLAN"] {
+        return fetch(client, query).map(drop);
+    } else {
+        let declared = client.execute(&format!("declare answer no scroll cursor for {query}"), &[]);
+        // The statement was well-formed by itself.
+        declared.map_err(|error| {
+            if error.code() == Some(&SqlState::SYNTAX_ERROR) { Error::NotAQuery } else { refused(error) }
+        })?;
+    }
+    let mut wanted = PAGE_ROWS / 10;
+    loop {
+        let (rows, bytes) = fetch(client, &format!("fetch {wanted} from answer"))?;
+        if rows < wanted {
+            return Ok(());
+        }
+        wanted = (rows * PAGE_BYTES / bytes).clamp(1, PAGE_ROWS);
+    }
+}
+
+fn definition((at, column): (usize, &Column)) -> String {
+    let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+    format!("c{at} {}.{}", quoted(column.type_().schema()), quoted(column.type_().name()))
+}
+
+fn cell(kind: &Type, text: Option<&str>) -> Cell {
+    let Some(text) = text else { return Cell::Null };
+    match *kind {
+        Type::BOOL => Cell::Bool(text == "t"),
+        Type::BYTEA => text.get(2..).and_then(|digits| hex::decode(digits).ok()).map(Cell::Bytes).into(),
+        Type::INT2 | Type::INT4 | Type::INT8 | Type::NUMERIC | Type::FLOAT4 | Type::FLOAT8 => {
+            text.parse().map_or_else(|_| Cell::Number(text.to_owned()), Cell::Int)
+        }
+        _ => Cell::Text(text.to_owned()),
+    }
+}
+
+fn refused(error: postgres::Error) -> Error {
+    let routine = error.as_db_error().and_then(|error| error.routine());
+    let has_several = error.code() == Some(&SqlState::SYNTAX_ERROR) && routine == Some("exec_parse_message");
+    if has_several || error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION) {
+        return Error::NotAQuery;
+    }
+    match error.into() {
+        Error::Database(why) => Error::Query(why),
+        other => other,
+    }
+}

@@ -1,0 +1,284 @@
+//! A copy in a file of SQLite.
+
+use super::{Access, Database, PAGE_BYTES, PAGE_ROWS};
+use crate::cell::{Cell, Row};
+use crate::error::{Error, Result, wrong};
+use crate::layout::{Dialect, RELATIONS, Table, definitions};
+use crate::query::Page;
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use rusqlite::limits::Limit;
+use rusqlite::types::{Assign, ValueRef};
+use rusqlite::{Connection, ErrorCode, OpenFlags, ToSql, params_from_iter};
+use std::fs::{File, TryLockError};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const DIALECT: Dialect = Dialect {
+    serial: "integer",
+    name: "text",
+    bytes: "blob",
+    time: "text generated always as (strftime('%Y-%m-%d %H:%M:%f', time_ms / 1000.0, 'unixepoch'))",
+    json: |flag, text| format!("text generated always as (case when {flag} = 1 then {text} end)"),
+    unordered: " without rowid",
+};
+
+/// The pragmas that only describe tables.
+const DESCRIBING: [&str; 6] =
+    ["table_list", "table_info", "table_xinfo", "index_list", "index_info", "function_list"];
+
+pub(crate) struct Sqlite {
+    connection: Connection,
+    path: PathBuf,
+    lock: Option<File>,
+}
+
+impl From<rusqlite::Error> for Error {
+    fn from(error: rusqlite::Error) -> Self {
+        let text = match &error {
+            rusqlite::Error::SqlInputError { msg, .. } => msg.clone(),
+            other => other.to_string(),
+        };
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DiskFull) => Self::Full(text),
+            // SQLite has no other word for a full disk while it enlarges the index of its log.
+            _ if error.sqlite_extended_error_code() == Some(rusqlite::ffi::SQLITE_IOERR_SHMSIZE) => {
+                Self::Full(text)
+            }
+            Some(ErrorCode::DatabaseBusy | ErrorCode::FileLockingProtocolFailed) => Self::Away(text),
+            Some(ErrorCode::NotADatabase) => Self::Foreign("the file is no database of SQLite".to_owned()),
+            Some(ErrorCode::DatabaseCorrupt) => wrong("the file", text),
+            _ => Self::Database(text),
+        }
+    }
+}
+
+impl ToSql for Cell {
+    fn to_sql(&self, parameter: Assign<'_>) -> rusqlite::Result<()> {
+        let value = match self {
+            Self::Null => ValueRef::Null,
+            Self::Int(number) => ValueRef::Integer(*number),
+            Self::Bool(truth) => ValueRef::Integer((*truth).into()),
+            Self::Text(text) | Self::Number(text) => ValueRef::Text(text.as_bytes()),
+            Self::Bytes(bytes) => ValueRef::Blob(bytes),
+        };
+        value.to_sql(parameter)
+    }
+}
+
+fn cells(row: &rusqlite::Row<'_>) -> Row {
+    let cell = |column| match row.get_ref_unwrap(column) {
+        ValueRef::Null => Cell::Null,
+        ValueRef::Integer(number) => Cell::Int(number),
+        ValueRef::Real(number) => Cell::Number(format!("{number:?}")),
+        ValueRef::Text(text) => {
+            String::from_utf8(text.to_vec()).map_or_else(|_| Cell::Bytes(text.to_vec()), Cell::Text)
+        }
+        ValueRef::Blob(bytes) => Cell::Bytes(bytes.to_vec()),
+    };
+    (0..row.as_ref().column_count()).map(cell).collect()
+}
+
+fn unusable(error: &io::Error) -> Error {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Full(error.to_string()),
+        _ => Error::Location(error.to_string()),
+    }
+}
+
+/// Whoever reads a copy reads everything, so only its owner may.
+fn private() -> std::fs::OpenOptions {
+    let mut options = File::options();
+    options.write(true).mode(0o600);
+    options
+}
+
+fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+impl Sqlite {
+    pub(super) fn open(path: &Path, access: Access) -> Result<Self> {
+        // Closing an existing file here would free the locks of this process's other connections.
+        match (access == Access::Write).then(|| private().create_new(true).open(path)) {
+            Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => return Err(unusable(&error)),
+            _ => {}
+        }
+        let path = path.canonicalize().map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => Error::Empty,
+            _ => unusable(&error),
+        })?;
+        if !path.is_file() {
+            return Err(Error::Location("it is not a regular file".to_owned()));
+        }
+        let connect = |parameters: &str| {
+            let uri = format!(
+                "file:{}?{parameters}",
+                percent_encode(path.as_os_str().as_bytes(), NON_ALPHANUMERIC)
+            );
+            let flags = OpenFlags::SQLITE_OPEN_URI
+                | OpenFlags::SQLITE_OPEN_NO_MUTEX
+                | OpenFlags::SQLITE_OPEN_READ_WRITE;
+            let connection = Connection::open_with_flags(uri, flags)?;
+            connection.busy_timeout(Duration::from_secs(10))?;
+            connection.execute_batch(
+                "pragma cache_size = -24000; pragma trusted_schema = off; select 1 from sqlite_schema",
+            )?;
+            Ok::<_, rusqlite::Error>(connection)
+        };
+        let lacks_log = |error: &rusqlite::Error| {
+            matches!(error.sqlite_error_code(), Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly))
+                && !beside(&path, "-wal").exists()
+        };
+        let connection = match access {
+            Access::Write => connect("mode=rw")?,
+            // SQLite wants to make a log even to read. A folder that forbids it may hold an archived copy.
+            Access::Read => connect("mode=ro").or_else(|error| {
+                if lacks_log(&error) { connect("mode=ro&immutable=1") } else { Err(error) }
+            })?,
+        };
+        Ok(Self { connection, path, lock: None })
+    }
+
+    /// A database in a temporary file without a name.
+    pub(crate) fn temporary() -> Result<Self> {
+        let connection = Connection::open("")?;
+        connection.execute_batch("pragma cache_size = -24000; pragma journal_mode = off")?;
+        Ok(Self { connection, path: PathBuf::new(), lock: None })
+    }
+
+    fn for_each(&mut self, statement: &str, rows: &[Row]) -> Result {
+        let mut statement = self.connection.prepare_cached(statement)?;
+        Ok(rows.iter().try_for_each(|row| statement.execute(params_from_iter(row)).map(drop))?)
+    }
+
+    fn definition(&mut self, name: &str) -> Result<Vec<Row>> {
+        (self as &mut dyn Database)
+            .rows("select type, sql from sqlite_schema where name = $1", &[Cell::Text(name.to_owned())])
+    }
+}
+
+impl Database for Sqlite {
+    fn is_empty(&mut self) -> Result<bool> {
+        Ok((self as &mut dyn Database).number("count(*) from sqlite_schema")? == 0)
+    }
+
+    fn has_head(&mut self) -> Result<bool> {
+        Ok((self as &mut dyn Database)
+            .number("count(*) from pragma_table_info('head') where name in ('layout', 'ledger')")?
+            == 2)
+    }
+
+    fn try_lock(&mut self) -> Result<bool> {
+        let file =
+            private().create(true).open(beside(&self.path, "-lock")).map_err(|error| unusable(&error))?;
+        match file.try_lock() {
+            Ok(()) => self.lock = Some(file),
+            Err(TryLockError::WouldBlock) => return Ok(false),
+            Err(TryLockError::Error(error)) => return Err(unusable(&error)),
+        }
+        // With a log, readers never wait. A power cut may undo the last commits, which then come again.
+        self.run(
+            "pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = 67108864",
+        )?;
+        Ok(true)
+    }
+
+    fn begin(&mut self, access: Access) -> Result {
+        self.run(if access == Access::Write { "begin immediate" } else { "begin" })
+    }
+
+    fn create(&mut self) -> Result {
+        self.run(&definitions(&DIALECT))
+    }
+
+    fn check_definitions(&mut self) -> Result {
+        let mut model = Self::temporary()?;
+        model.create()?;
+        for name in RELATIONS {
+            if self.definition(name)? != model.definition(name)? {
+                return Err(wrong(name, "its definition was changed"));
+            }
+        }
+        // A query may take its answer from an index alone.
+        let verdict: String = self.connection.query_row("pragma integrity_check(1)", [], |row| row.get(0))?;
+        if verdict == "ok" { Ok(()) } else { Err(wrong("the file", verdict)) }
+    }
+
+    fn run(&mut self, statements: &str) -> Result {
+        Ok(self.connection.execute_batch(statements)?)
+    }
+
+    fn change(&mut self, statement: &str, values: &[Cell]) -> Result<u64> {
+        Ok(self.connection.prepare_cached(statement)?.execute(params_from_iter(values))? as u64)
+    }
+
+    fn select(&mut self, query: &str, values: &[Cell], each: &mut dyn FnMut(Row) -> bool) -> Result {
+        let mut statement = self.connection.prepare_cached(query)?;
+        let mut rows = statement.query(params_from_iter(values))?;
+        while rows.next()?.is_some_and(|row| each(cells(row))) {}
+        Ok(())
+    }
+
+    fn insert(&mut self, table: &Table, rows: &[Row]) -> Result {
+        self.for_each(&table.insert(&format!("values ({})", vec!["?"; table.columns.len()].join(", "))), rows)
+    }
+
+    fn remove(&mut self, table: &Table, keys: &[Row]) -> Result {
+        self.for_each(&format!("delete from {} where {} = ?", table.name, table.key()), keys)
+    }
+
+    fn end_rows(&mut self, ends: &[Row]) -> Result {
+        self.for_each(
+            "update history set until = ? where seq = (select seq from leaves where hash = ?)",
+            ends,
+        )
+    }
+
+    fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result {
+        if let Some(state) = state {
+            self.run(&format!("create temp view state as {state}"))?;
+        }
+        // The file is open for reading only. What remains is to keep the query from other files, and from
+        // pragmas, which act while they are parsed.
+        self.connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
+        self.connection.authorizer(Some(|context: AuthContext<'_>| match context.action {
+            AuthAction::Pragma { pragma_name, .. } if !DESCRIBING.contains(&&*pragma_name.to_lowercase()) => {
+                Authorization::Deny
+            }
+            _ => Authorization::Allow,
+        }))?;
+        let refused = |error: rusqlite::Error| {
+            let is_denied = error.sqlite_error_code() == Some(ErrorCode::AuthorizationForStatementDenied);
+            if is_denied || matches!(error, rusqlite::Error::MultipleStatement) {
+                return Error::NotAQuery;
+            }
+            match error.into() {
+                Error::Database(why) => Error::Query(why),
+                other => other,
+            }
+        };
+        let mut statement = self.connection.prepare(query).map_err(refused)?;
+        if statement.column_count() == 0 || !statement.readonly() {
+            return Err(Error::NotAQuery);
+        }
+        let columns: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+        let mut found = statement.query([]).map_err(refused)?;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while let Some(row) = found.next().map_err(refused)?.map(cells) {
+            bytes += Cell::size_of(&row);
+            rows.push(row);
+            if rows.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
+                page(Page { columns: &columns, rows: &std::mem::take(&mut rows) });
+                bytes = 0;
+            }
+        }
+        page(Page { columns: &columns, rows: &rows });
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Why a copy cannot be opened, written, asked or proven.
+
+use quorate_ledger::LedgerError;
+use quorate_types::Seq;
+
+/// A result with this crate's error.
+pub type Result<T = ()> = std::result::Result<T, Error>;
+
+/// What went wrong. No message holds a password.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The URL or the path cannot name a database.
+    #[error("{0}")]
+    Location(String),
+    /// The database cannot be reached, or is busy. That may pass.
+    #[error("{0}")]
+    Away(String),
+    /// The database's disk is full.
+    #[error("{0}")]
+    Full(String),
+    /// The database has refused something else.
+    #[error("{0}")]
+    Database(String),
+    /// The temporary files for the state cannot be written or read.
+    #[error("{0}")]
+    Temporary(#[from] std::io::Error),
+    /// The database holds something else than a copy.
+    #[error("{0}")]
+    Foreign(String),
+    /// The database holds nothing.
+    #[error("the database holds no copy yet")]
+    Empty,
+    /// The copy is of the ledger with this id.
+    #[error("it is a copy of the ledger {0}")]
+    OtherLedger(String),
+    /// The copy has this layout, which the program does not know.
+    #[error("it has layout {0}, and this program knows layout {known}", known = crate::layout::VERSION)]
+    Layout(i64),
+    /// Another follower has written to the copy.
+    #[error("another follower has written to the copy")]
+    Overtaken,
+    /// This block of the ledger does not follow the copy's last one.
+    #[error("block {0} of the ledger does not follow the copy's last block")]
+    OtherHistory(Seq),
+    /// This program cannot execute the ledger's blocks.
+    #[error("{0}")]
+    Program(LedgerError),
+    /// Executing this block gives another header than the members have signed.
+    #[error("this program gets another result for block {0} than the members")]
+    Diverged(Seq),
+    /// The copy is not what the members signed.
+    #[error("{table}: {why}")]
+    Wrong {
+        /// The table or view.
+        table: String,
+        /// What is wrong there.
+        why: String,
+    },
+    /// The copy lacks the block, the transaction or the time that was asked for.
+    #[error("{0}")]
+    Missing(String),
+    /// The database does not accept the user's SQL.
+    #[error("{0}")]
+    Query(String),
+    /// The user's SQL is not one statement that only reads.
+    #[error("it is not one statement that only reads")]
+    NotAQuery,
+}
+
+impl Error {
+    /// Whether a follower should just begin again from the copy's head.
+    pub fn may_pass(&self) -> bool {
+        matches!(self, Self::Away(_) | Self::Overtaken)
+    }
+}
+
+pub(crate) fn wrong(table: &str, why: impl ToString) -> Error {
+    Error::Wrong { table: table.to_owned(), why: why.to_string() }
+}
+
+impl From<LedgerError> for Error {
+    fn from(error: LedgerError) -> Self {
+        match error {
+            LedgerError::Pages(kind, why) => Self::Temporary(std::io::Error::new(kind, why)),
+            other => Self::Program(other),
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Turns leaves, transactions and blocks into rows. A follower writes these, and a check compares them.
+
+use crate::cell::{self, Cell, Row, as_text};
+use crate::follower::Included;
+use quorate_crypto::public_key_to_text;
+use quorate_ledger::tree::Tree;
+use quorate_types::operation::StoredValue;
+use quorate_types::state::{KV_ENTRY, split_namespace};
+use quorate_types::{
+    BlockCertificate, ErrorCode, Genesis, Header, LedgerTime, Operation, OperationOutput, PublicKey,
+    Signature, SignedTransaction, StateKey, Transaction, TransactionResult, coord, governance, names,
+    operation,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+/// A row of `history` begins with `seq`, `height`, `pos` and `until`.
+pub(crate) const UNTIL: usize = 3;
+
+/// A key with its value, as the users of an application know them.
+#[derive(Debug)]
+pub(crate) struct Record<'a> {
+    app: &'a str,
+    key: &'a [u8],
+    /// `None` for a deletion.
+    value: Option<Vec<u8>>,
+    expires: Option<LedgerTime>,
+}
+
+impl<'a> Record<'a> {
+    /// The deletion of `leaf`. `None` for leaves that users do not see as keys, such as leases.
+    pub(crate) fn deletion(leaf: &'a [u8]) -> Option<Self> {
+        let (app, key) = split_namespace(leaf)?;
+        let key = match app {
+            "" | governance::APP => return None,
+            operation::APP => key.strip_prefix(&[KV_ENTRY])?,
+            coord::APP => key.strip_prefix(&[coord::ENTRY])?,
+            _ => key,
+        };
+        Some(Self { app, key, value: None, expires: None })
+    }
+
+    /// Decodes a leaf. `get` finds the other leaves, which hold the parts of a large value of `coord`.
+    pub(crate) fn of(
+        leaf: &'a [u8],
+        stored: &[u8],
+        get: impl Fn(&[u8]) -> io::Result<Option<Arc<[u8]>>>,
+    ) -> io::Result<Option<Self>> {
+        let Some(mut record) = Self::deletion(leaf) else { return Ok(None) };
+        (record.value, record.expires) = match record.app {
+            operation::APP => {
+                StoredValue::from_bytes(stored).map_or((None, None), |it| (Some(it.value), it.expires))
+            }
+            coord::APP => {
+                let mut whole = Vec::new();
+                for part in coord::part_keys(record.key, coord::split_length(stored).unwrap_or(0)) {
+                    whole.extend(
+                        get(&StateKey::Of(coord::APP, &part).to_bytes())?.as_deref().unwrap_or_default(),
+                    );
+                }
+                let entry = coord::Entry::from_bytes(if whole.is_empty() { stored } else { &whole });
+                (entry.ok().map(|entry| entry.value.to_vec()), None)
+            }
+            _ => (Some(stored.to_vec()), None),
+        };
+        Ok(record.value.is_some().then_some(record))
+    }
+
+    pub(crate) fn holds_at(&self, time: LedgerTime) -> bool {
+        self.expires.is_none_or(|expires| time < expires)
+    }
+
+    /// The row of `history`. A deletion ends at once.
+    pub(crate) fn row(&self, seq: u64, height: u64, pos: Option<u64>) -> Row {
+        let until = self.value.is_none().then_some(height);
+        let mut row = vec![seq.into(), height.into(), pos.into(), until.into()];
+        row.extend(cell::name(self.app.as_bytes()).into_iter().chain(cell::name(self.key)));
+        row.extend(cell::value(self.value.as_deref()));
+        row.push(self.expires.map(|time| time.0).into());
+        row
+    }
+}
+
+/// An entry of a topic.
+pub(crate) struct Entry {
+    pub(crate) topic: Vec<u8>,
+    pub(crate) number: u64,
+    pub(crate) value: Vec<u8>,
+}
+
+impl Entry {
+    /// The entries that a transaction has appended.
+    pub(crate) fn all_in((_, signed, result): &Included) -> Vec<Self> {
+        let (TransactionResult::Committed { output }, Some(operations)) =
+            (result, signed.transaction.operations())
+        else {
+            return Vec::new();
+        };
+        let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();
+        let entry = |pair| match pair {
+            (Operation::Append { topic, entry }, OperationOutput::Appended { index }) => {
+                Some(Self { topic, number: index, value: entry })
+            }
+            _ => None,
+        };
+        operations.0.into_iter().zip(outputs).filter_map(entry).collect()
+    }
+
+    /// `place` is `None` for an entry from before the base.
+    pub(crate) fn row(&self, seq: u64, place: Option<(u64, u64)>) -> Row {
+        let (height, pos) = place.unzip();
+        let mut row = vec![seq.into(), height.into(), pos.into(), self.number.into()];
+        row.extend(cell::name(&self.topic).into_iter().chain(cell::value(Some(&self.value))));
+        row
+    }
+
+    pub(crate) fn from_row(row: &[Cell]) -> Option<Self> {
+        let (topic, value) = (cell::joined(&row[4..])?.to_vec(), cell::joined(&row[6..])?.to_vec());
+        Some(Self { topic, number: row[3].unsigned()?, value })
+    }
+}
+
+pub(crate) fn transaction(seq: u64, (height, pos): (u64, u64), (id, signed, result): &Included) -> Row {
+    let transaction = &signed.transaction;
+    let (outcome, code, output) = match result {
+        TransactionResult::Committed { output } => ("committed", None, Some(output)),
+        TransactionResult::Failed { reason, output, .. } => {
+            ("failed", Some(ErrorCode::from(*reason)), Some(output))
+        }
+        TransactionResult::Void { reason } => ("void", Some(ErrorCode::from(*reason)), None),
+    };
+    let mut row = vec![
+        seq.into(),
+        height.into(),
+        pos.into(),
+        Cell::Bytes(transaction.signed_bytes()),
+        Cell::Bytes(signed.signature.0.to_vec()),
+        Cell::Bytes(result.leaf_bytes(id)),
+        Cell::Text(id.to_string()),
+        Cell::Text(public_key_to_text(&transaction.sender)),
+        Cell::Text(outcome.to_owned()),
+        code.map(|code| Cell::Text(code.text().code.to_owned())).into(),
+    ];
+    row.extend(cell::name(transaction.app.as_bytes()));
+    let is_built_in = [operation::APP, coord::APP, governance::APP].contains(&transaction.app.as_str());
+    for bytes in [Some(&transaction.payload), output] {
+        let text = bytes.filter(|_| !is_built_in).and_then(|bytes| as_text(bytes));
+        let [text, _, is_json] = cell::value(text.map(str::as_bytes));
+        row.extend([text, is_json]);
+    }
+    row
+}
+
+/// Reads a row of `transactions` from the columns that the members have signed.
+pub(crate) fn included(row: &[Cell]) -> Option<Included> {
+    let transaction = Transaction::from_signed_bytes(row[3].bytes()?).ok()?;
+    let signature = Signature(row[4].bytes()?.try_into().ok()?);
+    let (_, result) = TransactionResult::from_leaf_bytes(row[5].bytes()?).ok()?;
+    Some((quorate_crypto::transaction_id(&transaction), SignedTransaction { transaction, signature }, result))
+}
+
+pub(crate) fn block(header: &Header, certificate: Option<&BlockCertificate>) -> Row {
+    let certificate = certificate.map(|certificate| Cell::Bytes(quorate_codec::encode(certificate)));
+    vec![
+        header.height.get().into(),
+        header.time.0.into(),
+        Cell::Bytes(quorate_codec::encode(header)),
+        certificate.into(),
+    ]
+}
+
+/// Reads a row of `blocks`. `None` unless [`block`] would write just this row.
+pub(crate) fn signed_header(row: &[Cell]) -> Option<(Header, Option<BlockCertificate>)> {
+    let header = quorate_codec::decode(row[2].bytes()?).ok()?;
+    let certificate = row[3].bytes().map(quorate_codec::decode).transpose().ok()?;
+    (block(&header, certificate.as_ref()) == row).then_some((header, certificate))
+}
+
+fn genesis_names(genesis: &Genesis) -> impl Iterator<Item = (PublicKey, &str)> {
+    let named =
+        genesis.clients.iter().chain(&genesis.operators).map(|named| (named.key, named.name.as_str()));
+    named.chain(genesis.members.iter().map(|member| (member.vote, member.name.as_str())))
+}
+
+/// The row of `names` for `key`, if it has a name. Under the first rules, only the genesis has one.
+pub(crate) fn name(tree: &Tree, genesis: &Genesis, key: PublicKey) -> io::Result<Option<Row>> {
+    let read = |leaf: StateKey<'_>| Ok(tree.get(&leaf.to_bytes())?.map(|value| value.to_vec()));
+    let leaves = names::leaves_of(key).into_iter().map(read).collect::<io::Result<Vec<_>>>()?;
+    let first = || genesis_names(genesis).find(|(named, _)| *named == key).map(|(_, name)| name.to_owned());
+    let row = |name: String| {
+        [Cell::Text(public_key_to_text(&key))].into_iter().chain(cell::name(name.as_bytes())).collect()
+    };
+    Ok(names::name_in(&leaves).or_else(first).map(row))
+}
+
+/// The whole table `names`.
+pub(crate) fn all_names(tree: &Tree, genesis: &Genesis) -> io::Result<BTreeMap<PublicKey, Option<Row>>> {
+    let mut keys: BTreeSet<PublicKey> = genesis_names(genesis).map(|(key, _)| key).collect();
+    for leaf in tree.keys(&StateKey::OWN, &[]) {
+        keys.extend(names::key_of(&leaf?));
+    }
+    keys.into_iter().map(|key| Ok((key, name(tree, genesis, key)?))).collect()
+}
