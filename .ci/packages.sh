@@ -4,6 +4,15 @@
 fail() { echo "$*" >&2 && exit 1; }
 apt_install() { apt-get update -q && apt-get install -y -q --no-install-recommends "$@"; }
 
+# Installs Debian's PostgreSQL, but starts no server.
+install_postgres() {
+  ! compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || return 0
+  local setting=/etc/postgresql-common/createcluster.d/quorate.conf
+  install -D -m 644 <(echo 'create_main_cluster = false') $setting
+  apt_install postgresql
+  rm $setting
+}
+
 # from_conda PACKAGE VERSION PROGRAM
 from_conda() {
   [ ! -x "$dir/$1-$2/bin/$3" ] || return 0

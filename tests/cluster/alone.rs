@@ -3,5 +3,6 @@
 mod budgets;
 mod old_image;
 mod rates;
+mod sql;
 mod two_results;
 mod wide;

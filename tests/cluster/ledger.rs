@@ -22,6 +22,7 @@ mod recipes;
 mod scripts;
 mod sdk_pair;
 mod sdk_reopened;
+pub(crate) mod sql;
 mod watch;
 mod web;
 mod who;

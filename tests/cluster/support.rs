@@ -9,6 +9,7 @@ pub(crate) mod machines;
 pub(crate) mod needs;
 pub(crate) mod pages;
 pub(crate) mod pair;
+pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod prometheus;
 pub(crate) mod register;

@@ -6,6 +6,7 @@ mod addresses;
 mod commands;
 mod lies;
 mod roles;
+mod sql;
 mod writer;
 
 use crate::timing::within;

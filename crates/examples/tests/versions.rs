@@ -1,7 +1,14 @@
 //! Raises the rules of an application that has many versions.
 //!
 //! This file is both the test and a `quorate` program that includes the application. To start the
-//! program, the test runs its own executable with `AS_PROGRAM` set in the environment.
+//! program, the test runs its own executable with `AS_PROGRAM` set to the newest version that it knows.
+
+#[allow(dead_code)]
+#[path = "../../../tests/cluster/support/needs.rs"]
+mod needs;
+#[allow(dead_code)]
+#[path = "../../../tests/cluster/support/postgres.rs"]
+mod postgres;
 
 use quorate::{Application, Execution, Namespace, TransactionContext};
 use serde_json::{Value, json};
@@ -12,7 +19,8 @@ use std::time::{Duration, Instant};
 const AS_PROGRAM: &str = "VETERAN_IS_THE_PROGRAM";
 const NEWEST: u32 = 9;
 
-struct Veteran;
+/// The application, with the newest version that it knows.
+struct Veteran(u32);
 
 impl Application for Veteran {
     fn name(&self) -> &str {
@@ -20,7 +28,7 @@ impl Application for Veteran {
     }
 
     fn newest_rules(&self) -> u32 {
-        NEWEST
+        self.0
     }
 
     fn execute(&self, _: &TransactionContext, _: &[u8], _: &mut Namespace<'_>) -> Execution {
@@ -33,9 +41,17 @@ struct Net(tempfile::TempDir);
 
 impl Net {
     fn run(&self, line: &str) -> Output {
+        self.run_knowing(NEWEST, line)
+    }
+
+    fn run_knowing(&self, version: u32, line: &str) -> Output {
         let mut command = Command::new(std::env::current_exe().unwrap());
         let home = self.0.path();
-        command.args(line.split(' ')).current_dir(home.join("net")).env(AS_PROGRAM, "1").env("HOME", home);
+        command
+            .args(line.split(' '))
+            .current_dir(home.join("net"))
+            .env(AS_PROGRAM, version.to_string())
+            .env("HOME", home);
         command.output().unwrap()
     }
 
@@ -59,8 +75,8 @@ impl Drop for Net {
 }
 
 fn main() -> ExitCode {
-    if std::env::var_os(AS_PROGRAM).is_some() {
-        return quorate::main_with(vec![Arc::new(Veteran)]);
+    if let Ok(version) = std::env::var(AS_PROGRAM) {
+        return quorate::main_with(vec![Arc::new(Veteran(version.parse().unwrap()))]);
     }
     let net = Net(tempfile::tempdir().unwrap());
     std::fs::create_dir(net.0.path().join("net")).unwrap();
@@ -88,6 +104,21 @@ fn main() -> ExitCode {
         Some(net.versions()).filter(|versions| *versions != json!([1, 3]))
     });
     assert_eq!(reached, Some(newest));
+
+    // A follower that lacks the rules stops before their first block, and a newer program goes on from there.
+    net.succeed("tx submit --payload last");
+    let postgres = postgres::Postgres::start(&[]);
+    for db in
+        ["copy.sqlite".to_owned()].into_iter().chain(postgres.iter().map(|server| server.create("copy", "")))
+    {
+        let stopped = net.run_knowing(3, &format!("--timeout 60s sql follow --db {db}"));
+        let said = String::from_utf8(stopped.stderr).unwrap();
+        assert!(stopped.status.code() == Some(9) && said.contains("knows version 3 at most"), "{said}");
+        assert!(said.contains("run the program that the replicas run"), "{said}");
+        assert!(net.run_knowing(3, &format!("sql check --replay --db {db}")).status.success());
+        let query = "select(count(*))from\tactivity\twhere(request_text='last')";
+        assert!(net.succeed(&format!("sql query --db {db} {query}")).ends_with("\n1\n"));
+    }
     println!("1 passed, 0 failed");
     ExitCode::SUCCESS
 }

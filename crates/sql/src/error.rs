@@ -32,10 +32,10 @@ pub enum Error {
     #[error("the database holds no copy yet")]
     Empty,
     /// The copy is of the ledger with this id.
-    #[error("it is a copy of the ledger {0}")]
+    #[error("its table head names the ledger {0}")]
     OtherLedger(String),
     /// The copy has this layout, which the program does not know.
-    #[error("it has layout {0}, and this program knows layout {known}", known = crate::layout::VERSION)]
+    #[error("its table head names layout {0}, and this program knows layout {known}", known = crate::layout::VERSION)]
     Layout(i64),
     /// Another follower has written to the copy.
     #[error("another follower has written to the copy")]

@@ -111,7 +111,8 @@ fn check_metrics(net: &Net<'_>, expressions: &[String]) -> usize {
     let mut checked = 0;
     for expression in expressions {
         let words = expression.split(|character: char| !(character.is_alphanumeric() || character == '_'));
-        for name in words.filter(|word| word.starts_with("quorate_")) {
+        // No node has the metrics of an SQL follower. `tests/deploy` looks for them on a follower.
+        for name in words.filter(|word| word.starts_with("quorate_") && !word.starts_with("quorate_sql_")) {
             let is_sample =
                 |line: &str| line.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', '{']));
             any_line(name.to_owned(), &is_sample);

@@ -52,7 +52,7 @@ fn start_and_read(command: &mut Command) -> (Process, String) {
 /// A running proxy, and its addresses.
 pub(crate) struct Proxy {
     pub(crate) process: Process,
-    etcd: String,
+    pub(crate) etcd: String,
     consul: String,
     kubernetes: String,
 }

@@ -230,6 +230,8 @@ fn every_command_runs_against_a_live_testnet() {
             .map(|verb| format!("contract {verb}"))
             .chain(["app keys", "app pause", "app resume"].map(str::to_owned)),
     );
+    // The tests in ledger/sql cover these, and check their documents.
+    run.extend(["sql query", "sql follow", "sql check", "sql receipt"].map(str::to_owned));
     // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());
     // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.

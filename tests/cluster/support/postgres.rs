@@ -1,0 +1,114 @@
+//! Runs a PostgreSQL server of the test's own. Other test crates include this file too.
+
+use super::needs::skip;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// PostgreSQL refuses to run as root, so it gets a user namespace in which it is someone else. It also
+/// gets a small disk. The kernel stops it if the test's thread dies.
+const LAUNCH: &str = "mount -t tmpfs -o size=8m,mode=700 small small && exec unshare --map-user=1000 \
+                      --map-group=1000 setpriv --pdeathsig QUIT \"$@\"";
+
+/// The superuser is `admin`. The role `app` owns each database.
+pub(crate) struct Postgres {
+    pub(crate) dir: tempfile::TempDir,
+    programs: PathBuf,
+    options: Vec<String>,
+    server: Option<Child>,
+}
+
+impl Postgres {
+    /// Listens on a socket in its directory, and as the `options` say. Returns `None`, and skips the
+    /// test, on a machine without Debian's PostgreSQL.
+    pub(crate) fn start(options: &[&str]) -> Option<Self> {
+        let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+        let programs =
+            versions.map(|version| version.path().join("bin")).filter(|bin| bin.join("initdb").exists());
+        let Some(programs) = programs.max() else {
+            skip("it needs the package postgresql");
+            return None;
+        };
+        let options = options.iter().map(|option| format!("--{option}")).collect();
+        let mut postgres = Self { dir: tempfile::tempdir().unwrap(), programs, options, server: None };
+        std::fs::create_dir(postgres.dir.path().join("small")).unwrap();
+        let made = postgres
+            .program("initdb")
+            .args("-D data -U admin -E UTF8 --no-locale --no-sync -A trust".split(' '))
+            .output();
+        assert!(made.as_ref().unwrap().status.success(), "{made:?}");
+        postgres.run();
+        postgres.sql("admin", "postgres", "create role app login");
+        Some(postgres)
+    }
+
+    fn program(&self, name: &str) -> Command {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--mount", "sh", "-c", LAUNCH, "sh"]).arg(self.programs.join(name));
+        command.current_dir(self.dir.path()).stdin(Stdio::null());
+        command
+    }
+
+    /// Starts the server, and waits until it answers.
+    pub(crate) fn run(&mut self) {
+        let log = self.dir.path().join("log");
+        let mut command = self.program("postgres");
+        command
+            .args("-D data --listen-addresses= --fsync=off --shared-buffers=32MB -k".split(' '))
+            .arg(self.dir.path());
+        let server =
+            command.args(&self.options).stderr(std::fs::File::create(&log).unwrap()).spawn().unwrap();
+        self.server = Some(server);
+        let begun = Instant::now();
+        while !self.psql("admin", "postgres", "select").output().unwrap().status.success() {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{}", std::fs::read_to_string(&log).unwrap());
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    /// Ends the server at once. Its next start recovers from its log.
+    pub(crate) fn crash(&mut self) {
+        if let Some(mut server) = self.server.take() {
+            let _ = Command::new("kill").args(["-QUIT", &server.id().to_string()]).status();
+            let _ = server.wait();
+        }
+    }
+
+    /// The small disk, as this process reaches it. To the server, it is `small` in its directory.
+    pub(crate) fn small_disk(&self) -> PathBuf {
+        let root = PathBuf::from(format!("/proc/{}/root", self.server.as_ref().unwrap().id()));
+        root.join(self.dir.path().strip_prefix("/").unwrap()).join("small")
+    }
+
+    pub(crate) fn psql(&self, user: &str, database: &str, sql: &str) -> Command {
+        let mut command = Command::new(self.programs.join("psql"));
+        command
+            .args(["-XAtq", "-v", "ON_ERROR_STOP=1", "-U", user, "-d", database, "-c", sql, "-h"])
+            .arg(self.dir.path());
+        command.env_clear().env("PGOPTIONS", "-c search_path=quorate,public -c client_min_messages=error");
+        command
+    }
+
+    pub(crate) fn sql(&self, user: &str, database: &str, sql: &str) -> String {
+        let output = self.psql(user, database, sql).output().unwrap();
+        assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Makes the database `name` with these `options`, and returns its URL.
+    pub(crate) fn create(&self, name: &str, options: &str) -> String {
+        self.sql("admin", "postgres", &format!("create database {name} owner app {options}"));
+        url(self.dir.path(), "app", name)
+    }
+}
+
+/// The URL of a database whose server has its socket in `dir`.
+pub(crate) fn url(dir: &Path, user: &str, database: &str) -> String {
+    format!("postgres://{user}@/{database}?host={}", dir.display())
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        self.crash();
+    }
+}
