@@ -3,9 +3,11 @@
 mod environment;
 mod help;
 mod style;
+mod tables;
 mod unused;
 
 use crate::commands::Command;
+use crate::failure::Failure;
 use crate::options::Global;
 use clap::Parser;
 pub(crate) use environment::misspelt_variables;
@@ -35,6 +37,9 @@ pub(crate) struct Cli {
     /// Names the options and variables that were given, but have no effect.
     #[arg(skip)]
     pub(crate) warnings: Vec<String>,
+    /// Why the command must not run, although its arguments are well-formed.
+    #[arg(skip)]
+    pub(crate) refusal: Option<Failure>,
 }
 
 const ABOUT: &str = "A database that several organisations share, and that none of them can rewrite";

@@ -103,7 +103,7 @@ pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
             output.note(format!("warning: {warning}"));
         }
     }
-    match commands::run(&context, cli.command, Cli::command) {
+    match cli.refusal.map_or_else(|| commands::run(&context, cli.command, Cli::command), Err) {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             output.report(&failure);

@@ -1,16 +1,18 @@
 //! Writes data to stdout and human-readable notes to stderr. The JSON format includes everything
 //! that the other formats show.
 
+mod csv;
 mod list;
 
 use crate::colour::{self, Color, Line, Tone};
-use crate::escape::{cell, escaped, for_terminal, harmless};
+use crate::escape::{cell, escaped, for_terminal, harmless, shown};
 use crate::failure::Failure;
 use clap::ValueEnum;
 use quorate_types::ErrorCode;
 use serde_json::{Value, json};
 use std::io::{BufRead, IsTerminal, Read, Write};
 
+pub(crate) use csv::may_be_guarded;
 pub(crate) use list::List;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -23,6 +25,10 @@ pub(crate) enum Format {
     Json,
     /// JSON documents, one on each line.
     Jsonl,
+    /// JSON with each row of a table on its own line. Like jsonl for a command without a table.
+    Records,
+    /// A table as CSV, in which no cell runs as a formula. Only for commands that print a table.
+    Csv,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,14 +40,22 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn is_json(self) -> bool {
-        matches!(self.format, Format::Json | Format::Jsonl)
+        matches!(self.format, Format::Json | Format::Jsonl | Format::Records)
     }
 
-    /// Whether to print the author of each change. Authors appear only in JSON and on a terminal.
+    /// Whether to print the author of each change. Authors appear only in JSON, in CSV and on a terminal.
     /// Redirected text omits them, because a script that reads the text may expect a fixed set of
     /// columns.
     pub(crate) fn shows_names(self) -> bool {
-        self.is_json() || std::io::stdout().is_terminal()
+        self.is_json() || self.format == Format::Csv || std::io::stdout().is_terminal()
+    }
+
+    /// The cell of a table that shows `bytes`. CSV has its own way to quote text.
+    pub(crate) fn cell(self, bytes: &[u8]) -> String {
+        match std::str::from_utf8(bytes) {
+            Ok(text) if self.format == Format::Csv => text.to_owned(),
+            _ => shown(bytes),
+        }
     }
 
     /// Writes `document` to stdout if the format is JSON. In other formats, writes the string that
@@ -49,8 +63,8 @@ impl Output {
     pub(crate) fn data(self, document: &Value, text: impl FnOnce() -> String) {
         let text = match self.format {
             Format::Json => escaped(&format!("{document:#}")),
-            Format::Jsonl => escaped(&document.to_string()),
-            Format::Table | Format::Plain => harmless(&text()),
+            Format::Jsonl | Format::Records => escaped(&document.to_string()),
+            Format::Table | Format::Plain | Format::Csv => harmless(&text()),
         };
         self.bytes_of(document, format!("{text}\n").as_bytes());
     }
@@ -102,17 +116,41 @@ impl Output {
     }
 
     /// Writes a table to stdout, with `columns` as the headings of `rows`. If the format is JSON,
-    /// writes `document` instead.
-    pub(crate) fn table(self, document: &Value, columns: &[&str], rows: &[Vec<String>]) {
-        self.data(document, || self.rows(Some(columns), rows));
+    /// writes `document` instead, whose field `name` has a record for each row.
+    pub(crate) fn table(self, document: &Value, name: &str, columns: &[&str], rows: &[Vec<String>]) {
+        match self.format {
+            Format::Records => self.records(document[name].as_array().into_iter().flatten()),
+            Format::Csv => self.csv(Some(columns), rows),
+            _ => self.data(document, || self.rows(Some(columns), rows)),
+        }
+    }
+
+    fn records(self, records: impl Iterator<Item = impl ToString>) {
+        let text: String = records.map(|record| escaped(&record.to_string()) + "\n").collect();
+        self.bytes_of(&Value::Null, text.as_bytes());
+    }
+
+    /// Writes `rows` as CSV. Without `columns`, they continue an earlier table.
+    fn csv(self, columns: Option<&[&str]>, rows: &[Vec<String>]) {
+        let is_terminal = std::io::stdout().is_terminal();
+        let head = columns.map(|columns| csv::row(columns, is_terminal));
+        let text: String =
+            head.into_iter().chain(rows.iter().map(|row| csv::row(row, is_terminal))).collect();
+        self.bytes_of(&Value::Null, text.as_bytes());
     }
 
     /// Like [`Output::table`], for cells that each have a tone.
-    pub(crate) fn toned_table(self, document: &Value, columns: &[&str], rows: &[Vec<(Tone, String)>]) {
+    pub(crate) fn toned_table(
+        self,
+        document: &Value,
+        name: &str,
+        columns: &[&str],
+        rows: &[Vec<(Tone, String)>],
+    ) {
         let texts: Vec<Vec<String>> =
             rows.iter().map(|row| row.iter().map(|(_, text)| cell(text)).collect()).collect();
         if !self.colours_stdout() {
-            return self.table(document, columns, &texts);
+            return self.table(document, name, columns, &texts);
         }
         let table = self.rows(Some(columns), &texts);
         let mut lines = table.lines();
@@ -177,7 +215,7 @@ impl Output {
         match self.format {
             Format::Table => self.color.is_on(std::io::stdout().is_terminal()),
             Format::Plain => self.color == Color::Always,
-            Format::Json | Format::Jsonl => false,
+            Format::Json | Format::Jsonl | Format::Records | Format::Csv => false,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Parses the command line. Some options can also be set through environment variables.
 
-use super::{Cli, help, unused};
+use super::{Cli, help, tables, unused};
+use crate::output::Format;
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -49,6 +50,9 @@ impl Cli {
         })?;
         let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
         cli.warnings = unused::warnings(&matches);
+        if cli.global.output == Format::Csv {
+            cli.refusal = tables::why_no_csv(&matches);
+        }
         if let [Some(first), Some(second)] = ENDPOINTS.map(value_of)
             && first != second
         {

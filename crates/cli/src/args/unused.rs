@@ -32,14 +32,19 @@ pub(super) fn ignores(command: &str, id: &str) -> bool {
     OF_LEDGER.contains(&id) && SELF_CONTAINED.iter().any(is_below)
 }
 
-/// Returns a warning for each option on the command line that has no effect.
-pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
+/// The command, such as `testnet up`, and its own arguments.
+pub(super) fn command_of(matches: &ArgMatches) -> (String, &ArgMatches) {
     let (mut names, mut last) = (Vec::new(), matches);
     while let Some((name, below)) = last.subcommand() {
         names.push(name);
         last = below;
     }
-    let command = names.join(" ");
+    (names.join(" "), last)
+}
+
+/// Returns a warning for each option on the command line that has no effect.
+pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
+    let (command, last) = command_of(matches);
     let source = |id: &str| last.ids().any(|known| known == id).then(|| last.value_source(id)).flatten();
     let is_typed = |id: &str| source(id) == Some(ValueSource::CommandLine);
     let instead =

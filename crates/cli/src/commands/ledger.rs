@@ -46,7 +46,9 @@ pub(crate) enum Command {
                             --receipts proofs\n  quorate history --topic audit\n\nThe ledger indexes every \
                             topic entry, but only the last write of each key. To find an earlier write of \
                             a key, this command must fetch and check all blocks back to that write. If \
-                            that takes too long, limit the search with --down-to.")]
+                            that takes too long, limit the search with --down-to, or ask the SQL copy, which \
+                            has an index:\n  quorate sql query \"select height, pos, value from history \
+                            where app = 'kv' and key = 'price' order by seq desc\"")]
     History(History),
     /// List and add applications, and read the state of one other than `kv`
     #[command(subcommand, alias = "apps")]

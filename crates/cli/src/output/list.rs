@@ -1,6 +1,7 @@
 //! Writes a list page by page, so that a command needs memory for only one page. If the command
 //! fails before the last page, the JSON document stays unfinished. A script therefore cannot
-//! mistake partial output for the whole list.
+//! mistake partial output for the whole list. CSV and records have no end, so with them only the exit
+//! code tells.
 
 use super::{Format, Output};
 use crate::escape::escaped;
@@ -30,7 +31,11 @@ impl<'a> List<'a> {
         document: impl Fn(&E) -> Value,
         row: impl Fn(&E) -> Vec<String>,
     ) {
-        if self.output.is_json() {
+        if self.output.format == Format::Records {
+            self.output.records(entries.iter().map(document));
+        } else if self.output.format == Format::Csv {
+            self.output.csv(self.columns.take(), &Vec::from_iter(entries.iter().map(row)));
+        } else if self.output.is_json() {
             let text: String = entries.iter().map(|entry| self.json.entry(&document(entry))).collect();
             self.output.bytes_of(&Value::Null, escaped(&text).as_bytes());
         } else if self.columns.is_some() || !entries.is_empty() {
@@ -41,8 +46,13 @@ impl<'a> List<'a> {
 
     /// Ends the list. In JSON output, the fields of the object `tail` are written after the array.
     pub(crate) fn end(self, tail: &Value) {
-        if self.output.is_json() {
-            self.output.bytes_of(&Value::Null, (escaped(&self.json.end(tail)) + "\n").as_bytes());
+        match self.output.format {
+            Format::Json | Format::Jsonl => {
+                self.output.bytes_of(&Value::Null, (escaped(&self.json.end(tail)) + "\n").as_bytes());
+            }
+            // A list without pages still has its headings.
+            Format::Csv => self.output.csv(self.columns, &[]),
+            Format::Table | Format::Plain | Format::Records => {}
         }
     }
 }

@@ -113,7 +113,7 @@ async fn list(context: &Context) -> Result {
         "unproven": ["completeness"],
     });
     let rows: Vec<_> = names.iter().map(|name| vec![word(name), origin(name).to_owned()]).collect();
-    context.output.table(&document, &["NAME", "ORIGIN"], &rows);
+    context.output.table(&document, "applications", &["NAME", "ORIGIN"], &rows);
     Ok(())
 }
 

@@ -6,10 +6,10 @@ use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::output::{short, time};
+use crate::output::{Format, short, time};
 use crate::pages::tell_rest;
 use crate::schema::{Document, Fields};
-use crate::watch::{Watch, blocks, senders};
+use crate::watch::{Event, Watch, blocks, senders};
 use clap::Subcommand;
 use quorate_client::{Client, VerifiedBlock};
 use serde_json::{Value, json};
@@ -120,7 +120,11 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
             height.to_string(),
             time(block.header.time.0),
             block.transactions.len().to_string(),
-            short(&block.hash.to_string()),
+            if context.output.format == Format::Csv {
+                block.hash.to_string()
+            } else {
+                short(&block.hash.to_string())
+            },
             signers(client, &block).join(","),
         ]);
     }
@@ -130,7 +134,7 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     }
     let mut document = json!({ "schema": "quorate.block.list.v1", "blocks": documents });
     tell_rest(context, &mut document, "--from-block", rest.map(|height| (json!(height), height.to_string())));
-    context.output.table(&document, &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
+    context.output.table(&document, "blocks", &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
     Ok(())
 }
 

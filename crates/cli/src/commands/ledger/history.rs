@@ -4,22 +4,23 @@ use crate::archive::{Predecessor, or_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::tx::is_pruned;
 use crate::context::Context;
-use crate::escape::{quoted, shell_word, shown};
+use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::revision;
-use crate::output::{Format, bytes, time};
+use crate::output::{Format, List, Output, bytes, time};
 use crate::safe_files;
 use crate::schema::Document;
 use clap::Args;
 use quorate_client::{Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, TopicHistory};
+use quorate_types::text_file::is_control;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct History {
@@ -73,8 +74,7 @@ impl FromStr for Place {
 /// The timeout for fetching the receipt of a past write. The gateway needs this time to find the
 /// certificate of an old block.
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
-/// If the search for the next write takes this long, the command prints a note that it is scanning
-/// older blocks.
+/// Once the search for the writes of a key has taken this long, the command names a quicker way.
 const NOTE_AFTER: Duration = Duration::from_secs(5);
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
 /// The widths of the columns on a terminal. They are fixed, because each write is printed as soon as it
@@ -137,8 +137,11 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     }
     let (mut names, mut documents, mut last) = (KeyNames::default(), Vec::new(), None);
     let mut is_over = false;
+    let mut patience = asked.topic.is_none().then_some(NOTE_AFTER);
+    let is_export = matches!(context.output.format, Format::Csv | Format::Records);
+    let mut export = is_export.then(|| List::new(context.output, Value::Null, "writes", &COLUMNS));
     for _ in 0..asked.range.limit {
-        let next = with_note(context, source.next()).await;
+        let next = with_note(context, &mut patience, &subject, source.next()).await;
         let next = next.map_err(|error| stopped(error, last.as_ref(), &subject));
         let Some(write) = or_way(&client, next).await? else {
             is_over = true;
@@ -149,12 +152,15 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
         if let Some(directory) = &asked.range.receipts {
             document["receipt"] = json!(save_receipt(&client, &write, directory).await?);
         }
-        if !context.output.is_json() {
+        let row = |write: &PastWrite| cells(context.output, write, &names);
+        if let Some(list) = &mut export {
+            list.page(std::slice::from_ref(&write), |_| document.clone(), |write| row(write).into());
+        } else if !context.output.is_json() {
             let is_aligned = context.output.format == Format::Table && std::io::stdout().is_terminal();
             if last.is_none() {
                 context.output.event(&document, || line(COLUMNS.map(str::to_owned), is_aligned));
             }
-            context.output.event(&document, || line(cells(&write, &names), is_aligned));
+            context.output.event(&document, || line(row(&write), is_aligned));
         }
         documents.push(document);
         last = Some(write);
@@ -187,7 +193,9 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
             "warning: no quorum of gateways has answered, so the list may lack writes after block {height}"
         ));
     }
-    if context.output.is_json() {
+    if let Some(list) = export {
+        list.end(&Value::Null);
+    } else if context.output.is_json() {
         let mut document = json!({
             "schema": "quorate.history.v1", "writes": documents, "complete_from": source.complete_from(),
             "next": next, "current": source.stale_at().is_none(),
@@ -198,15 +206,41 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     Ok(())
 }
 
-/// Awaits `next`. If the wait exceeds `NOTE_AFTER`, tells the user why the search is slow.
-async fn with_note<T>(context: &Context, next: impl Future<Output = T>) -> T {
+/// Awaits `next`, and takes the time from `patience`. When that runs out, tells the user of quicker ways.
+async fn with_note<T>(
+    context: &Context,
+    patience: &mut Option<Duration>,
+    key: &[u8],
+    next: impl Future<Output = T>,
+) -> T {
     tokio::pin!(next);
-    tokio::select! {
-        found = &mut next => return found,
-        () = tokio::time::sleep(NOTE_AFTER) => {}
+    if let Some(left) = patience.take() {
+        let start = Instant::now();
+        if let Ok(found) = tokio::time::timeout(left, &mut next).await {
+            *patience = Some(left.saturating_sub(start.elapsed()));
+            return found;
+        }
+        context.output.note(format!(
+            "searching older blocks; to search fewer of them: --down-to HEIGHT. The SQL copy has an index:\n  \
+             quorate sql query {}",
+            sql_for(key)
+        ));
     }
-    context.output.note("searching older blocks; to search fewer of them: --down-to HEIGHT");
     next.await
+}
+
+/// The query for the history of `key`, as one word for a shell.
+fn sql_for(key: &[u8]) -> String {
+    let text = std::str::from_utf8(key).ok().filter(|text| !text.chars().any(is_control));
+    let key = text.unwrap_or("KEY").replace('\'', "''");
+    let query = format!(
+        "select height, pos, value from history where app = 'kv' and key = '{key}' order by seq desc"
+    );
+    if key.contains(['"', '$', '`', '\\', '!']) {
+        shell_word(query.as_bytes())
+    } else {
+        format!("\"{query}\"")
+    }
 }
 
 /// Returns the name of the key or topic in `asked`, and a reader for its history.
@@ -266,10 +300,13 @@ fn line(cells: [String; 6], is_aligned: bool) -> String {
     padded.join("  ")
 }
 
-fn cells(write: &PastWrite, names: &KeyNames) -> [String; 6] {
-    let name = names.get(&write.sender).map_or_else(|| "-".to_owned(), crate::names::word);
+fn cells(output: Output, write: &PastWrite, names: &KeyNames) -> [String; 6] {
+    let name = match names.get(&write.sender) {
+        name if output.format == Format::Csv => name.unwrap_or_default().to_owned(),
+        name => name.map_or_else(|| "-".to_owned(), crate::names::word),
+    };
     let key = quorate_crypto::public_key_to_text(&write.sender);
-    let value = write.value.as_deref().map(shown).unwrap_or_default();
+    let value = write.value.as_deref().map(|value| output.cell(value)).unwrap_or_default();
     [place(write), time(write.time.0), write.kind.to_string(), name, key, value]
 }
 
@@ -322,7 +359,18 @@ pub(super) const DOCUMENTS: &[Document] = &[(
 
 #[cfg(test)]
 mod tests {
-    use super::{COLUMNS, Place, line};
+    use super::{COLUMNS, Place, line, sql_for};
+
+    #[test]
+    fn a_shell_and_then_sql_read_the_key_of_the_suggested_query() {
+        for (key, literal) in
+            [("order/17", "'order/17'"), ("it's $HOME \"`id`\"", "'it''s $HOME \"`id`\"'"), ("a\0", "'KEY'")]
+        {
+            let script = format!("printf %s {}", sql_for(key.as_bytes()));
+            let read = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
+            assert!(read.ends_with(format!("key = {literal} order by seq desc").as_bytes()), "{script}");
+        }
+    }
 
     #[test]
     fn columns_are_aligned_for_a_terminal_and_separated_by_tabs_otherwise() {

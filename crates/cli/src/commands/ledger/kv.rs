@@ -8,7 +8,7 @@ use crate::clock::millis;
 use crate::commands::ledger::bulk::{self, Import};
 use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
-use crate::escape::{shell_word, shown};
+use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::options::duration;
 use crate::outcome::{Fence, Write, document, line, revision, write};
@@ -248,9 +248,9 @@ async fn list(
         object
     };
     let row = |entry: &v1::KvEntry| {
-        let mut row = vec![shown(&entry.key), revision(entry.height, entry.index)];
+        let mut row = vec![context.output.cell(&entry.key), revision(entry.height, entry.index)];
         if !keys_only {
-            row.push(shown(&entry.value));
+            row.push(context.output.cell(&entry.value));
         }
         row
     };

@@ -3,7 +3,7 @@
 use crate::checks::has_keys;
 use crate::clock::wall_ms;
 use crate::context::Context;
-use crate::escape::{shell_word, shown};
+use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::governance;
 use crate::key_names::KeyNames;
@@ -72,7 +72,8 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Aske
         };
         list.page(&leases, document, |(name, lease)| {
             let (fence, until) = (lease.fence.to_string(), time(lease.expires.0));
-            vec![shown(name), fence, until, names.author(&lease.sender), shown(&lease.about)]
+            let [name, about] = [name, &lease.about].map(|text| context.output.cell(text));
+            vec![name, fence, until, names.author(&lease.sender), about]
         });
     }
     let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));

@@ -235,7 +235,9 @@ async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit:
     };
     let mut list = List::new(context.output, head, "topics", &["TOPIC", "ENTRIES"]);
     while let Some(topics) = pages.next().await? {
-        list.page(&topics, document, |topic| vec![shown(&topic.topic), topic.length.to_string()]);
+        list.page(&topics, document, |topic| {
+            vec![context.output.cell(&topic.topic), topic.length.to_string()]
+        });
     }
     let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.topic), shell_word(&last.topic)));
     end(context, (Some(list), pages.pager.heights()), "--after", next);

@@ -71,6 +71,7 @@ pub(super) fn run(context: &Context, command: &Command) -> Result {
             let rows: Vec<_> = names.iter().map(|name| vec![(*name).to_owned()]).collect();
             context.output.table(
                 &json!({ "schema": "quorate.password.list.v1", "names": names }),
+                "names",
                 &["NAME"],
                 &rows,
             );

@@ -58,7 +58,12 @@ pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
 /// Prints the table for `--links`. A command's JSON has the links anyway.
 pub(super) fn show_links(output: Output, links: &[Link]) {
     if !output.is_json() {
-        output.table(&Value::Null, &COLUMNS, &Vec::from_iter(links.iter().map(|link| link.cells().to_vec())));
+        output.table(
+            &Value::Null,
+            "links",
+            &COLUMNS,
+            &Vec::from_iter(links.iter().map(|link| link.cells().to_vec())),
+        );
     }
 }
 
@@ -140,7 +145,7 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     };
     let rows: Vec<_> = survey.reports.iter().map(|report| row(report, voters.view, &down)).collect();
     let columns = ["NODE", "ROLE", "STATE", "VIEW", "EXECUTED", "STABLE", "PEERS", "API", "RULES"];
-    context.output.toned_table(&status.document(), &columns, &rows);
+    context.output.toned_table(&status.document(), "nodes", &columns, &rows);
     context.output.note(quorums.explain());
     context.output.note_line(&Line::new(tone_of(exit), verdict));
     for text in

@@ -357,7 +357,7 @@ fn status(context: &Context, dir: &Path) -> Result {
             vec![node.name.clone(), node.state.clone(), pid, since, node.ended.clone()]
         })
         .collect();
-    context.output.table(&document, &["NODE", "PROCESS", "PID", "SINCE", "ENDED"], &rows);
+    context.output.table(&document, "nodes", &["NODE", "PROCESS", "PID", "SINCE", "ENDED"], &rows);
     for link in reply.links.iter().filter(|link| link.rule != Rule::default()) {
         context.output.note(net::describe(link));
     }

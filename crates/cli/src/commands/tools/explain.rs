@@ -17,7 +17,7 @@ pub(super) fn run(context: &Context, code: &str) -> Result {
             .collect();
         let codes: Vec<Value> = ErrorCode::ALL.iter().map(|code| document(*code)).collect();
         let list = json!({ "schema": "quorate.explain.list.v1", "codes": codes });
-        context.output.table(&list, &["CODE", "EXIT", "WHAT"], &rows);
+        context.output.table(&list, "codes", &["CODE", "EXIT", "WHAT"], &rows);
         return Ok(());
     }
     let code: ErrorCode = code.parse().map_err(|()| {

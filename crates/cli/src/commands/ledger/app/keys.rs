@@ -2,7 +2,7 @@
 
 use super::{key_from, other_than_kv};
 use crate::context::Context;
-use crate::escape::{shell_word, shown};
+use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::output::{List, bytes};
 use crate::pages::{Prefix, end};
@@ -48,7 +48,7 @@ pub(super) async fn run(context: &Context, Keys { prefix, app, after, limit, hex
     });
     let mut list = List::new(context.output, head, "entries", &["KEY", "VALUE"]);
     let document = |entry: &AppEntry| json!({ "key": bytes(&entry.key), "value": bytes(&entry.value) });
-    let row = |entry: &AppEntry| vec![shown(&entry.key), shown(&entry.value)];
+    let row = |entry: &AppEntry| vec![context.output.cell(&entry.key), context.output.cell(&entry.value)];
     let (mut left, mut last) = (limit.map_or(usize::MAX, |limit| limit as usize), None);
     let more = loop {
         let entries = page.unwrap_or_default();

@@ -180,7 +180,12 @@ fn report(output: Output, calls: &[Repeated]) {
     };
     let document =
         json!({ "schema": "quorate.contract.test.v1", "calls": Vec::from_iter(calls.iter().map(entry)) });
-    output.table(&document, &["TEST", "REQUEST", "OUTCOME", "FUEL"], &Vec::from_iter(calls.iter().map(row)));
+    output.table(
+        &document,
+        "calls",
+        &["TEST", "REQUEST", "OUTCOME", "FUEL"],
+        &Vec::from_iter(calls.iter().map(row)),
+    );
     if !output.is_json() && calls.iter().any(|call| request(call) != shown(&call.payload)) {
         output.note("the table cuts long requests; -o json shows them in full");
     }

@@ -34,6 +34,7 @@ pub(super) async fn list(context: &Context) -> Result {
         json!({ "schema": "quorate.contract.list.v1", "contracts": entries, "unproven": ["completeness"] });
     context.output.table(
         &document,
+        "contracts",
         &["NAME", "STATE", "BLOCK", "BYTES", "SHA-256"],
         &Vec::from_iter(contracts.iter().map(row)),
     );

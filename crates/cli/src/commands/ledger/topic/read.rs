@@ -4,13 +4,14 @@ use crate::context::Context;
 use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::output::{List, bytes};
+use crate::output::{Format, List, Output, bytes};
 use crate::pages::{Pages, end, source};
 use quorate_client::v1::read_local_request::{Query, TopicRead};
 use quorate_client::{Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, v1};
 use serde_json::{Value, json};
 
 const SCHEMA: &str = "quorate.topic.read.v1";
+static COLUMNS: [&str; 4] = ["INDEX", "BLOCK", "ENTRY", "BY"];
 /// The fields of an entry that only its receipt or block can prove.
 const AUTHOR_FIELDS: [&str; 4] = ["txid", "height", "sender", "sender_name"];
 
@@ -118,7 +119,7 @@ impl Read<'_> {
         let output = self.context.output;
         head["topic"] = bytes(&self.topic);
         let names = output.shows_names().then(KeyNames::default);
-        let columns = &["INDEX", "BLOCK", "ENTRY", "BY"][..if names.is_some() { 4 } else { 3 }];
+        let columns = &COLUMNS[..if names.is_some() { 4 } else { 3 }];
         let list = (!self.raw).then(|| List::new(output, head, "entries", columns));
         Printed { list, names, next: self.from }
     }
@@ -136,7 +137,7 @@ impl Read<'_> {
         list.page(
             entries,
             |entry| entry_document(entry, names, lacks_authors),
-            |entry| entry_row(entry, names, lacks_authors),
+            |entry| entry_row(self.context.output, entry, names, lacks_authors),
         );
     }
 
@@ -169,9 +170,17 @@ fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>, lacks_author
     document
 }
 
-fn entry_row(entry: &v1::TopicEntry, names: Option<&KeyNames>, lacks_author: bool) -> Vec<String> {
-    let mut row = vec![entry.index.to_string(), entry.height.to_string(), shown(&entry.entry)];
+fn entry_row(
+    output: Output,
+    entry: &v1::TopicEntry,
+    names: Option<&KeyNames>,
+    lacks_author: bool,
+) -> Vec<String> {
+    let mut row = vec![entry.index.to_string(), entry.height.to_string(), output.cell(&entry.entry)];
     let mark = if lacks_author { " (unproven)" } else { "" };
     row.extend(names.zip(sender(entry)).map(|(names, sender)| names.author(&sender) + mark));
+    if output.format == Format::Csv {
+        row.resize(COLUMNS.len(), String::new());
+    }
     row
 }

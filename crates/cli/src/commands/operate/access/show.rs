@@ -60,7 +60,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
         rows = clients.iter().map(row).collect();
     }
     crate::pages::tell_heights(context, &mut document, heights);
-    context.output.table(&document, &["NAME", "KEY", "STATE"], &rows);
+    context.output.table(&document, "clients", &["NAME", "KEY", "STATE"], &rows);
     if settings.registry == RegistryMode::Open && !former {
         context.output.note("the ledger is open: keys that are not in this list may write too");
     }

@@ -52,7 +52,7 @@ pub(super) async fn list(context: &Context) -> Result {
         vec![one.id.to_string(), approvals, yours.to_owned(), by, until, line(one, &voters, &known)]
     };
     let columns = ["ID", "APPROVALS", "YOU", "PROPOSER", "EXPIRES", "CHANGE"];
-    context.output.table(&document, &columns, &proposals.iter().map(row).collect::<Vec<_>>());
+    context.output.table(&document, "proposals", &columns, &proposals.iter().map(row).collect::<Vec<_>>());
     if !context.output.is_json() {
         context.output.note(match proposals.first().map(|one| needs(own, one, &voters)) {
             None => "no proposal waits for approvals",

@@ -40,7 +40,12 @@ pub(super) async fn list(context: &Context) -> Result {
         "roles": roles.iter().map(document).collect::<Vec<_>>(), "unproven": COMPLETENESS,
     });
     let row = |role: &Role| vec![word(&role.name), budget::per_day(role.budget), rights(role).join(", ")];
-    context.output.table(&document, &["ROLE", "BUDGET", "MAY"], &roles.iter().map(row).collect::<Vec<_>>());
+    context.output.table(
+        &document,
+        "roles",
+        &["ROLE", "BUDGET", "MAY"],
+        &roles.iter().map(row).collect::<Vec<_>>(),
+    );
     if let Some(default) = roles.iter().find(|role| role.name == DEFAULT) {
         warn(context, &settings, default, roles.len() > 1);
     }
