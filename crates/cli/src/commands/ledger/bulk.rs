@@ -11,20 +11,24 @@ mod input;
 mod json;
 mod layout;
 mod listed;
+mod objects;
 mod reader;
 mod record;
 mod repeats;
 mod report;
+mod rows;
 mod source;
 mod spool;
 #[cfg(test)]
 mod tests;
+mod twice;
 
 use crate::checks::has_keys;
 use crate::clock::millis;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::duration;
+use crate::output::Output;
 use clap::{Args, value_parser};
 use input::{Content, Reading};
 use quorate_types::rules;
@@ -34,6 +38,7 @@ use report::Report;
 use source::Source;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use twice::Kept;
 
 /// A file of this size is sorted before it is imported. A smaller one fills only a block or two.
 const SORTED_FROM_BYTES: u64 = 1 << 20;
@@ -92,7 +97,10 @@ pub(super) async fn import(context: &Context, asked: Import) -> Result {
         let allowed = "a key can last from 1 ms to ten years";
         return Err(Failure::input("--ttl is out of range", allowed).fix("give another time"));
     }
-    let source = Source::open(&asked.file)?;
+    let source = match asked.reading.records && !asked.dry_run {
+        true => checked(context, &asked).await?,
+        false => Source::open(&asked.file)?,
+    };
     let is_large = source.size.is_some_and(|size| size >= SORTED_FROM_BYTES);
     let order = match asked.from_part {
         None if asked.keep_order || asked.dry_run || !is_large => Order::OfInput,
@@ -100,6 +108,21 @@ pub(super) async fn import(context: &Context, asked: Import) -> Result {
     };
     let job = Job { source, content: Content::Keys(asked.reading), ttl: asked.ttl, order };
     run(context, job, (!asked.dry_run).then_some(asked.valid_for)).await
+}
+
+/// Opens the input of an import that must write nothing if any of its records is bad.
+async fn checked(context: &Context, asked: &Import) -> Result<Source> {
+    let (input, content) = (Kept::open(&asked.file)?, Content::Keys(asked.reading.clone()));
+    let job = Job { source: input.source()?, content, ttl: asked.ttl, order: Order::OfInput };
+    let [mut trial, mut report] = [true, false].map(|is_dry| Report::new(&job.source, &job.content, is_dry));
+    // The import itself gives the same notes.
+    let quiet = Context { output: Output { quiet: true, ..context.output }, ..context.clone() };
+    feed::check(&quiet, job, &mut trial).await;
+    if !trial.is_read {
+        report.stop_as(trial);
+        report.finish(context, None).await?;
+    }
+    input.source()
 }
 
 pub(super) async fn append(

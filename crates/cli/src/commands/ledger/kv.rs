@@ -95,13 +95,15 @@ pub(crate) enum Kv {
         #[command(flatten)]
         write: Write,
     },
-    /// Set many keys, from CSV or from the output of `kv list`
+    /// Set many keys, from CSV, from JSON or from the output of `kv list`
     ///
     /// The command puts many keys into each transaction, so an import is not atomic. If a key is
     /// repeated, its last value stays. At a bad line, everything before it is written, and nothing
-    /// after it. Whenever the command stops early, it says what is written and how to go on.
+    /// after it. Whenever the command stops early, it says what is written and how to go on. With
+    /// --records, a bad line or a repeated key stops the command before it writes anything.
     #[command(after_help = "Examples:\n  quorate kv import prices.csv\n  quorate kv import stock.csv \
-                            --key-column sku --value-column count\n  quorate -o json kv list > keys.json\n  \
+                            --key-column sku --value-column count\n  quorate kv import shipments.csv \
+                            --records --key-column id --prefix shipment/\n  quorate -o json kv list > keys.json\n  \
                             quorate kv import keys.json --genesis other.toml --key other.pem")]
     Import(Import),
     /// Print changes of keys as they are committed

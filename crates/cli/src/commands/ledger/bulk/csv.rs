@@ -70,6 +70,16 @@ impl Row {
         }
     }
 
+    /// Consumes blank rows, and reads the row after them.
+    pub(super) fn next_filled(source: &mut Source, separator: u8) -> Result<Option<Self>, Fault> {
+        loop {
+            match Self::at(source, 0, separator)? {
+                Some(row) if row.width() == 0 => source.consume(row.next, row.lines),
+                other => return Ok(other),
+            }
+        }
+    }
+
     /// The cell in `column`, which is empty if the row ends before it.
     pub(super) fn text(&self, column: usize) -> &str {
         self.cells.get(column).and_then(|cell| std::str::from_utf8(cell).ok()).unwrap_or_default()

@@ -79,7 +79,11 @@ pub fn import(bytes: &[u8]) {
         "--key-column id --value-column name",
     ];
     let Some((choice, input)) = bytes.split_first() else { return };
-    let options = OPTIONS.get(usize::from(*choice) % (OPTIONS.len() + 1));
+    let options = match choice {
+        b'R' => Some(&"--records --key-column id"),
+        b'r' => Some(&"--records --key-column 2 --uneven-rows --prefix p/"),
+        _ => OPTIONS.get(usize::from(*choice) % (OPTIONS.len() + 1)),
+    };
     read(input, || options.map_or_else(|| lines(1), |options| keys(options)));
     let _ = super::spool::decode(input);
 }

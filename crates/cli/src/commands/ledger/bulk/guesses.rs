@@ -9,6 +9,8 @@ const HEADING_WORDS: &str =
 /// Further words that head a column of values, although they make good keys.
 const VALUE_HEADINGS: &str =
     "name description amount price status state count quantity qty total type role email";
+/// What heads the last row of a sheet if that adds up the others.
+const TOTALS: &str = "total totals subtotal sum summe gesamt totale totaal";
 const SWITCHES: &str = "true false yes no on off";
 const REDIS_COMMANDS: &str = "SET SETEX SETNX MSET HSET HMSET SADD LPUSH RPUSH ZADD";
 const MAX_HEADING_CHARS: usize = 40;
@@ -90,6 +92,12 @@ pub(super) fn other_format(first: &Row, later: &[Row]) -> Option<String> {
     };
     let rival = ["|", "=", ": ", ":", ",", ";", " "].into_iter().find(is_rival)?;
     Some(format!("the key may end at {rival:?}"))
+}
+
+/// Whether `key` may be the label of a row with sums, such as `Grand total:`.
+pub(super) fn is_total(key: &str) -> bool {
+    let label = key.trim().trim_end_matches(':').to_lowercase();
+    is_among(TOTALS, label.trim_start_matches("grand "))
 }
 
 /// Whether `cell` is a long number as a spreadsheet shows it, such as `4.00638E+12`.

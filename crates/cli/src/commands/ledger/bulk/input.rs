@@ -4,11 +4,15 @@ use super::entry::Base64;
 use super::json::{self, Entries};
 use super::layout::{self, Choices, Table};
 use super::listed;
+use super::objects::Objects;
 use super::record::{Record, Span, Unit};
+use super::rows::Rows;
 use super::source::{Fault, Source};
 use crate::failure::{Failure, Result};
 use clap::{Args, ValueEnum, value_parser};
 use quorate_types::ErrorCode;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
@@ -25,6 +29,15 @@ enum Format {
 /// How `kv import` reads its input.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Reading {
+    /// Store each whole row of CSV, or each object of JSON, as a JSON value under the key in --key-column
+    ///
+    /// The headings name the fields, and all cells stay text. The command checks the whole input first.
+    /// If a record is bad or a key repeats, it writes nothing.
+    #[arg(long, requires = "key_column", conflicts_with_all = ["value_column", "no_heading", "base64"])]
+    pub(super) records: bool,
+    /// Put this text before each key
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<OsString>,
     /// Format of the input. By default it is detected
     #[arg(long, value_enum)]
     format: Option<Format>,
@@ -66,12 +79,21 @@ enum Reader {
     Empty,
     Table(Table),
     Json(Entries),
+    Rows(Rows),
+    Objects(Objects),
     Lines(Vec<u8>),
+}
+
+impl Reader {
+    fn unit(&self) -> Unit {
+        if matches!(self, Self::Json(_) | Self::Objects(_)) { Unit::Entry } else { Unit::Line }
+    }
 }
 
 pub(super) struct Input {
     pub(super) source: Source,
     reader: Reader,
+    prefix: Vec<u8>,
     from: u64,
 }
 
@@ -79,9 +101,12 @@ impl Input {
     /// Reads as much of `source` as it takes to know its format.
     pub(super) fn begin(mut source: Source, content: Content) -> Result<Self> {
         source.begin()?;
-        let from = content.from();
+        let (from, mut prefix) = (content.from(), Vec::new());
         let reader = match content {
-            Content::Keys(reading) => reader_of_keys(&mut source, &reading, from)?,
+            Content::Keys(reading) => {
+                prefix = reading.prefix.clone().unwrap_or_default().into_vec();
+                reader_of_keys(&mut source, &reading, from)?
+            }
             Content::Lines { topic, is_verbatim, .. } => {
                 // Lines then have the numbers that `wc`, `sed` and `tail` give them.
                 source.ends_at_return = false;
@@ -91,23 +116,36 @@ impl Input {
                 Reader::Lines(topic)
             }
         };
-        if !matches!(reader, Reader::Json(_)) {
+        if reader.unit() == Unit::Line {
             source.skip_to(from)?;
         }
-        Ok(Self { source, reader, from })
+        Ok(Self { source, reader, prefix, from })
     }
 
     pub(super) fn unit(&self) -> Unit {
-        if matches!(self.reader, Reader::Json(_)) { Unit::Entry } else { Unit::Line }
+        self.reader.unit()
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Record>> {
+        let mut found = self.read()?;
+        // An empty key is refused, and a prefix must not hide it.
+        if let Some(record) =
+            found.as_mut().filter(|record| !record.key.is_empty() && !self.prefix.is_empty())
+        {
+            record.key = [&self.prefix[..], &record.key].concat();
+        }
+        Ok(found)
+    }
+
+    fn read(&mut self) -> Result<Option<Record>> {
         let source = &mut self.source;
         let found = match &mut self.reader {
             Reader::Empty => Ok(None),
             Reader::Json(entries) => return entries.next(source, self.from),
             Reader::Table(Table::Listed) => listed::next(source),
             Reader::Table(Table::Csv(layout)) => layout.next(source),
+            Reader::Rows(rows) => rows.next(source),
+            Reader::Objects(objects) => return objects.next(source, self.from),
             Reader::Lines(topic) => line(source, topic),
         };
         found.map_err(|fault| source.bad(fault))
@@ -117,8 +155,25 @@ impl Input {
 fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<Reader> {
     let misuse =
         |what: &str, why: &str, fix: &str| Err(Failure::new(ErrorCode::Usage).what(what).why(why).fix(fix));
-    let has_choices = reading.csv != Choices::default();
+    let record_key = reading.csv.key_column.as_ref().filter(|_| reading.records);
+    let has_choices =
+        if reading.records { reading.csv.describe_rows() } else { reading.csv != Choices::default() };
     let format = match reading.format {
+        Some(Format::List) if reading.records => {
+            return misuse(
+                "--records does not fit --format list",
+                "it needs CSV or JSON",
+                "leave one of them out",
+            );
+        }
+        None if reading.records
+            && reading.csv.separator.is_none()
+            && json::begins(source)
+            && !has_cells(source) =>
+        {
+            Some(Format::Json)
+        }
+        None if reading.records => Some(Format::Csv),
         Some(Format::Json | Format::List) if has_choices => {
             return misuse("an option does not fit --format", "it describes CSV", "leave it out");
         }
@@ -130,8 +185,8 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
             return misuse(
                 "the input is JSON, but an option describes CSV",
                 "JSON has no columns to choose: each entry needs the fields `key` and `value`",
-                "leave the option out, and name the fields so, as in: jq '.[] | {key: .id | tostring, value: tojson}'; \
-                 if the file is CSV, pass --format csv",
+                "to store whole objects under one of their fields, pass --records --key-column FIELD; if the file \
+                 is CSV, pass --format csv",
             );
         }
         None if has_choices => Some(Format::Csv),
@@ -139,7 +194,10 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
         given => given,
     };
     let table = match (format, reading.from_line, reading.from_entry) {
-        (Some(Format::Json), None, _) => return Ok(Reader::Json(Entries::new(reading.base64))),
+        (Some(Format::Json), None, _) => {
+            let entries = || Reader::Json(Entries::new(reading.base64));
+            return Ok(record_key.map_or_else(entries, |key| Reader::Objects(Objects::new(key.clone()))));
+        }
         (Some(Format::Json), ..) => {
             return misuse(
                 "--from-line does not apply to JSON",
@@ -154,7 +212,13 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
             return misuse("--base64 applies only to JSON", "the input is not JSON", "leave it out");
         }
         (Some(Format::List), ..) => Some(Table::Listed),
-        _ => layout::find(source, &reading.csv, format.is_some(), from)?,
+        _ => match record_key {
+            Some(key) => match Rows::find(source, &reading.csv, key, from)? {
+                Some(rows) => return Ok(Reader::Rows(rows)),
+                None => None,
+            },
+            None => layout::find(source, &reading.csv, format.is_some(), from)?,
+        },
     };
     match table {
         Some(Table::Listed) => {

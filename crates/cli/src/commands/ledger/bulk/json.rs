@@ -6,6 +6,7 @@ use super::entry::{self, Base64};
 use super::record::Record;
 use super::source::{Fault, Source, not_utf8};
 use crate::failure::Result;
+use serde::de::DeserializeOwned;
 use serde_json::{Deserializer, Map, Value};
 
 /// The fields in which a list describes itself: those of `kv list`, of the HTTP API, and of etcd.
@@ -159,7 +160,7 @@ fn warn(source: &mut Source, list: &Map<String, Value>) {
     entry::leave_out(source, list, &LIST_FIELDS);
 }
 
-fn not_json(why: &str) -> Fault {
+pub(super) fn not_json(why: &str) -> Fault {
     Fault::new(format!("it is not valid JSON: {why}"), "correct it; if the file is CSV, pass --format csv")
 }
 
@@ -168,7 +169,7 @@ fn cut_off() -> Fault {
 }
 
 /// Consumes white space, and returns the byte after it.
-fn sign(source: &mut Source) -> Result<Option<u8>, Fault> {
+pub(super) fn sign(source: &mut Source) -> Result<Option<u8>, Fault> {
     loop {
         let rest = source.rest();
         let after = rest.trim_ascii_start();
@@ -180,7 +181,7 @@ fn sign(source: &mut Source) -> Result<Option<u8>, Fault> {
     }
 }
 
-fn advance(source: &mut Source, bytes: usize) {
+pub(super) fn advance(source: &mut Source, bytes: usize) {
     if bytes > 0 {
         source.consume(bytes, memchr::memchr_iter(b'\n', &source.rest()[..bytes]).count() as u64);
     }
@@ -195,7 +196,7 @@ fn expect(source: &mut Source, wanted: u8) -> Result<(), Fault> {
 }
 
 /// Consumes the bracket `close`, or else the comma before a further item. Returns whether one follows.
-fn goes_on(source: &mut Source, has_items: bool, close: u8) -> Result<bool, Fault> {
+pub(super) fn goes_on(source: &mut Source, has_items: bool, close: u8) -> Result<bool, Fault> {
     if sign(source)? == Some(close) {
         source.consume(1, 0);
         return Ok(false);
@@ -204,18 +205,32 @@ fn goes_on(source: &mut Source, has_items: bool, close: u8) -> Result<bool, Faul
 }
 
 fn value(source: &mut Source) -> Result<Value, Fault> {
+    let (value, length) = parse(source)?;
+    advance(source, length);
+    Ok(value)
+}
+
+/// Whether `error` is at the very end of `json`, after a part of a number that digits must follow.
+fn ends_in_number(json: &[u8], error: &serde_json::Error) -> bool {
+    let mut lines = json.split(|byte| *byte == b'\n');
+    let is_at_end =
+        lines.nth(error.line().saturating_sub(1)).is_some_and(|line| line.len() == error.column());
+    is_at_end && lines.next().is_none() && matches!(json.last(), Some(b'-' | b'+' | b'.' | b'e' | b'E'))
+}
+
+/// Consumes white space. Returns the value after it, and its length.
+pub(super) fn parse<T: DeserializeOwned>(source: &mut Source) -> Result<(T, usize), Fault> {
     sign(source)?;
     loop {
         let rest = source.rest();
-        let mut values = Deserializer::from_slice(rest).into_iter::<Value>();
+        let mut values = Deserializer::from_slice(rest).into_iter::<T>();
         match values.next() {
             // More digits may follow.
-            Some(Ok(Value::Number(_))) if values.byte_offset() == rest.len() => {}
-            Some(Ok(value)) => {
-                let length = values.byte_offset();
-                advance(source, length);
-                return Ok(value);
-            }
+            Some(Ok(_))
+                if values.byte_offset() == rest.len() && rest.last().is_some_and(u8::is_ascii_digit) => {}
+            Some(Ok(value)) => return Ok((value, values.byte_offset())),
+            // A piece of the input may end within a number, which then seems malformed.
+            Some(Err(error)) if ends_in_number(rest, &error) => {}
             Some(Err(error)) if !error.is_eof() => {
                 let text = error.to_string();
                 let why = text.split(" at line ").next().unwrap_or_default();

@@ -7,6 +7,7 @@ use super::source::{Fault, Source, excerpt};
 use super::{guesses, listed};
 use crate::escape::quoted;
 use crate::failure::Result;
+use crate::output::may_be_guarded;
 use clap::Args;
 
 /// The separators that a file may use without announcing them.
@@ -18,9 +19,10 @@ const CHOOSE: &str = "choose two columns by heading or number: --key-column COLU
 /// What the user says about a CSV file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub(super) struct Choices {
-    /// CSV column with the keys: its heading, or its number from 1. By default `key`, or the first of two
+    /// CSV column with the keys: its heading, or its number from 1. By default `key`, or the first of two.
+    /// With --records, also a field of JSON
     #[arg(long, value_name = "COLUMN", value_parser = column)]
-    key_column: Option<Column>,
+    pub(super) key_column: Option<Column>,
     /// CSV column with the values. By default `value`, or the second of two
     #[arg(long, value_name = "COLUMN", value_parser = column)]
     value_column: Option<Column>,
@@ -35,21 +37,41 @@ pub(super) struct Choices {
     no_heading: bool,
     /// Rows of CSV may lack their last cells, or end with further empty ones
     #[arg(long)]
-    uneven_rows: bool,
+    pub(super) uneven_rows: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Column {
+pub(super) enum Column {
     /// Counts from 0.
     Number(usize),
     Name(String),
+}
+
+impl Column {
+    /// Finds this name among `names`, which are those of a `kind` such as "heading". Case counts only if
+    /// several match. Fails with the reason.
+    pub(super) fn among(&self, names: &[String], kind: &str) -> Result<usize, String> {
+        let wanted = match self {
+            Self::Name(name) => name.clone(),
+            Self::Number(number) => (number + 1).to_string(),
+        };
+        if let Some(exact) = names.iter().position(|name| *name == wanted) {
+            return Ok(exact);
+        }
+        let (lower, wanted) = (wanted.to_lowercase(), quoted(wanted.as_bytes()));
+        match Vec::from_iter((0..names.len()).filter(|at| names[*at].to_lowercase() == lower))[..] {
+            [only] => Ok(only),
+            [] => Err(format!("it has no {kind} {wanted}, only {}", excerpt(&names.join(", ")))),
+            _ => Err(format!("more than one {kind} could be {wanted}")),
+        }
+    }
 }
 
 fn column(text: &str) -> Result<Column, String> {
     match text.parse::<usize>() {
         Ok(0) => Err("the first column has the number 1".to_owned()),
         Ok(number) => Ok(Column::Number(number - 1)),
-        Err(_) => Ok(Column::Name(text.trim().to_lowercase())),
+        Err(_) => Ok(Column::Name(text.trim().to_owned())),
     }
 }
 
@@ -66,13 +88,23 @@ impl Choices {
         [(self.key_column.as_ref(), "key"), (self.value_column.as_ref(), "value")]
     }
 
+    /// The choices by which the name of the key's column alone marks the heading.
+    pub(super) fn of_key_alone(&self) -> Self {
+        Self { value_column: self.key_column.clone(), ..self.clone() }
+    }
+
+    /// Whether they say anything that applies only to CSV, even with `--records`.
+    pub(super) fn describe_rows(&self) -> bool {
+        self.separator.is_some() || self.heading || self.uneven_rows
+    }
+
     /// Whether `row` has the names that mark a heading.
     fn is_heading(&self, row: &Row) -> bool {
         let names = row.names();
         let has = |wanted: &str| names.iter().any(|name| name == wanted);
         let by_number = self.columns().map(|(chosen, _)| matches!(chosen, Some(Column::Number(_))));
         self.columns().iter().all(|(chosen, default)| match chosen {
-            Some(Column::Name(name)) => has(name),
+            Some(Column::Name(name)) => has(&name.to_lowercase()),
             Some(Column::Number(_)) if by_number != [true; 2] => true,
             _ => has(default),
         })
@@ -105,8 +137,7 @@ pub(super) struct Layout {
 /// Reads the start of a table, and leaves `source` before its first row of data. Lines before `from`
 /// may be bad. Returns `None` if the table has no rows.
 pub(super) fn find(source: &mut Source, choices: &Choices, is_csv: bool, from: u64) -> Result<Option<Table>> {
-    let announced = announced(source);
-    let separators = choices.separator.or(announced).map_or(SEPARATORS.to_vec(), |one| vec![one]);
+    let separators = separators(source, choices);
     if !choices.no_heading
         && let Some(row) = heading(source, choices, &separators, from)?
     {
@@ -131,6 +162,12 @@ pub(super) fn find(source: &mut Source, choices: &Choices, is_csv: bool, from: u
         found = by_first_row(source, choices, &separators, from);
     }
     Ok(found.map_err(|fault| source.bad(fault))?.map(Table::Csv))
+}
+
+/// The separators that the table may use.
+pub(super) fn separators(source: &mut Source, choices: &Choices) -> Vec<u8> {
+    let announced = announced(source);
+    choices.separator.or(announced).map_or(SEPARATORS.to_vec(), |one| vec![one])
 }
 
 /// Consumes a first line such as `sep=;`, and returns its separator.
@@ -159,9 +196,23 @@ fn readings(source: &mut Source, offset: usize, separators: &[u8]) -> Result<Vec
     fault.filter(|_| rows.is_empty()).map_or(Ok(rows), Err)
 }
 
+/// Consumes blank rows, and returns the [`readings`] of the row after them. Empty at the end of the input.
+pub(super) fn first_readings(source: &mut Source, separators: &[u8]) -> Result<Vec<Row>, Fault> {
+    loop {
+        let rows = readings(source, 0, separators)?;
+        let Some(blank) = rows.iter().find(|row| row.width() == 0) else { return Ok(rows) };
+        source.consume(blank.next, blank.lines);
+    }
+}
+
 /// Looks for a heading in the first rows, and consumes the titles above it. Once a row may be data,
 /// does not wait for a pipe to bring more.
-fn heading(source: &mut Source, choices: &Choices, separators: &[u8], from: u64) -> Result<Option<Row>> {
+pub(super) fn heading(
+    source: &mut Source,
+    choices: &Choices,
+    separators: &[u8],
+    from: u64,
+) -> Result<Option<Row>> {
     let (mut offset, mut line, mut may_wait) = (0, source.line, true);
     let (mut title, mut data) = (None, None);
     for _ in 0..FIRST_ROWS {
@@ -172,9 +223,12 @@ fn heading(source: &mut Source, choices: &Choices, separators: &[u8], from: u64)
         if let Some(found) = rows.iter().position(|row| choices.is_heading(row)) {
             if let Some(data) = data {
                 let why = format!("it looks like data, but line {line} looks like the heading");
-                let fix = format!(
-                    "if all rows are data, pass --no-heading; to skip those above the heading, --from-line {line}"
-                );
+                let fix = match choices.key_column.is_some() && choices.key_column == choices.value_column {
+                    true => format!("to skip the rows above the heading, pass --from-line {line}"),
+                    false => format!(
+                        "if all rows are data, pass --no-heading; to skip those above the heading, --from-line {line}"
+                    ),
+                };
                 return Err(Fault::new(why, fix).at(&format!("line {data} of {}", source.name)));
             }
             if title.is_some() {
@@ -204,14 +258,10 @@ fn by_first_row(
     separators: &[u8],
     from: u64,
 ) -> Result<Option<Layout>, Fault> {
-    let mut rows = loop {
-        let rows = readings(source, 0, separators)?;
-        match rows.iter().find(|row| row.width() == 0) {
-            Some(blank) => source.consume(blank.next, blank.lines),
-            None if rows.is_empty() => return Ok(None),
-            None => break rows,
-        }
-    };
+    let mut rows = first_readings(source, separators)?;
+    if rows.is_empty() {
+        return Ok(None);
+    }
     if listed::is_terminal_heading(&rows[0].cells[0]) {
         return Err(Fault::new(
             "it is the table that kv list draws on a terminal, in which spaces are ambiguous",
@@ -331,8 +381,8 @@ impl Layout {
                 Some(Column::Number(number)) => {
                     return Err(Fault::new(format!("it has no column {}", number + 1), CHOOSE));
                 }
-                Some(Column::Name(name)) => name,
-                None => default,
+                Some(Column::Name(name)) => name.to_lowercase(),
+                None => default.to_owned(),
             };
             let named: Vec<_> = (0..names.len()).filter(|at| is_heading && names[*at] == wanted).collect();
             let why = match named[..] {
@@ -389,13 +439,7 @@ impl Layout {
 
     /// Reads the next row that is not blank.
     pub(super) fn next(&self, source: &mut Source) -> Result<Option<Record>, Fault> {
-        let mut row = loop {
-            match Row::at(source, 0, self.separator)? {
-                Some(row) if row.width() == 0 => source.consume(row.next, row.lines),
-                Some(row) => break row,
-                None => return Ok(None),
-            }
-        };
+        let Some(mut row) = Row::next_filled(source, self.separator)? else { return Ok(None) };
         self.check_cells(&row)?;
         if guesses::is_rounded(&row.cells[self.key]) {
             source.warn("a key looks like a number that a spreadsheet has rounded; save that column as text");
@@ -415,6 +459,13 @@ impl Layout {
             let fix =
                 "import the text as kv list wrote it; or, to take the cells as they are, pass --format csv";
             return Err(Fault::new("it may have an escape of kv list, but the file is CSV", fix));
+        }
+        if self.may_have_escapes
+            && [&key, &value].iter().any(|cell| may_be_guarded(&String::from_utf8_lossy(cell)))
+        {
+            let fix =
+                "import the output of kv list -o json; or, to take the cells as they are, pass --format csv";
+            return Err(Fault::new("it may have an apostrophe that -o csv has put before a formula", fix));
         }
         let span = Span { first: source.line, last: source.line + row.lines - 1 };
         source.consume(row.next, row.lines);

@@ -202,6 +202,11 @@ impl Report {
         }
     }
 
+    /// Stops before the first write, for the reason for which the dry run `trial` has stopped.
+    pub(super) fn stop_as(&mut self, trial: Self) {
+        (self.unit, self.stop) = (trial.unit, trial.stop);
+    }
+
     /// Prints the summary. Fails unless all of the input is written.
     pub(super) async fn finish(mut self, context: &Context, client: Option<&Client>) -> Result {
         let output = context.output;

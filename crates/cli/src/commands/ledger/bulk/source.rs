@@ -60,6 +60,21 @@ pub(super) fn excerpt(text: &str) -> String {
     }
 }
 
+/// Opens `path`, or standard input for `-`. Also returns its name, and the size of a regular file.
+pub(super) fn open_file(path: &Path) -> Result<(String, File, Option<u64>)> {
+    let (name, file) = match path == Path::new("-") {
+        true => (Path::new("standard input"), std::io::stdin().as_fd().try_clone_to_owned().map(File::from)),
+        false => (path, File::open(path)),
+    };
+    let failed = |error| Failure::io(name, &error);
+    let file = file.map_err(failed)?;
+    let about = file.metadata().map_err(failed)?;
+    if about.is_dir() {
+        return Err(failed(ErrorKind::IsADirectory.into()));
+    }
+    Ok((name.display().to_string(), file, about.is_file().then_some(about.len())))
+}
+
 /// Where a line ends in [`Source::rest`].
 #[derive(Clone, Copy)]
 pub(super) struct Line {
@@ -98,22 +113,9 @@ pub(super) struct Source {
 impl Source {
     /// Opens the file at `path`, or standard input if the path is `-`.
     pub(super) fn open(path: &Path) -> Result<Self> {
-        let is_stdin = path == Path::new("-");
-        let (name, file) = match is_stdin {
-            true => {
-                (Path::new("standard input"), std::io::stdin().as_fd().try_clone_to_owned().map(File::from))
-            }
-            false => (path, File::open(path)),
-        };
-        let failed = |error| Failure::io(name, &error);
-        let file = file.map_err(failed)?;
-        let about = file.metadata().map_err(failed)?;
-        if about.is_dir() {
-            return Err(failed(ErrorKind::IsADirectory.into()));
-        }
-        let size = about.is_file().then_some(about.len());
+        let (is_stdin, (name, file, size)) = (path == Path::new("-"), open_file(path)?);
         let ask: fn(&str) -> _ = if is_stdin { |_| None } else { crate::output::ask };
-        Ok(Self { is_stdin, ask, ..Self::new(name.display().to_string(), size, Box::new(file)) })
+        Ok(Self { is_stdin, ask, ..Self::new(name, size, Box::new(file)) })
     }
 
     pub(super) fn new(name: String, size: Option<u64>, reader: Box<dyn Read + Send>) -> Self {

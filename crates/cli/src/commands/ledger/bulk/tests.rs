@@ -118,6 +118,93 @@ fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
     }
 }
 
+const RECORDS: &str = "--records --key-column id --prefix s/";
+
+#[test]
+fn records_import_alike_however_a_spreadsheet_saves_them() {
+    let plain = "Port,ID,Weight\nÅlesund,007,\"1,50\"\n\"a \"\"b\"\"\nc\",8,\n";
+    let expected = [
+        ("s/007", r#"{"Port":"Ålesund","ID":"007","Weight":"1,50"}"#),
+        ("s/8", r#"{"Port":"a \"b\"\nc","ID":"8","Weight":""}"#),
+    ];
+    let semicolons = "Port;ID;Weight\r\nÅlesund;007;1,50\r\n\"a \"\"b\"\"\nc\";8;\r\n";
+    let margins = ",Shipments,,,\n,,,,\n,Port, ID ,Weight,\n,Ålesund,007,\"1,50\",\n,,,,\n,\"a \"\"b\"\"\nc\",8,,\n,,,,";
+    for (input, options) in [
+        (plain.into(), RECORDS),
+        (plain.into(), "--records --key-column 2 --prefix s/"),
+        (margins.into(), RECORDS),
+        (format!("\u{feff}{semicolons}").into_bytes(), RECORDS),
+        (format!("sep=;\r\nShipments in May\r\n\r\n{semicolons}\u{1a}").into_bytes(), RECORDS),
+        (semicolons.replace("\r\n", "\r").into_bytes(), RECORDS),
+        (utf16(&format!("\u{feff}{}", semicolons.replace(';', "\t")), u16::to_le_bytes), RECORDS),
+        (plain.replace("8,\n", "8\n").into_bytes(), "--records --key-column id --prefix s/ --uneven-rows"),
+    ] {
+        let (found, failure) = records(Drip(Cursor::new(input.clone())), keys(options));
+        let found = Vec::from_iter(found.iter().map(|record| (&record.key[..], &record.value[..])));
+        assert!(failure.is_none(), "{}: {failure:?}", shown(&input));
+        assert_eq!(
+            found,
+            expected.map(|(key, value)| (key.as_bytes(), value.as_bytes())),
+            "{}",
+            shown(&input)
+        );
+    }
+}
+
+#[test]
+fn doubtful_records_get_a_warning() {
+    for (text, note) in [
+        ("id,kg\na,1\nGrand Total:,1\n", "looks like a total"),
+        ("id,kg\n\n", "no rows"),
+        ("id, kg\na, 1\n", "space after a separator"),
+        ("id,kg\na ,1\n", "ends with a space"),
+        ("id,kg\n4.00638E+12,1\n", "rounded"),
+    ] {
+        let mut input = Input::begin(file(text), keys(RECORDS)).unwrap();
+        while input.next().unwrap().is_some() {}
+        assert!(matches!(&input.source.notes[..], [only] if only.contains(note)), "{:?}", input.source.notes);
+    }
+}
+
+#[test]
+fn an_object_keeps_its_order_and_its_digits() {
+    let first =
+        r#"{"z": 1.50, "id": 12345678901234567890123, "a": [-1E+400, {"b": "x \" y\\"}], "entries": 0}"#;
+    let expected = r#"1:s/12345678901234567890123={"z":1.50,"id":12345678901234567890123,"a":[-1E+400,{"b":"x \" y\\"}],"entries":0} | 2:s/ü={"ID":"\u00fc"}"#;
+    let second = r#"{"ID": "\u00fc"}"#;
+    for input in [format!("{first}\n{second}\n"), format!("\u{feff}[\r\n  {first},\r\n  {second}\r\n]")] {
+        assert_eq!(read(input, || keys(RECORDS)), expected);
+    }
+    assert_eq!(read("key,value\na,1\n", || keys("--prefix p/")), "2:p/a=1");
+}
+
+#[test]
+fn a_bad_record_is_refused_with_its_place_and_cause() {
+    for (input, place, why) in [
+        (&b"id,a,a\n1,2,3\n"[..], "line 1 ", "columns 2 and 3 both have the heading \"a\""),
+        (b"id,,b\n1,2,3\n", "line 2 ", "column 2, whose heading is empty"),
+        (b"id,a\n1,2\n ,3\n", "line 3 ", "key is empty"),
+        (b"id,a\n1,\"\n\"\n2,\n1,3\n", "line 5 ", "also that of line 2"),
+        (b"id,a\n1,Bolt, Inc.\n", "line 2 ", "3 cells, but the table has 2"),
+        (b"id,a,b\n1,2\n", "line 2 ", "2 cells, but the table has 3"),
+        (b"id,a\n1,2\n\xef\xbb\xbfid,a\n", "line 3 ", "repeats the heading"),
+        (b"id,a\n1,K\xf6ln\n", "line 2 ", "Windows-1252"),
+        (b"no;a\n1;2\n", "line 1 ", "no heading \"id\", only \"no, a\""),
+        (b"ID\nid,a\n1,2\n", "line 1 ", "only one column"),
+        (b"{\"id\":1}\n{\"id\":\"1\"}", "entry 2 of f (near line 2)", "also that of entry 1"),
+        (br#"{"id":1,"a":1,"a":2}"#, "entry 1 ", "\"a\" twice"),
+        (br#"{"id":null}"#, "entry 1 ", "neither text nor a number"),
+        (br#"{"all":[{"id":1}]}"#, "entry 1 ", "no field \"id\""),
+        (br#"[{"id":1},2]"#, "entry 2 ", "not an object"),
+        (br#"{"id":1,"a":1.x}"#, "entry 1 ", "not valid JSON"),
+        (br#"[{"id":1},{"id":2."#, "entry 2 ", "ends in the middle"),
+    ] {
+        let told = read(input, || keys(RECORDS));
+        let failure = told.rsplit(" | ").next().unwrap();
+        assert!(failure.starts_with(place) && failure.contains(why), "{}: {told}", shown(input));
+    }
+}
+
 const CONSUL: &str = r#"[{"key":"a","flags":0,"value":"MQ=="}]"#;
 
 #[test]
