@@ -19,6 +19,7 @@ mod pruned;
 mod readers;
 mod reads;
 mod recipes;
+mod records;
 mod scripts;
 mod sdk_pair;
 mod sdk_reopened;

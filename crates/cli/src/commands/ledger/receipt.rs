@@ -1,5 +1,7 @@
 //! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
 
+mod notary;
+
 use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
@@ -13,6 +15,7 @@ use crate::safe_files;
 use crate::schema::{Document, Fields, RIGHTS, WRITTEN};
 use crate::text_files;
 use clap::Subcommand;
+use notary::{Claim, Found};
 use quorate_client::{
     Client, ErrorCode, Expiry, Lease, ProvenOutcome, ProvenRead, Receipt, TrustRoot, VerifiedReceipt,
 };
@@ -35,6 +38,13 @@ pub(crate) enum Command {
     Verify {
         /// The receipt; - for stdin
         file: PathBuf,
+        /// Succeed only if the proof also holds the SHA-256 of this file; - for stdin
+        ///
+        /// The hash must be in a key, value or entry that the transaction has written, or in the request
+        /// of a committed call. In the proof of a key, it must be in that key or its value. It counts as
+        /// exactly 32 bytes, or as a word of 64 hex digits within any text.
+        #[arg(long = "file", value_name = "DOCUMENT")]
+        notarised: Option<PathBuf>,
     },
     /// Print the content of a receipt without checking it
     Show {
@@ -45,7 +55,7 @@ pub(crate) enum Command {
 
 pub(crate) fn run(context: &Context, command: &Command) -> Result {
     match command {
-        Command::Verify { file } => verify(context, file),
+        Command::Verify { file, notarised } => verify(context, file, notarised.as_deref()),
         Command::Show { file } => show(context, file),
     }
 }
@@ -154,18 +164,32 @@ fn refused(path: &Path, ledger: LedgerId, trust: &TrustRoot, why: &str) -> Failu
     failure.what(format!("{} does not verify", path.display())).why(why)
 }
 
-fn verify(context: &Context, path: &Path) -> Result {
+fn verify(context: &Context, path: &Path, notarised: Option<&Path>) -> Result {
+    if path == Path::new("-") && notarised == Some(path) {
+        return Err(Failure::new(ErrorCode::Usage)
+            .what("the receipt and --file both name standard input")
+            .why("it can hold only one of them")
+            .fix("give the path of the other"));
+    }
     let trust = context.trust()?;
-    let receipt = match read(path)? {
-        Proof::Receipt(receipt) => receipt,
-        Proof::Expiry(expiry) => return verify_expiry(context, path, &trust, &expiry),
-        Proof::State(state) => return verify_state(context, path, &trust, &state),
-        Proof::Key(key) => return verify_key(context, path, &trust, &key),
+    let (proof, claim) = (read(path)?, notarised.map(Claim::of).transpose()?);
+    let receipt = match (proof, &claim) {
+        (Proof::Receipt(receipt), _) => receipt,
+        (Proof::State(state), _) => return verify_state(context, path, &trust, &state, claim.as_ref()),
+        (Proof::Expiry(expiry), None) => return verify_expiry(context, path, &trust, &expiry),
+        (Proof::Key(key), None) => return verify_key(context, path, &trust, &key),
+        (Proof::Expiry(_), Some(claim)) => {
+            return Err(claim.refused("it is about a transaction that never ran"));
+        }
+        (Proof::Key(_), Some(claim)) => return Err(claim.refused("it is about the rights of a client")),
     };
     let verified = receipt
         .verify(&trust)
         .map_err(|error| refused(path, receipt.header.ledger, &trust, &error.to_string()))?;
     let signed = Signed::new(&trust, &receipt.handovers, &receipt.certificate, &verified.signers);
+    let held = claim
+        .map(|claim| claim.in_transaction(&receipt.transaction.transaction, &verified.result))
+        .transpose()?;
     let done = ProvenOutcome { receipt, verified };
     let mut found = document("quorate.receipt.verify.v1", &done);
     found["valid"] = json!(true);
@@ -174,11 +198,12 @@ fn verify(context: &Context, path: &Path) -> Result {
     let sender = done.receipt.transaction.transaction.sender;
     let names = KeyNames::in_genesis(&trust, [sender]);
     names.add_sender(&mut found, &sender);
+    let held = add_file(&mut found, held);
     context.output.checks(&found, || {
         let outcome = if done.failure().is_none() { "committed" } else { "failed" };
         format!(
             "valid  {outcome}  block {} index {}  {}\n  tx       {}\n  sender   {}\n  \
-             ledger   {} {}\n  signed   {signed}",
+             ledger   {} {}\n  signed   {signed}{held}",
             done.verified.height,
             done.verified.index,
             time(done.verified.time.0),
@@ -189,6 +214,13 @@ fn verify(context: &Context, path: &Path) -> Result {
         )
     });
     Ok(())
+}
+
+/// Adds to `document` where the proof holds the hash of a file, and returns the same as text.
+fn add_file(document: &mut Value, held: Option<Found>) -> String {
+    let Some(held) = held else { return String::new() };
+    document["file"] = held.document();
+    held.text()
 }
 
 /// The members that signed the block of a verified proof.
@@ -249,17 +281,28 @@ fn verify_expiry(context: &Context, path: &Path, trust: &TrustRoot, expiry: &Exp
     Ok(())
 }
 
-fn verify_state(context: &Context, path: &Path, trust: &TrustRoot, proof: &StateProof) -> Result {
+fn verify_state(
+    context: &Context,
+    path: &Path,
+    trust: &TrustRoot,
+    proof: &StateProof,
+    claim: Option<&Claim>,
+) -> Result {
     let signers = proof
         .verify(trust)
         .map_err(|error| refused(path, proof.state.header.ledger, trust, &error.to_string()))?;
     let signed = Signed::new(trust, &proof.handovers, &proof.state.certificate, &signers);
+    let held = claim.map(|claim| match subject(proof) {
+        Subject::Value(key, value) => claim.in_state(&proof.key, &key, value.as_deref()),
+        Subject::Lease(..) => Err(claim.refused("it is about a lock")),
+    });
     let mut found = state_document("quorate.state.verify.v1", proof);
+    let held = add_file(&mut found, held.transpose()?);
     found["valid"] = json!(true);
     found["signed_by"] = json!(signed.names);
     context.output.checks(&found, || {
         format!(
-            "valid  {}\n  ledger   {} {}\n  signed   {signed}",
+            "valid  {}\n  ledger   {} {}\n  signed   {signed}{held}",
             state_text(proof),
             word(&trust.genesis().name),
             trust.ledger(),
@@ -475,6 +518,10 @@ const STATE: Fields = &[
     ("ledger", "hash"),
 ];
 
+/// Where a proof holds the hash of the file that `--file` names.
+const FILE: (&str, &str) =
+    ("file?", "{sha256: hash, operation: integer|null, kind: string, name: bytes, part: string}");
+
 pub(super) const DOCUMENTS: &[Document] = &[
     ("rights.show", RIGHTS, &[("verified", "boolean"), ("ledger", "hash")]),
     ("rights.verify", RIGHTS, &[("valid", "boolean"), ("signed_by", "strings"), ("ledger", "hash")]),
@@ -500,6 +547,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
         WRITTEN,
         &[
             ("valid", "boolean"),
+            FILE,
             ("signed_by", "strings"),
             ("ledger", "hash"),
             ("sender", "string"),
@@ -507,5 +555,5 @@ pub(super) const DOCUMENTS: &[Document] = &[
         ],
     ),
     ("state.show", STATE, &[("verified", "boolean")]),
-    ("state.verify", STATE, &[("valid", "boolean"), ("signed_by", "strings")]),
+    ("state.verify", STATE, &[("valid", "boolean"), ("signed_by", "strings"), FILE]),
 ];
