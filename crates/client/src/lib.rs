@@ -98,9 +98,9 @@ pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
 pub use link::{LinkFault, NO_ANSWER};
 pub use read::{
-    AppEntry, AppKeys, AppListing, Appended, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness,
-    Guarantee, KeyValue, ListHeights, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry,
-    VerifiedBlock,
+    AppEntry, AppKeys, AppListing, Appended, BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap,
+    Freshness, Guarantee, KeyValue, ListHeights, Listing, LocalRead, Pager, ProvenEntries, ProvenRead,
+    TopicEntry, VerifiedBlock,
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};

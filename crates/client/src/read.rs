@@ -29,7 +29,7 @@ pub use block::{Appended, Change, VerifiedBlock};
 pub(crate) use blocks::BlockReader;
 pub use calls::{Call, Calls};
 pub(crate) use certified::read_block;
-pub use changes::Changes;
+pub use changes::{BlockChanges, Changes};
 pub(crate) use expiry::read_expiry;
 pub use following::Blocks;
 pub(crate) use following::Followers;

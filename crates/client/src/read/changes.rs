@@ -28,6 +28,16 @@ pub struct Changes {
     sender: Option<PublicKey>,
 }
 
+/// What one block has done to the watched keys. See [`Changes::next_block`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BlockChanges {
+    /// The height of the block.
+    pub height: u64,
+    /// The changes in order, each with the sender of its transaction. An expiry has none.
+    pub changes: Vec<(Change, Option<PublicKey>)>,
+}
+
 impl Changes {
     pub(crate) fn new(followers: Arc<Followers>, prefix: Vec<u8>, from: u64) -> Self {
         let (from, found) = (from.max(1), VecDeque::new());
@@ -45,14 +55,28 @@ impl Changes {
                 self.sender = sender;
                 return Ok((height, change));
             }
-            let Resumed { blocks, expiries, .. } = self.following().await?;
-            let block = blocks.next_shared().await?;
-            let (height, changes) = (block.header.height.get(), expiries.changes(&block));
-            self.found.extend(changes.into_iter().map(|change| {
-                let made_by = block.transactions.get(change.index as usize);
-                (height, change, made_by.map(|(_, signed, _)| signed.transaction.sender))
-            }));
+            let BlockChanges { height, changes } = self.next_block().await?;
+            self.found.extend(changes.into_iter().map(|(change, sender)| (height, change, sender)));
         }
+    }
+
+    /// Waits for the next block, even if it changes no watched key. If [`Changes::next`] has begun a
+    /// block, returns the rest of that one. Like that method, this one is cancel safe.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Changes::next`].
+    pub async fn next_block(&mut self) -> Result<BlockChanges, ClientError> {
+        if let Some(&(height, ..)) = self.found.front() {
+            let changes = self.found.drain(..).map(|(_, change, sender)| (change, sender)).collect();
+            return Ok(BlockChanges { height, changes });
+        }
+        let Resumed { blocks, expiries, .. } = self.following().await?;
+        let block = blocks.next_shared().await?;
+        let changes = expiries.changes(&block).into_iter().map(|change| {
+            let made_by = block.transactions.get(change.index as usize);
+            (change, made_by.map(|(_, signed, _)| signed.transaction.sender))
+        });
+        Ok(BlockChanges { height: block.header.height.get(), changes: changes.collect() })
     }
 
     /// Tells which expiries the watch may miss; `None` if it reports all. The answer does not change,
