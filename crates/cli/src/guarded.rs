@@ -8,6 +8,7 @@
 //! command.
 
 mod tree;
+mod turn;
 
 use crate::failure::{Failure, Result};
 use crate::output::to_stderr;
@@ -26,10 +27,12 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 pub(crate) use tree::{children, reap_orphans};
+use turn::Turn;
+pub(crate) use turn::open_lock;
 
 /// A path to the running executable. It works even if the file on disk was replaced.
 const SELF: &str = "/proc/self/exe";
-/// The delay between SIGTERM and SIGKILL for a command started by `kv watch` or `dev`.
+/// The delay between SIGTERM and SIGKILL for a command started by a watch or `dev`.
 const GRACE: Duration = Duration::from_secs(5);
 /// The guard repeats SIGKILL until all descendants are gone, and doubles the pause each time. These
 /// are the initial and the maximum pause.
@@ -54,12 +57,25 @@ pub(crate) enum Rest {
 /// process. Linux sends the parent-death signal as soon as the starting thread exits, even if the
 /// process lives on.
 pub(crate) fn guarded(command: &[String], rest: Rest) -> tokio::process::Command {
+    let mut guard = guard_for(rest);
+    guard.arg("--").args(command);
+    guard
+}
+
+/// Like [`guarded`] with [`Rest::Stays`]. The command starts only once every earlier one with the same
+/// `lock` file has ended, even if that was started by another process, which was killed.
+pub(crate) fn guarded_in_turn(command: &[String], lock: &Path) -> tokio::process::Command {
+    let mut guard = guard_for(Rest::Stays);
+    guard.arg("--turn").arg(lock).arg("--").args(command);
+    guard
+}
+
+fn guard_for(rest: Rest) -> tokio::process::Command {
     let mut guard = tokio::process::Command::new(SELF);
     guard.arg("guard").arg(std::process::id().to_string());
     if rest == Rest::Stays {
         guard.arg("--rest-stays");
     }
-    guard.arg("--").args(command);
     guard
 }
 
@@ -128,7 +144,8 @@ pub(crate) fn kill_below(guard: Pid) {
 }
 
 /// The entry point of the guard process (see [`guarded`]). Returns the exit code of `command`.
-pub(crate) fn guard(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
+pub(crate) fn guard(parent: u32, rest: Rest, lock: Option<&Path>, command: &[String]) -> Result<u8> {
+    let _turn = lock.map(|lock| Turn::wait(lock, parent)).transpose()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io)?;
     runtime.block_on(watch_over(parent, rest, command))
 }

@@ -60,7 +60,7 @@ pub(crate) fn create(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 
 /// Where symbolic links lead, even if nothing is there yet. `None` for a loop, and for a name of an
 /// open file, such as `/dev/stdout`.
-fn target(path: &Path) -> Option<PathBuf> {
+pub(crate) fn target(path: &Path) -> Option<PathBuf> {
     let mut path = std::path::absolute(path).ok()?;
     for _ in 0..MAX_LINKS {
         let folder = path.parent()?.canonicalize().ok()?;

@@ -13,8 +13,8 @@ use std::ffi::OsString;
 const PREFIX: &str = "QUORATE_";
 /// The variable of `--endpoint`, and its second name, which counts if the first is not set.
 const ENDPOINTS: [&str; 2] = ["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT"];
-/// Variables that `lock`, `elect` and `kv watch` set for the commands that they run.
-const GIVEN: [&str; 9] = [
+/// Variables that `lock`, `elect` and the watches set for the commands that they run.
+const GIVEN: [&str; 12] = [
     "QUORATE_LOCK_NAME",
     "QUORATE_LOCK_HOLDERS",
     "QUORATE_FENCE",
@@ -24,6 +24,9 @@ const GIVEN: [&str; 9] = [
     "QUORATE_WATCH_VALUE",
     "QUORATE_WATCH_HEIGHT",
     "QUORATE_WATCH_REV",
+    "QUORATE_WATCH_ID",
+    "QUORATE_WATCH_INDEX",
+    "QUORATE_WATCH_KEY_HEX",
 ];
 
 impl Cli {

@@ -42,6 +42,9 @@ pub(crate) enum Command {
         /// Let the command's descendants keep running after the command exits
         #[arg(long)]
         rest_stays: bool,
+        /// Hold the lock of this file while the command runs
+        #[arg(long)]
+        turn: Option<std::path::PathBuf>,
         #[arg(last = true, required = true)]
         command: Vec<String>,
     },
@@ -82,9 +85,12 @@ pub(crate) fn run(context: &Context, command: Command, program: fn() -> clap::Co
         Command::Operate(command) => operate::run(context, command),
         Command::Tools(command) => tools::run(context, command, program(), &documents()).map(|()| 0),
         Command::Below { parent, command } => guarded::below(parent, &command),
-        Command::Guard { parent, rest_stays, command } => {
-            guarded::guard(parent, if rest_stays { Rest::Stays } else { Rest::Ends }, &command)
-        }
+        Command::Guard { parent, rest_stays, turn, command } => guarded::guard(
+            parent,
+            if rest_stays { Rest::Stays } else { Rest::Ends },
+            turn.as_deref(),
+            &command,
+        ),
     }
 }
 

@@ -57,26 +57,15 @@ pub(crate) async fn run(context: &Context, command: Block) -> Result {
         }
         Block::List { from, limit } => list(context, &client, from, limit).await,
         Block::Watch { watch } => {
-            blocks(
-                context,
-                &client,
-                watch,
-                |_| vec![()],
-                |block, (), names| {
-                    let mut document = document(&client, block, names);
-                    document["schema"] = json!("quorate.block.watch.v1");
-                    context.output.event(&document, || {
-                        let header = &block.header;
-                        format!(
-                            "{}  {}  {} transactions",
-                            header.height,
-                            time(header.time.0),
-                            block.transactions.len()
-                        )
-                    });
-                },
-            )
-            .await
+            let event = |block: &VerifiedBlock, (), place, names: &KeyNames| {
+                let mut document = document(&client, block, names);
+                document["schema"] = json!("quorate.block.watch.v1");
+                let (header, count) = (&block.header, block.transactions.len());
+                let line = Some(format!("{}  {}  {count} transactions", header.height, time(header.time.0)));
+                let (key, value) = (Vec::new(), block.hash.to_string().into_bytes());
+                Event { place, document, line, kind: "block", key, value, revision: None, index: None }
+            };
+            blocks(context, &client, (&watch, "block watch".to_owned()), |_| vec![()], event).await
         }
     }
 }
@@ -227,7 +216,7 @@ const BLOCK: Fields = &[
 pub(super) const DOCUMENTS: &[Document] = &[
     ("block.list", &[("blocks", "[block.show]")], &[("more", "boolean"), ("next", "any")]),
     ("block.show", BLOCK, &[]),
-    ("block.watch", BLOCK, &[]),
+    ("block.watch", BLOCK, &[("id?", "string")]),
 ];
 
 #[cfg(test)]

@@ -82,7 +82,8 @@ pub(crate) enum Contract {
     /// A block shows only the contract that a transaction calls, and no messages between contracts.
     Watch {
         /// Name of the contract
-        name: String,
+        #[arg(required_unless_present = "command")]
+        name: Option<String>,
         /// Print failed calls too
         #[arg(long)]
         failed: bool,
@@ -115,7 +116,9 @@ pub(super) fn run(context: &Context, command: Contract) -> Result {
         Contract::Deploy(asked) => online(asked.run(context)),
         Contract::Call { request, dry_run, write } => online(call::call(context, request, dry_run, &write)),
         Contract::Query(request) => online(call::query(context, request)),
-        Contract::Watch { name, failed, watch } => online(call::watch(context, &name, failed, watch)),
+        Contract::Watch { name, failed, mut watch } => {
+            online(call::watch(context, &watch.name(name, "contract")?, failed, &watch))
+        }
         Contract::Prune => online(deploy::prune(context)),
         Contract::List => online(show::list(context)),
         Contract::Show { name, save } => online(show::one(context, &name, save.as_deref())),
@@ -144,6 +147,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("outcome", "string"),
             ("payload", "bytes"),
             ("output", "bytes"),
+            ("id?", "string"),
         ],
         SENDER,
     ),

@@ -113,10 +113,10 @@ pub(crate) enum Kv {
     /// starts, and the JSON field `may_miss_expiries` is true.
     #[command(after_help = "To read a key and then every later change, without a gap:\n  quorate kv get \
                             config --consistency current    # names its block on stderr, here 41\n  quorate \
-                            kv watch config --from-block 42\n\nA command after -- runs once for each \
-                            change; the runs never overlap. The command gets the environment variables \
-                            QUORATE_WATCH_EVENT (put, delete or expire), QUORATE_WATCH_KEY, _VALUE, \
-                            _HEIGHT and _REV. A value does not fit into an environment variable if it \
+                            kv watch config --from-block 42\n\nTo pass every change on, despite failures and \
+                            restarts:\n  quorate kv watch --prefix order/ --cursor orders.cursor --stdin -- \
+                            ./notify.sh\n\nQUORATE_WATCH_EVENT is put, delete or expire. A \
+                            value does not fit into an environment variable if it \
                             contains a zero byte or has 128 KiB or more. To handle such values, pass --stdin: \
                             the command then reads each value from its standard input.")]
     Watch {
@@ -131,12 +131,6 @@ pub(crate) enum Kv {
         /// Write only the new values, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
-        /// Pass each value to COMMAND on standard input instead of in QUORATE_WATCH_VALUE
-        #[arg(long, requires = "command")]
-        stdin: bool,
-        /// Command to run for each change
-        #[arg(last = true, value_name = "COMMAND")]
-        command: Vec<String>,
     },
     /// List keys in order, as one replica reports them, without a proof
     ///
@@ -199,11 +193,10 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
         Kv::List { prefix, after, limit, keys_only } => {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, keys_only).await
         }
-        Kv::Watch { name, prefix, watch: options, raw, stdin, command } => {
+        Kv::Watch { name, prefix, watch: options, raw } => {
             let name = name.map(key).transpose()?;
             let prefix = prefix.map(OsString::into_vec).unwrap_or_default();
-            let form = watch::Form { raw, stdin, command: &command };
-            watch::follow(context, options, (name.as_deref(), &prefix), form).await
+            watch::follow(context, &options, (name.as_deref(), &prefix), raw).await
         }
     }
 }
@@ -295,6 +288,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("txid", "any"),
             ("expiries_complete_from", "any"),
             ("may_miss_expiries", "boolean"),
+            ("id?", "string"),
         ],
         SENDER,
     ),

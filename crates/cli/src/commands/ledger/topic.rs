@@ -9,12 +9,12 @@ use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::Result;
-use crate::outcome::{Fence, Write, document, line, write};
+use crate::outcome::{Fence, Write, document, line, revision, write};
 use crate::output::{List, bytes};
 use crate::pages::{Pages, Prefix, end, source};
 use crate::schema::{Document, LIST, SENDER, WRITTEN};
 use crate::values;
-use crate::watch::{Watch, blocks};
+use crate::watch::{Event, Watch, blocks};
 use clap::Subcommand;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
 use quorate_client::{
@@ -81,7 +81,8 @@ pub(crate) enum Topic {
     /// The command verifies a proof for each entry, and never skips an entry.
     Watch {
         /// Name of the topic
-        topic: OsString,
+        #[arg(required_unless_present = "command")]
+        topic: Option<OsString>,
         #[command(flatten)]
         watch: Watch,
         /// Write only the entries, byte for byte, with nothing between them
@@ -161,32 +162,40 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
         Topic::List { prefix, after, limit } => {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit).await
         }
-        Topic::Watch { topic, watch, raw } => follow(context, &topic.into_vec(), watch, raw).await,
+        Topic::Watch { topic, mut watch, raw } => {
+            follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, raw).await
+        }
     }
 }
 
-async fn follow(context: &Context, topic: &[u8], watch: Watch, raw: bool) -> Result {
+async fn follow(context: &Context, topic: &[u8], watch: &Watch, raw: bool) -> Result {
     named("topic", topic)?;
     let of_topic = |block: &VerifiedBlock| -> Vec<Appended> {
         block.appended().into_iter().filter(|appended| appended.topic == topic).collect()
     };
     let client = context.client(None).await?;
     has_keys(&client).await?;
-    blocks(context, &client, watch, of_topic, |block, entry, names| {
+    let subject = format!("topic watch {}", shell_word(topic));
+    blocks(context, &client, (watch, subject), of_topic, |block, entry, place, names| {
         let mut document = json!({
             "schema": "quorate.topic.watch.v1", "topic": bytes(topic), "index": entry.place,
             "entry": bytes(&entry.entry), "txid": entry.id.to_string(), "height": block.header.height.get(),
         });
-        let sender = block.transactions.iter().find(|(id, ..)| *id == entry.id);
-        let sender = sender.map(|(_, signed, _)| signed.transaction.sender);
+        let made_by = (0..).zip(&block.transactions).find(|(_, (id, ..))| *id == entry.id);
+        let sender = made_by.map(|(_, (_, signed, _))| signed.transaction.sender);
         if let Some(sender) = &sender {
             names.add_sender(&mut document, sender);
         }
-        if raw {
-            context.output.bytes_of(&document, &entry.entry);
-        } else {
-            let by = names.end_of_line(context.output, sender.as_ref());
-            context.output.event(&document, || format!("{}\t{}{by}", entry.place, shown(&entry.entry)));
+        let by = names.end_of_line(context.output, sender.as_ref());
+        Event {
+            place,
+            document,
+            line: (!raw).then(|| format!("{}\t{}{by}", entry.place, shown(&entry.entry))),
+            kind: "append",
+            key: entry.topic,
+            value: entry.entry,
+            revision: made_by.map(|(index, _)| revision(block.header.height.get(), index)),
+            index: Some(entry.place),
         }
     })
     .await
@@ -255,6 +264,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("entry", "bytes"),
             ("txid", "hash"),
             ("height", "integer"),
+            ("id?", "string"),
         ],
         SENDER,
     ),

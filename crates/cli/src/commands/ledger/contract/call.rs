@@ -8,7 +8,7 @@ use crate::governance::contracts::{check_name, existing, missing};
 use crate::outcome::{Committed, Write, document, line, revision, settled, with_progress, with_sender};
 use crate::output::bytes;
 use crate::values;
-use crate::watch::{Watch, blocks};
+use crate::watch::{Event, Watch, blocks};
 use clap::Args;
 use quorate_client::{ClientError, Outcome, QueryAnswer, VerifiedBlock};
 use quorate_types::contracts::{self, BUSY_OUTPUT, DEAF_OUTPUT, MISSING_OUTPUT, PAUSED_OUTPUT, RULES};
@@ -181,7 +181,7 @@ fn named_in(output: &[u8]) -> Option<(&str, &[u8])> {
         .then_some((name, text.as_bytes()))
 }
 
-pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watch: Watch) -> Result {
+pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watch: &Watch) -> Result {
     let client = context.client(None).await?;
     let module = client.access().module(&existing(client.access(), name).await?.module).await?;
     if module.is_ok_and(|wasm| quorate_sandbox::check(&wasm).is_ok_and(|module| module.takes_messages())) {
@@ -197,7 +197,8 @@ pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watc
             _ => None,
         }))
     };
-    blocks(context, &client, watch, calls, |block, (index, outcome, output): (u32, _, _), names| {
+    let subject = format!("contract watch {name}{}", if with_failed { " --failed" } else { "" });
+    blocks(context, &client, (watch, subject), calls, |block, (index, outcome, output): (u32, _, _), place, names| {
         let ((id, signed, _), height) = (&block.transactions[index as usize], block.header.height.get());
         let (sender, payload) = (&signed.transaction.sender, &signed.transaction.payload);
         let mut document = json!({
@@ -206,9 +207,10 @@ pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watc
         });
         names.add_sender(&mut document, sender);
         let by = names.end_of_line(context.output, Some(sender));
-        context.output.event(&document, || {
-            format!("{}\t{outcome}\t{}\t{}{by}", revision(height, index), shown(payload), shown(&output))
-        });
+        let revision = revision(height, index);
+        let line = Some(format!("{revision}\t{outcome}\t{}\t{}{by}", shown(payload), shown(&output)));
+        let (key, value) = (name.into(), payload.clone());
+        Event { place, document, line, kind: outcome, key, value, revision: Some(revision), index: None }
     })
     .await
 }

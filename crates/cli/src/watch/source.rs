@@ -1,0 +1,65 @@
+//! Asks the gateways where a watch begins, and outlasts their outages.
+
+use crate::context::Context;
+use crate::failure::{Failure, Result, tls_fix};
+use quorate_client::{Client, ClientError, Freshness, StateKey};
+use std::time::{Duration, Instant};
+
+/// How long a watch waits for a quorum to say which block is the newest.
+const QUORUM_WAIT: Duration = Duration::from_secs(2);
+/// How long to wait before trying again when no gateway can be reached.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How often a watch says again that no gateway can be reached.
+const REMINDER: Duration = Duration::from_secs(60);
+
+/// The height after that of the newest block.
+pub(super) async fn next_height(client: &Client) -> Result<u64> {
+    // A single gateway may be far behind, so its newest block is the last resort.
+    let (hasty, keys) = (client.with_timeout(QUORUM_WAIT), [StateKey::Registry]);
+    let proven = match hasty.read_current(&keys).await {
+        Err(_) => client.read_proven(&keys, Freshness::default()).await,
+        current => current,
+    };
+    let newest = match proven {
+        Ok(proven) => proven.state.header.height.get(),
+        Err(_) => match client.block(0).await {
+            Ok(block) => block.header.height.get(),
+            Err(ClientError::NotFound(_)) => 0,
+            Err(error) => return Err(error.into()),
+        },
+    };
+    Ok(newest.saturating_add(1))
+}
+
+/// Calls `next` and returns its result, retrying every second while no gateway is reachable.
+/// Nothing is lost: after the outage, the client's stream resumes where it stopped. A problem
+/// with TLS does not pass by itself, so it is reported even with `--quiet`.
+pub(super) async fn after_outages<T>(
+    context: &Context,
+    mut next: impl AsyncFnMut() -> Result<T, ClientError>,
+) -> Result<T> {
+    let mut noted: Option<(Instant, Option<&str>)> = None;
+    loop {
+        match next().await {
+            Err(ClientError::Unreachable(why)) => {
+                let fix = tls_fix(&why);
+                if noted.is_none_or(|(at, known)| at.elapsed() >= REMINDER || (fix.is_some() && fix != known))
+                {
+                    noted = Some((Instant::now(), fix));
+                    let text = format!("no gateway is sending blocks ({why}); trying again every second");
+                    match fix {
+                        Some(fix) => context.output.loud().note(format!("{text}\n  fix: {fix}")),
+                        None => context.output.note(text),
+                    }
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            Err(error) if error.is_pruned() => {
+                return Err(Failure::from(error)
+                    .fix("read the present state, and watch from the block after it: --from-block HEIGHT")
+                    .fix("or ask a replica that keeps all blocks: --endpoint URL"));
+            }
+            done => return Ok(done?),
+        }
+    }
+}

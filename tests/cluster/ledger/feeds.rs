@@ -1,0 +1,197 @@
+//! Tests watches that keep their position in a cursor.
+
+use crate::support::harness::{Net, Place, until};
+use crate::support::process::Process;
+use crate::tools::commands::check;
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::Write;
+use std::process::Stdio;
+use std::time::Duration;
+
+const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
+
+fn read(net: &Net<'_>, name: &str) -> String {
+    std::fs::read_to_string(net.dir().join(name)).unwrap_or_default()
+}
+
+fn write(net: &Net<'_>, name: &str, content: impl AsRef<[u8]>) {
+    std::fs::write(net.dir().join(name), content).unwrap();
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Commits `operations` in one transaction.
+fn submit(net: &Net<'_>, operations: impl IntoIterator<Item = Value>) {
+    write(net, "tx.json", json!({ "operations": Vec::from_iter(operations) }).to_string());
+    net.json(&words("tx submit --file tx.json"));
+}
+
+fn put(key: &str, value: &str) -> Value {
+    json!({ "put": { "key": key, "value": value } })
+}
+
+/// Starts the watch `line`, with `script` as its command. Its notes go to the file `notes`.
+fn start(net: &Net<'_>, line: &str, script: &str) -> Process {
+    let notes = File::options().append(true).create(true).open(net.dir().join("notes")).unwrap();
+    let mut watch = net.command(&[words(line), vec!["--", "sh", "-c", script]].concat());
+    Process(watch.stdout(Stdio::null()).stderr(notes).spawn().unwrap())
+}
+
+fn block_of(net: &Net<'_>, cursor: &str) -> Option<u64> {
+    serde_json::from_str::<Value>(&read(net, cursor)).ok()?["block"].as_u64()
+}
+
+fn says(error: &Value, field: &str, text: &str) {
+    assert!(error[field].to_string().contains(text), "{error}");
+}
+
+#[test]
+fn a_watch_that_is_killed_50_times_delivers_every_change_in_order() {
+    const KILLS: usize = 50;
+    let place = Place::beside_others(274);
+    let net = place.testnet(&ALONE);
+    // Every seventh run fails.
+    let script = r#"echo >> runs; test $(($(wc -l < runs) % 7)) != 0 || exit 1
+        echo "$QUORATE_WATCH_ID $QUORATE_WATCH_KEY=$QUORATE_WATCH_VALUE" >> arrived"#;
+    let watch = || start(&net, "kv watch --prefix job/ --cursor cursor", script);
+    let first = watch();
+    until("the watch stores its start", || block_of(&net, "cursor").is_some());
+    drop(first);
+    let mut expected = Vec::new();
+    let arrived = || {
+        let mut lines = Vec::from_iter(read(&net, "arrived").lines().map(str::to_owned));
+        let count = lines.len();
+        lines.dedup_by(|one, other| words(one)[0] == words(other)[0]);
+        (Vec::from_iter(lines.iter().map(|line| words(line)[1].to_owned())), count)
+    };
+    for kill in 0..KILLS {
+        // A block has more changes than most watches live to deliver.
+        if arrived().0.len() + 3 > expected.len() {
+            let changes =
+                Vec::from_iter((0..20).map(|at| (format!("job/{}", at * 7 % 20), kill.to_string())));
+            submit(&net, changes.iter().flat_map(|(key, value)| [put(key, value), put("other", value)]));
+            expected.extend(changes.iter().map(|(key, value)| format!("{key}={value}")));
+        }
+        let (runs, _watch) = (read(&net, "runs").len(), watch());
+        // A command that is left over may run once more, so only the second run is surely this watch's.
+        until("the watch gets on", || {
+            read(&net, "runs").len() > runs + 1 || arrived().0.len() == expected.len()
+        });
+        // This only varies the moment of the kill.
+        std::thread::sleep(Duration::from_millis(kill as u64 % 10 * 3));
+    }
+    let _watch = watch();
+    until("the last change arrives", || arrived().0.last() == expected.last());
+    let (changes, count) = arrived();
+    assert_eq!(changes, expected);
+    assert!(count <= expected.len() + KILLS, "a kill repeats at most one change");
+    assert!(read(&net, "notes").contains("trying again in"));
+}
+
+#[test]
+fn a_cursor_is_exact_and_serves_one_watch() {
+    let place = Place::beside_others(282);
+    let net = place.new_testnet(&[&ALONE[..], &["--checkpoint-every", "16"]].concat());
+    let config = File::options().append(true).open(net.dir().join("node0/quorate.toml"));
+    config.unwrap().write_all(b"\n[storage]\nretain-blocks = 1\nblock-file-mib = 1\n").unwrap();
+    net.up();
+    each_run_continues_within_a_block(&net);
+    a_command_that_is_left_over_ends_first(&net);
+    wrong_cursors_are_refused(&net);
+    pruning_overtakes_only_a_stopped_watch(&net);
+}
+
+fn each_run_continues_within_a_block(net: &Net<'_>) {
+    let append = |entry: &str| json!({ "append": { "topic": "-log", "entry": entry } });
+    let expire = |key: &str| json!({ "expire": { "key": key, "lasts-ms": 1 } });
+    submit(net, [put("k/b", "1"), put("k/a", "2"), expire("k/b"), expire("k/a"), append("x"), append("y")]);
+    until("the keys have expired", || net.json(&words("kv list k/"))["entries"] == json!([]));
+    submit(net, [put("k/c", "\0")]);
+    let next = |line: &str| {
+        let event = net.json(&words(line));
+        check(net.place, &event);
+        event
+    };
+    let events = [(); 4].map(|()| next("kv watch --prefix k/ --cursor k.cursor --from 1 --once"));
+    let seen = events.each_ref().map(|event| json!([event["event"], event["key"]]));
+    assert_eq!(json!(seen), json!([["put", "k/b"], ["put", "k/a"], ["expire", "k/a"], ["expire", "k/b"]]));
+    assert_eq!(
+        std::collections::BTreeSet::from_iter(events.iter().filter_map(|event| event["id"].as_str())).len(),
+        4
+    );
+    // A value that the command cannot get is not skipped.
+    says(&net.fail(&words("kv watch --prefix k/ --cursor k.cursor --once -- true"), 1), "fix", "--stdin");
+    assert_eq!(next("kv watch --prefix k/ --cursor k.cursor --once --stdin -- true")["key"], "k/c");
+
+    assert_eq!(
+        ["x", "y"].map(Value::from),
+        [(); 2].map(|()| next("topic watch --cursor log --from 1 --once -- -log")["entry"].clone())
+    );
+    assert_eq!(
+        [1, 2].map(Value::from),
+        [(); 2].map(|()| next("block watch --cursor blocks --from 1 --once")["height"].clone())
+    );
+}
+
+fn a_command_that_is_left_over_ends_first(net: &Net<'_>) {
+    net.json(&words("topic append mail hello"));
+    let line = "topic watch mail --cursor mail --from 1 --once";
+    let event = "$QUORATE_WATCH_EVENT $QUORATE_WATCH_KEY $QUORATE_WATCH_INDEX $QUORATE_WATCH_VALUE";
+    let slow = format!(
+        "trap '' TERM; echo {event} >> order; until test -e go; do sleep 0.02; echo old >> order; done"
+    );
+    let first = start(net, line, &slow);
+    until("the command runs", || read(net, "order").contains("old"));
+    says(&net.fail(&words(line), 1), "what", "in use");
+    drop(first);
+    let mut second = start(net, line, "echo new >> order; sleep 0.1; echo new >> order");
+    // On a slow machine, the old command is killed before the new one has to wait.
+    until("the new command is due", || {
+        read(net, "notes").contains("waiting for") || read(net, "order").contains("new")
+    });
+    write(net, "go", "");
+    assert!(second.0.wait().unwrap().success());
+    let order = read(net, "order");
+    assert!(order.starts_with("append mail 0 hello\n") && order.ends_with("old\nnew\nnew\n"), "{order}");
+}
+
+fn wrong_cursors_are_refused(net: &Net<'_>) {
+    let good = read(net, "k.cursor");
+    let ledger = serde_json::from_str::<Value>(&good).unwrap()["ledger"].as_str().unwrap().to_owned();
+    for (content, exit, what) in [
+        (good.replace("k/", "k"), 1, "another watch"),
+        (good.replace(&ledger, &"0".repeat(64)), 8, "another ledger"),
+        (good[..good.len() / 2].to_owned(), 1, "damaged"),
+        (String::new(), 1, "damaged"),
+    ] {
+        write(net, "wrong", &content);
+        says(&net.fail(&words("kv watch --prefix k/ --cursor wrong"), exit), "what", what);
+        assert_eq!(read(net, "wrong"), content);
+    }
+    says(&net.fail(&words("kv watch k --cursor node0"), 1), "why", "not a regular file");
+    says(&net.fail(&words("kv watch k --cursor none/cursor"), 1), "why", "does not exist");
+}
+
+fn pruning_overtakes_only_a_stopped_watch(net: &Net<'_>) {
+    let line = "kv watch quiet --cursor quiet --once";
+    let watch = start(net, line, "true");
+    until("the watch stores its start", || block_of(net, "quiet").is_some());
+    let (stopped, first) = (read(net, "quiet"), block_of(net, "quiet").unwrap().to_string());
+    write(net, "large", vec![0; 120_000]);
+    for round in 0.. {
+        assert!(round < 20, "the replica does not prune");
+        let heights = [(); 8].map(|()| net.json(&words("kv put large --file large"))["height"].as_u64());
+        until("the quiet watch moves its cursor", || block_of(net, "quiet") > heights[7]);
+        if String::from_utf8_lossy(&net.run(&["block", "show", &first]).stderr).contains("Q0509") {
+            break;
+        }
+    }
+    drop(watch);
+    net.json(&words("kv put quiet now"));
+    assert_eq!(net.json(&words(line))["value"], "now");
+    write(net, "quiet", stopped);
+    says(&net.fail(&words(line), 3), "what", &format!("is at block {first}, which the replicas have pruned"));
+}
