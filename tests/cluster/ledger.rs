@@ -1,6 +1,7 @@
 //! Tests writes, reads and watches, through the command line, gRPC and HTTP.
 
 pub(crate) mod contracts;
+mod feeds;
 mod grpc;
 mod guides;
 mod habits;
@@ -19,6 +20,7 @@ mod pruned;
 mod readers;
 mod reads;
 mod recipes;
+mod records;
 mod scripts;
 mod sdk_pair;
 mod sdk_reopened;

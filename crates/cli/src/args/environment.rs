@@ -1,6 +1,7 @@
 //! Parses the command line. Some options can also be set through environment variables.
 
-use super::{Cli, help, unused};
+use super::{Cli, help, tables, unused};
+use crate::output::Format;
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -12,8 +13,8 @@ use std::ffi::OsString;
 const PREFIX: &str = "QUORATE_";
 /// The variable of `--endpoint`, and its second name, which counts if the first is not set.
 const ENDPOINTS: [&str; 2] = ["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT"];
-/// Variables that `lock`, `elect` and `kv watch` set for the commands that they run.
-const GIVEN: [&str; 9] = [
+/// Variables that `lock`, `elect` and the watches set for the commands that they run.
+const GIVEN: [&str; 12] = [
     "QUORATE_LOCK_NAME",
     "QUORATE_LOCK_HOLDERS",
     "QUORATE_FENCE",
@@ -23,6 +24,9 @@ const GIVEN: [&str; 9] = [
     "QUORATE_WATCH_VALUE",
     "QUORATE_WATCH_HEIGHT",
     "QUORATE_WATCH_REV",
+    "QUORATE_WATCH_ID",
+    "QUORATE_WATCH_INDEX",
+    "QUORATE_WATCH_KEY_HEX",
 ];
 
 impl Cli {
@@ -49,6 +53,9 @@ impl Cli {
         })?;
         let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
         cli.warnings = unused::warnings(&matches);
+        if cli.global.output == Format::Csv {
+            cli.refusal = tables::why_no_csv(&matches);
+        }
         if let [Some(first), Some(second)] = ENDPOINTS.map(value_of)
             && first != second
         {

@@ -6,10 +6,10 @@ use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::output::{short, time};
+use crate::output::{Format, short, time};
 use crate::pages::tell_rest;
 use crate::schema::{Document, Fields};
-use crate::watch::{Watch, blocks, senders};
+use crate::watch::{Event, Watch, blocks, senders};
 use clap::Subcommand;
 use quorate_client::{Client, VerifiedBlock};
 use serde_json::{Value, json};
@@ -57,26 +57,15 @@ pub(crate) async fn run(context: &Context, command: Block) -> Result {
         }
         Block::List { from, limit } => list(context, &client, from, limit).await,
         Block::Watch { watch } => {
-            blocks(
-                context,
-                &client,
-                watch,
-                |_| vec![()],
-                |block, (), names| {
-                    let mut document = document(&client, block, names);
-                    document["schema"] = json!("quorate.block.watch.v1");
-                    context.output.event(&document, || {
-                        let header = &block.header;
-                        format!(
-                            "{}  {}  {} transactions",
-                            header.height,
-                            time(header.time.0),
-                            block.transactions.len()
-                        )
-                    });
-                },
-            )
-            .await
+            let event = |block: &VerifiedBlock, (), place, names: &KeyNames| {
+                let mut document = document(&client, block, names);
+                document["schema"] = json!("quorate.block.watch.v1");
+                let (header, count) = (&block.header, block.transactions.len());
+                let line = Some(format!("{}  {}  {count} transactions", header.height, time(header.time.0)));
+                let (key, value) = (Vec::new(), block.hash.to_string().into_bytes());
+                Event { place, document, line, kind: "block", key, value, revision: None, index: None }
+            };
+            blocks(context, &client, (&watch, "block watch".to_owned()), |_| vec![()], event).await
         }
     }
 }
@@ -120,7 +109,11 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
             height.to_string(),
             time(block.header.time.0),
             block.transactions.len().to_string(),
-            short(&block.hash.to_string()),
+            if context.output.format == Format::Csv {
+                block.hash.to_string()
+            } else {
+                short(&block.hash.to_string())
+            },
             signers(client, &block).join(","),
         ]);
     }
@@ -130,7 +123,7 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     }
     let mut document = json!({ "schema": "quorate.block.list.v1", "blocks": documents });
     tell_rest(context, &mut document, "--from-block", rest.map(|height| (json!(height), height.to_string())));
-    context.output.table(&document, &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
+    context.output.table(&document, "blocks", &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
     Ok(())
 }
 
@@ -223,7 +216,7 @@ const BLOCK: Fields = &[
 pub(super) const DOCUMENTS: &[Document] = &[
     ("block.list", &[("blocks", "[block.show]")], &[("more", "boolean"), ("next", "any")]),
     ("block.show", BLOCK, &[]),
-    ("block.watch", BLOCK, &[]),
+    ("block.watch", BLOCK, &[("id?", "string")]),
 ];
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::clock::millis;
 use crate::commands::ledger::bulk::{self, Import};
 use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
-use crate::escape::{shell_word, shown};
+use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::options::duration;
 use crate::outcome::{Fence, Write, document, line, revision, write};
@@ -95,13 +95,15 @@ pub(crate) enum Kv {
         #[command(flatten)]
         write: Write,
     },
-    /// Set many keys, from CSV or from the output of `kv list`
+    /// Set many keys, from CSV, from JSON or from the output of `kv list`
     ///
     /// The command puts many keys into each transaction, so an import is not atomic. If a key is
     /// repeated, its last value stays. At a bad line, everything before it is written, and nothing
-    /// after it. Whenever the command stops early, it says what is written and how to go on.
+    /// after it. Whenever the command stops early, it says what is written and how to go on. With
+    /// --records, a bad line or a repeated key stops the command before it writes anything.
     #[command(after_help = "Examples:\n  quorate kv import prices.csv\n  quorate kv import stock.csv \
-                            --key-column sku --value-column count\n  quorate -o json kv list > keys.json\n  \
+                            --key-column sku --value-column count\n  quorate kv import shipments.csv \
+                            --records --key-column id --prefix shipment/\n  quorate -o json kv list > keys.json\n  \
                             quorate kv import keys.json --genesis other.toml --key other.pem")]
     Import(Import),
     /// Print changes of keys as they are committed
@@ -111,10 +113,10 @@ pub(crate) enum Kv {
     /// starts, and the JSON field `may_miss_expiries` is true.
     #[command(after_help = "To read a key and then every later change, without a gap:\n  quorate kv get \
                             config --consistency current    # names its block on stderr, here 41\n  quorate \
-                            kv watch config --from-block 42\n\nA command after -- runs once for each \
-                            change; the runs never overlap. The command gets the environment variables \
-                            QUORATE_WATCH_EVENT (put, delete or expire), QUORATE_WATCH_KEY, _VALUE, \
-                            _HEIGHT and _REV. A value does not fit into an environment variable if it \
+                            kv watch config --from-block 42\n\nTo pass every change on, despite failures and \
+                            restarts:\n  quorate kv watch --prefix order/ --cursor orders.cursor --stdin -- \
+                            ./notify.sh\n\nQUORATE_WATCH_EVENT is put, delete or expire. A \
+                            value does not fit into an environment variable if it \
                             contains a zero byte or has 128 KiB or more. To handle such values, pass --stdin: \
                             the command then reads each value from its standard input.")]
     Watch {
@@ -129,12 +131,6 @@ pub(crate) enum Kv {
         /// Write only the new values, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
-        /// Pass each value to COMMAND on standard input instead of in QUORATE_WATCH_VALUE
-        #[arg(long, requires = "command")]
-        stdin: bool,
-        /// Command to run for each change
-        #[arg(last = true, value_name = "COMMAND")]
-        command: Vec<String>,
     },
     /// List keys in order, as one replica reports them, without a proof
     ///
@@ -197,11 +193,10 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
         Kv::List { prefix, after, limit, keys_only } => {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, keys_only).await
         }
-        Kv::Watch { name, prefix, watch: options, raw, stdin, command } => {
+        Kv::Watch { name, prefix, watch: options, raw } => {
             let name = name.map(key).transpose()?;
             let prefix = prefix.map(OsString::into_vec).unwrap_or_default();
-            let form = watch::Form { raw, stdin, command: &command };
-            watch::follow(context, options, (name.as_deref(), &prefix), form).await
+            watch::follow(context, &options, (name.as_deref(), &prefix), raw).await
         }
     }
 }
@@ -248,9 +243,9 @@ async fn list(
         object
     };
     let row = |entry: &v1::KvEntry| {
-        let mut row = vec![shown(&entry.key), revision(entry.height, entry.index)];
+        let mut row = vec![context.output.cell(&entry.key), revision(entry.height, entry.index)];
         if !keys_only {
-            row.push(shown(&entry.value));
+            row.push(context.output.cell(&entry.value));
         }
         row
     };
@@ -293,6 +288,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("txid", "any"),
             ("expiries_complete_from", "any"),
             ("may_miss_expiries", "boolean"),
+            ("id?", "string"),
         ],
         SENDER,
     ),
