@@ -16,7 +16,7 @@ root=$files/$name
 mkdir -p "$root/bin" "$root/systemd" "$root/completions" "$root/man/man1" "$root/prometheus"
 cp "$program" "$root/bin/"
 cp LICENSE-APACHE LICENSE-MIT "$root/"
-cp deploy/systemd/quorate@.service deploy/systemd/quorate-proxy@.service "$root/systemd/"
+cp deploy/systemd/*.service "$root/systemd/"
 cp deploy/prometheus/alerts.yml "$root/prometheus/"
 "$program" completions bash > "$root/completions/quorate.bash"
 "$program" completions zsh > "$root/completions/_quorate"

@@ -1,12 +1,14 @@
 # Four replicas, Prometheus and Grafana on one machine (docs/operate/compose.md):
 #   docker compose up --wait
+# With a copy of the ledger in PostgreSQL:
+#   docker compose --profile sql up --wait
 name: quorate
 
 x-program: &program
   # The service alice builds this image. No registry has it.
   image: quorate-compose
   pull_policy: never
-  environment:
+  environment: &environment
     QUORATE_GENESIS: genesis.toml
     QUORATE_KEY: client.pem
     XDG_STATE_HOME: /data/state
@@ -48,6 +50,14 @@ x-shell: &shell
 
 x-backups: &backups ${BACKUP_FOLDER:-backups}:/backups:ro
 
+x-client: &client
+  <<: *program
+  environment:
+    <<: *environment
+    # Without a host, this means the socket in /var/run/postgresql.
+    QUORATE_DB: postgres://quorate@/quorate
+  volumes: ["client:/data", "postgres-socket:/var/run/postgresql:ro", *backups]
+
 services:
   setup:
     <<: *shell
@@ -74,10 +84,9 @@ services:
 
   # Runs only on request: docker compose run --rm client kv put hello world
   client:
-    <<: *program
+    <<: *client
     profiles: [client]
     command: [status]
-    volumes: ["client:/data", *backups]
 
   # A shell with all volumes, also on request: docker compose run --rm tools
   tools:
@@ -110,6 +119,47 @@ services:
       - ${BACKUP_MEMBER:-alice}-keys:/data:ro
       - ${BACKUP_MEMBER:-alice}-data:/data/data:ro
       - ${BACKUP_FOLDER:-backups}:/backups
+
+  postgres:
+    image: postgres:17.6-bookworm
+    profiles: [sql]
+    entrypoint: [sh, /postgres.sh]
+    user: "999:999"
+    environment:
+      PGDATA: /var/lib/postgresql/data/server
+      PGUSER: quorate
+      PSQL_HISTORY: /var/lib/postgresql/data/psql-history
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    # Parallel queries can need more than Docker's 64 MB.
+    shm_size: 256mb
+    restart: unless-stopped
+    stop_grace_period: 1m
+    healthcheck:
+      test: [CMD, pg_isready]
+      interval: 5s
+      start_period: 2m
+    volumes:
+      - ./postgres.sh:/postgres.sh:ro
+      - postgres:/var/lib/postgresql/data
+      - postgres-socket:/var/run/postgresql
+
+  sql:
+    <<: *client
+    profiles: [sql]
+    command: [sql, follow, --metrics, "0.0.0.0:9238"]
+    # A follower exits if it cannot reach the ledger or the database at its start.
+    depends_on:
+      alice: {condition: service_healthy}
+      postgres: {condition: service_healthy}
+    restart: unless-stopped
+    healthcheck:
+      # The image has no program that could ask /readyz. A query succeeds only once the copy is current.
+      test: [CMD, quorate, sql, query, select height from head]
+      interval: 5s
+      start_period: 1h
 
   prometheus:
     image: prom/prometheus:v3.5.0
@@ -156,4 +206,6 @@ volumes:
   client:
   backups:
   archives:
+  postgres:
+  postgres-socket:
   prometheus:

@@ -100,3 +100,9 @@ groups:
         for: 5m
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }}: 1 % of the log's syncs take more than 25 ms; use a faster disk"}
+      # The followers of one copy share a job. Only its name tells of followers that have all exited.
+      - alert: SqlCopyStale
+        expr: count by (job) (quorate_sql_ready or up{job=~"quorate-sql.*"}) unless on (job) quorate_sql_ready == 1
+        for: 5m
+        labels: {severity: warn}
+        annotations: {summary: "{{ $labels.job }}: no follower keeps the SQL copy current: see its /readyz, or its log"}

@@ -11,6 +11,7 @@ import yaml
 from support.tools import DEPLOY, run
 
 RULES = DEPLOY / "prometheus/alerts.yml"
+ALERTS = [rule["alert"] for rule in yaml.safe_load(RULES.read_text())["groups"][0]["rules"]]
 # Seconds between two samples. "5+2" below is a series that begins at 5, and grows by 2 with each.
 STEP = 15
 SYNCS = 'storage_fsync_duration_seconds_bucket{file="wal",le="%s"}'
@@ -112,10 +113,10 @@ def check(inputs, firing):
 
 
 def test_promtool_accepts_the_configuration_and_its_rules():
-    assert f"{len(FAULTS)} rules found" in run("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
+    assert f"{len(ALERTS)} rules found" in run("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
 
 
-@pytest.mark.parametrize("alert", [rule["alert"] for rule in yaml.safe_load(RULES.read_text())["groups"][0]["rules"]])
+@pytest.mark.parametrize("alert", [alert for alert in ALERTS if alert != "SqlCopyStale"])
 def test_an_alert_fires_on_time_and_alone(alert):
     second, faulty, changes = FAULTS[alert]
     check(series(second, faulty, changes), {second - STEP: [], second: [alert]})
@@ -130,3 +131,31 @@ def test_a_replica_that_never_answered_is_missed():
     never = {"series": 'up{job="quorate",instance="a1"}', "values": "0+0x4"}
     foreign = {"series": 'up{job="other",instance="web"}', "values": "0+0x4"}
     check([never, foreign], {15: [], 60: ["NoMetrics", "NodeDown"]})
+
+
+def followers(job, *readiness):
+    """Each of `readiness` has the values of one follower. DOWN is one that has never answered."""
+    for number, values in enumerate(readiness):
+        target = f'{{job="{job}",instance="f{number}"}}'
+        yield {"series": f"up{target}", "values": "0x40" if values is DOWN else "1x40"}
+        if values is not DOWN:
+            yield {"series": f"quorate_sql_ready{target}", "values": values}
+
+
+@pytest.mark.parametrize(
+    ("job", "readiness", "second"),
+    [
+        pytest.param("any", ["1 0x39"], 315, id="behind"),
+        pytest.param("quorate-sql", ["1 stale"], 315, id="exited"),
+        pytest.param("quorate-sql", ["1 0x39", "0x40"], 315, id="behind, with a standby"),
+        pytest.param("quorate-sql-shop", [DOWN], 300, id="never started"),
+    ],
+)
+def test_a_stale_copy_fires_on_time_beside_a_current_one(job, readiness, second):
+    inputs = [*series(second, [], {}), *followers(job, *readiness), *followers("quorate-sql-other", "1x40")]
+    check(inputs, {second - STEP: [], second: ["SqlCopyStale"]})
+
+
+@pytest.mark.parametrize("other", ["0x40", DOWN], ids=["standby", "down"])
+def test_one_ready_follower_is_enough_for_a_copy(other):
+    check([*series(360, [], {}), *followers("quorate-sql", "1x40", other)], {360: []})

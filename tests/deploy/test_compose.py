@@ -3,12 +3,13 @@
 import json
 import re
 import shutil
+import signal
 from urllib.parse import urlencode
 
 import pytest
 
 from support.compose import Compose
-from support.tools import DEPLOY, MEMBERS, Failed, block, http, run, until
+from support.tools import DEPLOY, MEMBERS, ROOT, Failed, block, http, run, until
 
 pytestmark = pytest.mark.containers
 PUT = "--timeout 2m kv put hello world"
@@ -161,3 +162,54 @@ def test_no_empty_ledger_starts_beside_a_backup(network):
     (compose.volume("backups") / "last-run").touch()
     with pytest.raises(Failed, match="no member is left"):
         compose.run("setup")
+
+
+def test_the_sql_copy_follows_the_ledger_and_begins_anew_after_a_reopening(network):
+    compose = Compose(network)
+
+    def follow(text):
+        return compose.follow(block(text, "compose"))
+
+    def psql(sql, *options):
+        return compose.running["postgres"].exec(["psql", "-At", *options, "-c", sql]).strip()
+
+    def copied(value):
+        compose.run("client", PUT.replace("world", value))
+        # A health check would update the copy by itself, but psql does not.
+        until(f"the follower has copied {value}", lambda: psql("select value from state where key = 'hello'") == value)
+
+    # What an interrupted first start leaves.
+    (draft := compose.volume("postgres") / "server.draft").mkdir()
+    (draft / "PG_VERSION").touch()
+    shutil.chown(draft, 999)
+    assert len(re.findall(r"hello\W+world", follow("exec postgres psql -c"))) == 2
+    assert not any(compose.volume("client").rglob("*.sqlite")), "the client asks PostgreSQL"
+    assert psql("select current_user, current_setting('is_superuser')") == "quorate|off"
+    assert psql("show listen_addresses") == ""
+    with pytest.raises(Failed, match="Peer authentication failed"):
+        compose.run("client", "sql query --db postgres://postgres@/quorate 'select 1'")
+
+    compose.running["postgres"].stop(signal.SIGKILL)
+    with pytest.raises(Failed, match="not available"):
+        compose.check_health("sql")
+    compose.up("postgres")
+    copied("later")
+
+    address = f"http://{network.names['sql']}:9238"
+    until("the follower is ready", lambda: http(f"{address}/readyz"))
+    served = set(re.findall(r"^quorate_sql_\w+", http(f"{address}/metrics"), re.MULTILINE))
+
+    def named(path):
+        return set(re.findall(r"quorate_sql_\w+", path.read_text()))
+
+    assert named(ROOT / "docs/operate/monitoring.md") == served
+    assert set() < named(DEPLOY / "prometheus/alerts.yml") <= served
+
+    follow("reopen.sh alice")
+    with pytest.raises(Failed, match="exit code 8"):
+        compose.running["sql"].output()
+    with pytest.raises(Failed, match="no copy of this ledger"):
+        compose.check_health("sql")
+    follow("rename to")
+    copied("reopened")
+    assert psql("select value from state where key = 'hello'", "-d", "before_1") == "later"

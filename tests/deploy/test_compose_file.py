@@ -12,6 +12,16 @@ def test_ports_are_published_only_on_loopback():
     assert {port["host_ip"] for service in services().values() for port in service.get("ports", [])} == {"127.0.0.1"}
 
 
+def test_the_sql_copy_runs_only_on_request():
+    plain = services(profile="")
+    assert services(profile="sql").keys() - plain.keys() == {"postgres", "sql"}
+    assert not any("postgres" in str(service) for service in plain.values())
+
+
+def test_postgres_has_no_network():
+    assert services()["postgres"]["network_mode"] == "none"
+
+
 def test_the_files_and_stages_exist():
     for service in services().values():
         assert all(Path(mount["source"]).is_file() for mount in service["volumes"] if mount["type"] == "bind")

@@ -30,6 +30,7 @@ fn a_release_has_everything_that_a_machine_needs() {
         "LICENSE-MIT",
         "systemd/quorate@.service",
         "systemd/quorate-proxy@.service",
+        "systemd/quorate-sql@.service",
         "prometheus/alerts.yml",
         "completions/quorate.bash",
         "completions/_quorate",

@@ -1,7 +1,9 @@
 """Runs the services that `docker compose config` prints."""
 
 import json
+import os
 import re
+import shlex
 from pathlib import Path
 
 from . import images
@@ -9,8 +11,9 @@ from .container import Container
 from .tools import DEPLOY, MEMBERS, run, until
 
 
-def services():
-    config = run("docker-compose", "-f", DEPLOY / "compose/compose.yaml", "--profile=*", "config", "--format=json")
+def services(profile="*"):
+    file = DEPLOY / "compose/compose.yaml"
+    config = run("docker-compose", "-f", file, f"--profile={profile}", "config", "--format=json")
     return json.loads(config)["services"]
 
 
@@ -35,7 +38,7 @@ class Compose:
 
     def run(self, name, command="", redirect=""):
         self._run_dependencies([name])
-        return self._start(name, self.network.host(), command.split(), redirect).output()
+        return self._start(name, self.network.host(), shlex.split(command), redirect).output()
 
     def follow(self, commands):
         """Does what these lines of `docker compose` would do to the ledger, and answers questions with yes."""
@@ -43,7 +46,7 @@ class Compose:
         output, everything = "", [*MEMBERS, "backup"]
         for line in commands.splitlines():
             words, redirect = re.fullmatch(r"docker compose ([^<>]*)(.*)", line).groups()
-            match words.split():
+            match shlex.split(words):
                 case ["stop", *names]:
                     for name in set(names or everything) & self.running.keys():
                         self.running.pop(name).stop()
@@ -52,8 +55,12 @@ class Compose:
                 case ["up", how]:
                     self.up(*(name for name in everything if name not in self.running))
                     self.wait(*(everything if how == "--wait" else []))
+                case ["--profile", "sql", "up", "--wait"]:
+                    self.up(*(name for name in [*everything, "postgres"] if name not in self.running))
+                    self.up(*{"sql"} - self.running.keys())
+                    self.wait(*everything, "postgres", "sql")
                 case ["run", "--rm", "-T", name, *command] | ["run", "--rm", name, *command]:
-                    output += self.run(name, " ".join(command), redirect or "< yes")
+                    output += self.run(name, shlex.join(command), redirect or "< yes")
                 case ["exec", name, *command]:
                     output += self.running[name].exec(command)
                 case _:
@@ -72,13 +79,18 @@ class Compose:
     def _run_dependencies(self, names):
         needed = {other: how for name in names for other, how in self.services[name].get("depends_on", {}).items()}
         for other, how in needed.items():
-            assert how["condition"] == "service_completed_successfully"
-            self.run(other)
+            if how["condition"] == "service_healthy":
+                self.wait(other)
+            else:
+                assert how["condition"] == "service_completed_successfully"
+                self.run(other)
 
     def _image(self, service):
         name = service.get("image")
         if name and name.startswith("prom/prometheus:"):
             return images.prometheus()
+        if name and name.startswith("postgres:"):
+            return images.postgres(self.network.directory)
         same = [other for other in self.services.values() if other.get("image") == name]
         [target] = {other["build"]["target"] for other in same if "build" in other}
         return images.built(target)
@@ -91,6 +103,8 @@ class Compose:
         mounts = []
         for mount in service["volumes"]:
             source = mount["source"] if mount["type"] == "bind" else self.volume(mount["source"])
+            if mount["target"] in image.owned:
+                os.chown(source, *map(int, image.user.split(":")))
             mounts.append((mount["target"], source, mount.get("read_only", False)))
         command = (service["entrypoint"] or image.entrypoint) + (command or service["command"] or image.command)
         return Container(self.network, host, name, image, command, service.get("environment", {}), mounts, redirect)

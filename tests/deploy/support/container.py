@@ -28,8 +28,9 @@ class Container:
             steps.append(["mount", "-o", "bind,ro" if read_only else "bind", str(outside), root + inside])
         steps.append(["mount", "-o", "remount,ro", root])
         user, group = image.user.split(":")
-        variables = [f"{key}={value}" for key, value in ({"PATH": "/usr/local/bin:/bin"} | environment).items()]
-        enter = [shutil.which("unshare"), "--pid", "--fork", "--mount-proc", f"--root={root}"]
+        environment = {"PATH": "/usr/local/bin:/bin"} | image.environment | environment
+        variables = [f"{key}={value}" for key, value in environment.items()]
+        enter = [shutil.which("unshare"), "--ipc", "--pid", "--fork", "--mount-proc", f"--root={root}"]
         enter += [f"--wd={image.directory}", f"--setuid={user}", f"--setgid={group}"]
         steps.append(["exec", "env", "-i", *variables, *enter])
         script = "\n".join(map(shlex.join, steps)) + f' "$@" {redirect}'

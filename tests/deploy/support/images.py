@@ -4,8 +4,9 @@ import json
 import os
 import re
 import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
+from pathlib import Path
 
 from .tools import DEPLOY, run
 
@@ -21,6 +22,9 @@ class Image:
     command: list
     user: str
     directory: str
+    environment: dict = field(default_factory=dict)
+    # Folders that belong to the user. Docker passes that on to an empty volume.
+    owned: tuple = ()
 
 
 @cache
@@ -56,3 +60,19 @@ def debian():
 
 def prometheus():
     return Image(installed("prometheus"), ["/bin/prometheus"], [], "0:0", "/prometheus")
+
+
+def postgres(directory):
+    """Debian's PostgreSQL, with the user and the folders of the official image. Writes into `directory`."""
+    servers = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
+    assert servers, "PostgreSQL is missing: install Debian's package postgresql"
+    programs = servers[-1].parent
+    users = directory / "passwd"
+    users.write_text("postgres:x:999:999::/var/lib/postgresql:/bin/sh\n")
+    folders = ["/usr/lib/postgresql", "/usr/share/postgresql", "/usr/share/zoneinfo", "/usr/lib/locale"]
+    files = debian().files | installed("locale") | {folder: folder for folder in folders}
+    files["/etc/passwd"] = str(users)
+    for name in ["initdb", "pg_isready", "postgres", "psql"]:
+        files |= libraries(programs / name)
+    owned = ("/var/lib/postgresql/data", "/var/run/postgresql")
+    return Image(files, [], [], "0:0", "/", {"PATH": f"/bin:{programs}"}, owned)

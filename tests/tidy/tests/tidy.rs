@@ -234,7 +234,8 @@ fn systemd_accepts_the_units() {
     if needs::lacks(&["systemd-analyze"]) {
         return;
     }
-    for (name, command) in [("quorate", "node run --dir"), ("quorate-proxy", "proxy")] {
+    let units = [("quorate", "node run --dir"), ("quorate-proxy", "proxy"), ("quorate-sql", "sql follow")];
+    for (name, command) in units {
         let unit = unit(name);
         assert!(unit.contains(&format!("ExecStart=/usr/local/bin/quorate {command} ")));
         let directory = tempfile::tempdir().unwrap();
@@ -250,9 +251,10 @@ fn systemd_accepts_the_units() {
 }
 
 #[test]
-fn the_proxy_is_as_confined_as_a_node() {
+fn proxy_and_follower_are_as_confined_as_a_node() {
     let confinement = |name| unit(name).split_once("\nNoNewPrivileges=").unwrap().1.to_owned();
     assert_eq!(confinement("quorate-proxy"), confinement("quorate"));
+    assert_eq!(confinement("quorate-sql"), confinement("quorate"));
 }
 
 /// The word with which the ids of each section in `docs/internals/known-failures.md` begin, and the
