@@ -3,6 +3,7 @@
 mod contents;
 mod crashes;
 mod edits;
+mod guides;
 mod limits;
 mod stops;
 

@@ -86,6 +86,22 @@ impl Client {
         self.with_quorum(self.current_reads.read(keys)).await
     }
 
+    /// The height of a block that was the newest at some time during this call. 0 if a quorum has
+    /// signed that the ledger has no block yet.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::read_current`].
+    pub async fn current_height(&self) -> Result<u64, ClientError> {
+        match self.read_current(&[StateKey::Registry]).await {
+            Err(ClientError::TooOld(_)) if self.in_time(read_index(&self.pool, true)).await? == 0 => Ok(0),
+            // The first block may have come meanwhile.
+            Err(ClientError::TooOld(_)) => {
+                self.read_current(&[StateKey::Registry]).await.map(|read| read.state.header.height.get())
+            }
+            read => read.map(|read| read.state.header.height.get()),
+        }
+    }
+
     /// Returns all keys that start with `prefix`. See [`crate::Kv::list`] for details.
     pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Listing, ClientError> {
         let height = self.read_index().await?;

@@ -43,6 +43,9 @@ impl<'a> Chain<'a> {
         if first.is_some_and(|first| first != head.base.get().max(1)) {
             return Err(wrong("head and blocks", "they begin at different blocks"));
         }
+        if chain.transactions.peek(db)?.is_some_and(|row| row[1].unsigned() <= Some(head.base.get())) {
+            return Err(wrong("head and transactions", "a transaction is not after the base"));
+        }
         if head.base != Seq::ZERO {
             chain.last = chain.header(db)?.ok_or_else(|| wrong(BLOCKS.name, "the base is missing"))?.0;
             while chain.entries.peek(db)?.is_some_and(|row| row[1] == Cell::Null) {

@@ -132,12 +132,13 @@ impl Sqlite {
             Ok::<_, rusqlite::Error>(connection)
         };
         let lacks_log = |error: &rusqlite::Error| {
-            matches!(error.sqlite_error_code(), Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly))
-                && !beside(&path, "-wal").exists()
+            use ErrorCode::{CannotOpen, DiskFull, ReadOnly, SystemIoFailure};
+            matches!(error.sqlite_error_code(), Some(CannotOpen | ReadOnly | DiskFull | SystemIoFailure))
+                && beside(&path, "-wal").metadata().ok().is_none_or(|log| log.len() == 0)
         };
         let connection = match access {
             Access::Write => connect("mode=rw")?,
-            // SQLite wants to make a log even to read. A folder that forbids it may hold an archived copy.
+            // SQLite wants to make a log even to read, which a full or write-protected disk forbids.
             Access::Read => connect("mode=ro").or_else(|error| {
                 if lacks_log(&error) { connect("mode=ro&immutable=1") } else { Err(error) }
             })?,

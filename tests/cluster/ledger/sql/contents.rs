@@ -7,13 +7,14 @@ use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::proposals::{has, json as operator};
 use crate::support::harness::{Net, Place, until};
 use crate::support::needs::lacks;
+use crate::support::process::Process;
 use crate::support::scrape;
 use base64::Engine;
 use quorate_client::{Client, Ed25519Signer, Operation, Operations, SignedTransaction};
 use quorate_crypto::Signer;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 type State = BTreeMap<(String, Vec<u8>), Vec<u8>>;
 
@@ -101,7 +102,14 @@ async fn after_random_calls_the_state_is_the_ledgers() {
     let followers =
         live.each_ref().map(|db| db.follow(&["--metrics", "127.0.0.1:0", "-o", "json"]).says("sql.follow"));
     // Only the first rules allow so long a key.
-    net.json(&["kv", "put", &"k".repeat(3_000), "long"]);
+    let long = Operations(vec![Operation::Put { key: vec![b'k'; 3_000], value: b"long".to_vec() }]);
+    connect(&net, "client")
+        .await
+        .execute_payload("kv", &long.to_payload())
+        .await
+        .unwrap()
+        .committed()
+        .unwrap();
     operator(&net, 1, "rules raise");
     operator(&net, 1, "app add coord");
     deploy_counter(&net);
@@ -266,5 +274,20 @@ async fn no_bytes_of_a_client_stop_a_follower() {
             assert_eq!(found, [json!({ "a": "é😀" })], "{json}");
         }
         db.json(&["check", "--replay"]);
+    }
+}
+
+#[test]
+fn a_copy_is_current_before_the_first_block() {
+    let place = Place::beside_others(462);
+    let Some(postgres) = postgres(&[]) else { return };
+    let net = place.new_testnet(&ONE_MEMBER);
+    let mut node = net.command(&["node", "run", "--dir", "node0"]);
+    let _node = Process(node.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    until("the node votes", || net.status().0);
+    for db in Db::both(&net, &postgres, "empty") {
+        assert_eq!(db.catch_up(), 0);
+        db.follow(&[]).says("current at block 0").stop();
+        assert_eq!(db.json(&["check", "--replay"])["blocks_behind"], 0);
     }
 }

@@ -92,6 +92,8 @@ fn fifty_kills_and_other_accidents_change_no_row() {
     let Some(mut postgres) = postgres(&[]) else { return };
     let net = unpacked(&place, "rules-7", "trades");
     net.succeed(&["testnet", "up", "--detach"]);
+    let proposed = net.json(&["role", "budget", "default", "unlimited", "--key", "keys/operator.pem"]);
+    net.json(&["proposal", "approve", proposed["proposal"].as_str().unwrap(), "--key", "second.pem"]);
     let (disturbed, calm) = (Db::both(&net, &postgres, "disturbed"), Db::both(&net, &postgres, "calm"));
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {

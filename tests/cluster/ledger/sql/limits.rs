@@ -94,7 +94,7 @@ fn a_foreign_database_stays_as_it_is() {
     let Some(mut postgres) = postgres(&options.each_ref().map(String::as_str)) else { return };
     let net = place.testnet(&ONE_MEMBER);
     let commands: [&[&str]; 4] = [&["query", "select 1"], &["follow"], &["check"], &["receipt", "1.0"]];
-    for db in Db::both(&net, &postgres, "foreign") {
+    for db in Db::both(&net, &postgres, "theirs") {
         has(&db.fail(&["check"], 3), &["there is no copy"]);
         db.sql(if db.is_file() {
             "create table head (mine text)"
@@ -180,8 +180,8 @@ fn a_full_disk_leaves_a_copy_that_passes_its_check() {
         quorate sql query 'select 1' && quorate kv put large --file large
         ! cat /dev/zero > small/filler 2> /dev/null
         quorate sql query 'select 1' && exit 9
-        rm small/filler && quorate sql query --offline 'select height from head'
-        head -c 3600000 /dev/zero > small/filler
+        quorate sql check --replay
+        truncate -s -100K small/filler
         quorate sql query 'select 1' && exit 9
         quorate sql check --replay
         rm small/filler

@@ -4,7 +4,7 @@
 /// Phrases in which each `#` stands for a number that differs between runs. A number anywhere else
 /// must be the one on the page. Block numbers and counts vary because `testnet up` and its
 /// supervisor both send transactions, and because the primary adds empty blocks as time passes.
-const VARYING: [&str; 14] = [
+const VARYING: [&str; 15] = [
     // The size of a module depends on the compiler.
     "(# bytes)",
     "in # blocks, about # s",
@@ -19,6 +19,7 @@ const VARYING: [&str; 14] = [
     "pid #",
     "127.0.0.1:#",
     "#-#-#T#:#:#.#Z",
+    "#-#-# #:#:#.#",
     "  signed   node#, node#, node#",
 ];
 

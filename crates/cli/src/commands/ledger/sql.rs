@@ -123,7 +123,7 @@ pub(super) const DOCUMENTS: &[Document] = &[(
     "sql.query",
     &[
         ("columns", "strings"),
-        ("rows", "[{*: any}]"),
+        ("rows", "[{*: bytes|number|boolean|null}]"),
         ("height", "integer"),
         ("block_time", "time"),
         ("state_height", "integer"),

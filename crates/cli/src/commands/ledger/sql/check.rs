@@ -1,7 +1,6 @@
 //! `quorate sql check`: proves a copy, and compares it with the ledger if gateways answer.
 
 use super::failures::failure;
-use super::start::current_height;
 use super::{Db, trust};
 use crate::context::Context;
 use crate::escape::quoted;
@@ -108,7 +107,7 @@ async fn compare(context: &Context, header: &Header) -> Result<(Result<(), Strin
         Ok(client) => client,
         Err(failure) => return Ok((Err(failure.headline().to_owned()), None)),
     };
-    let newest = current_height(&client).await.ok();
+    let newest = client.current_height().await.ok();
     let theirs = match header.height {
         Seq::ZERO => Ok(header.clone()),
         height => client.block(height.get()).await.map(|block| block.header),
@@ -119,7 +118,7 @@ async fn compare(context: &Context, header: &Header) -> Result<(Result<(), Strin
             .why("blocks: a quorum of keys has signed both, so members have lied, or their old keys were stolen")
             .fix("keep the copy as evidence, and tell the operators"));
     }
-    let behind = newest.map(|newest| newest.get().saturating_sub(header.height.get()));
+    let behind = newest.map(|newest| newest.saturating_sub(header.height.get()));
     Ok((theirs.map(drop).map_err(|error| Failure::from(error).headline().to_owned()), behind))
 }
 

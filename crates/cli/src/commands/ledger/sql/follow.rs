@@ -3,14 +3,13 @@
 use super::Db;
 use super::failures::{Stop, is_replaced, may_pass};
 use super::health::Health;
-use super::start::{Source, current_height};
+use super::start::{RETRY_PAUSE, Source};
 use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Steps;
 use crate::runtime;
 use crate::schema::Typed;
-use crate::watch::RETRY_PAUSE;
 use clap::Args;
 use quorate_client::Client;
 use quorate_sql::{Follower, LedgerCopy, Location};
@@ -116,8 +115,8 @@ async fn connect(context: &Context, asked: &Follow, health: &Health) -> Result<(
 async fn ask_for_heights(client: Client, currents: mpsc::Sender<(Seq, u64)>) {
     loop {
         let asked_ms = wall_ms();
-        if let Ok(height) = current_height(&client).await {
-            let _ = currents.send((height, asked_ms));
+        if let Ok(height) = client.current_height().await {
+            let _ = currents.send((Seq::new(height), asked_ms));
         }
         tokio::time::sleep(CONFIRM_INTERVAL).await;
     }

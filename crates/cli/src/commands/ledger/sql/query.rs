@@ -3,7 +3,7 @@
 use super::Db;
 use super::failures::{Stop, failure};
 use super::moment;
-use super::start::{Source, current_height};
+use super::start::Source;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::{List, time};
@@ -106,7 +106,7 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
 fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result<(), Stop> {
     let Source { runtime, client, output } = *source;
     let mut copy = LedgerCopy::writer(location, client.trust().ledger())?;
-    let (asked_ms, wanted) = (crate::clock::wall_ms(), runtime.block_on(current_height(client))?);
+    let (asked_ms, wanted) = (crate::clock::wall_ms(), Seq::new(runtime.block_on(client.current_height())?));
     let mut steps = Steps::new(output);
     let (mut seen, mut since) = (None, Instant::now());
     loop {

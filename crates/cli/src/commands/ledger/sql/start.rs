@@ -6,9 +6,13 @@ use crate::output::Output;
 use crate::progress::Steps;
 use quorate_client::{Client, ClientError, Guarantee, VerifiedBlock};
 use quorate_sql::{Base, BaseState, Block, Follower, LedgerCopy};
+use quorate_types::{BlockCertificate, Header};
+use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
+/// How long to wait for gateways or a database that have failed.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Gateways replace the state of a checkpoint with the next, which ends a download.
 const DOWNLOADS: usize = 3;
 /// How many verified blocks wait for the follower.
@@ -66,10 +70,7 @@ impl Source<'_> {
         Ok(base.finish()?)
     }
 
-    async fn checkpoint(
-        &self,
-        steps: &mut Steps,
-    ) -> Result<(BaseState, (quorate_types::Header, quorate_types::BlockCertificate)), Stop> {
+    async fn checkpoint(&self, steps: &mut Steps) -> Result<(BaseState, (Header, BlockCertificate)), Stop> {
         let (mut download, mut state) = (self.client.download_checkpoint().await?, BaseState::default());
         while let Some(leaves) = download.next().await? {
             // The leaves come in the order of their hashes.
@@ -117,15 +118,10 @@ impl Source<'_> {
                 };
                 let has_failed = next.is_err();
                 if sender.send(next).await.is_ok() && has_failed {
-                    tokio::time::sleep(crate::watch::RETRY_PAUSE).await;
+                    tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }
         });
         receiver
     }
-}
-
-/// The height of a block that was the newest at some time during this call.
-pub(super) async fn current_height(client: &Client) -> Result<quorate_types::Seq, ClientError> {
-    Ok(client.read_current(&[quorate_types::StateKey::Registry]).await?.state.header.height)
 }
