@@ -5,7 +5,7 @@ use crate::db::Database;
 use crate::error::Result;
 use crate::follower::Included;
 use crate::layout::{BLOCKS, ENTRIES, HISTORY, LEAVES, NAMES, TRANSACTIONS, Table};
-use crate::rows::{self, Entry, Record, UNTIL};
+use crate::rows::{self, EXPIRES, Entry, Record, UNTIL};
 use quorate_crypto::public_key_to_text;
 use quorate_crypto::sparse::key_hash;
 use quorate_ledger::{Trace, Write};
@@ -53,6 +53,8 @@ pub(crate) struct Batch {
     current: HashMap<Digest, Option<usize>>,
     /// Where the database's current rows of those keys end.
     ends: Vec<Row>,
+    /// The new `expires_ms` of the database's current rows.
+    lifetimes: BTreeMap<Digest, Cell>,
     bytes: usize,
 }
 
@@ -110,18 +112,23 @@ impl Batch {
             };
             for (key, write) in writes {
                 let Some(deletion) = Record::deletion(key) else { continue };
-                let hash = key_hash(key);
-                self.end(hash, height);
-                let place = (height, Some(u64::from(*pos)));
+                let (hash, pos) = (key_hash(key), u64::from(*pos));
                 match write {
-                    Write::Set(value) => Record::of(key, value, set)?
-                        .iter()
-                        .for_each(|record| self.record(hash, record, place)),
-                    // To users, a key that has expired is gone already.
-                    Write::Removed(old)
-                        if Record::of(key, old, set)?.is_none_or(|old| old.holds_at(header.time)) =>
-                    {
-                        self.bytes += self.history.push(|seq| deletion.row(seq, place.0, place.1));
+                    Write::Set(value) => match Record::of(key, value, set)? {
+                        Some(record) if record.revision.is_some_and(|revision| revision != (height, pos)) => {
+                            self.set_lifetime(hash, record.expires.map(|time| time.0).into());
+                        }
+                        record => {
+                            self.end(hash, height);
+                            record.iter().for_each(|record| self.record(hash, record, (height, Some(pos))));
+                        }
+                    },
+                    Write::Removed(old) => {
+                        self.end(hash, height);
+                        // To users, a key that has expired is gone already.
+                        if Record::of(key, old, set)?.is_none_or(|old| old.holds_at(header.time)) {
+                            self.bytes += self.history.push(|seq| deletion.row(seq, height, Some(pos)));
+                        }
                     }
                     _ => {}
                 }
@@ -145,6 +152,15 @@ impl Batch {
         self.leaves.insert(hash, leaf);
     }
 
+    /// A new row would let a few bytes of a client repeat a large value without end. Past states need
+    /// none either: only a key that still holds can get a new lifetime.
+    fn set_lifetime(&mut self, hash: Digest, expires: Cell) {
+        match self.current.get(&hash) {
+            Some(Some(at)) => self.history.rows[*at][EXPIRES] = expires,
+            _ => drop(self.lifetimes.insert(hash, expires)),
+        }
+    }
+
     fn end(&mut self, hash: Digest, height: u64) {
         match self.current.insert(hash, None) {
             Some(Some(at)) => self.history.rows[at][UNTIL] = height.into(),
@@ -155,7 +171,11 @@ impl Batch {
 
     /// Sends all rows, within a transaction that the caller has begun.
     pub(crate) fn write(&mut self, db: &mut dyn Database) -> Result {
-        db.end_rows(&std::mem::take(&mut self.ends))?;
+        let lifetimes = std::mem::take(&mut self.lifetimes).into_iter();
+        let lifetimes: Vec<Row> =
+            lifetimes.map(|(hash, expires)| vec![expires, Cell::Bytes(hash.0.to_vec())]).collect();
+        db.update_current("expires_ms", &lifetimes)?;
+        db.update_current("until", &std::mem::take(&mut self.ends))?;
         let (current, first) = (std::mem::take(&mut self.current), self.history.written + 1);
         let leaves = std::mem::take(&mut self.leaves).into_iter().map(|(hash, leaf)| {
             let seq = current.get(&hash).copied().flatten().map(|at| first + at as u64);

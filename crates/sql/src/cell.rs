@@ -87,3 +87,16 @@ pub(crate) fn value(bytes: Option<&[u8]>) -> [Cell; 3] {
 pub(crate) fn joined(twins: &[Cell]) -> Option<&[u8]> {
     twins[0].bytes().or(twins[1].bytes())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_no_index_takes_goes_to_the_twin() {
+        for (bytes, is_text) in [(vec![b'k'; 1_024], true), (vec![b'k'; 1_025], false), (vec![0], false)] {
+            let twins = name(&bytes);
+            assert_eq!((twins[0] != Cell::Null, joined(&twins)), (is_text, Some(&bytes[..])));
+        }
+    }
+}

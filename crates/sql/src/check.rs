@@ -56,7 +56,7 @@ impl LedgerCopy {
         let header = self.last_header(&head, trust)?;
         let tree = self.tree(&Scratch::new().1, &header, &mut |done, all| progress("leaves", done, all))?;
         let history = state::check_history(&mut *self.db, &head, progress)?;
-        let keys = state::check_current(&mut *self.db, &tree, head.time, progress)?;
+        let keys = state::check_current(&mut *self.db, &tree, &head, progress)?;
         state::check_names(&mut *self.db, &tree, trust.genesis())?;
 
         let mut twin = None;

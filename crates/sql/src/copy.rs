@@ -16,7 +16,7 @@ const STEP_BYTES: usize = 256 << 10;
 /// A connection to the database that holds the copy of one ledger, or is to hold it.
 pub struct LedgerCopy {
     pub(crate) db: Box<dyn Database>,
-    ledger: LedgerId,
+    ledger: Option<LedgerId>,
 }
 
 /// How far a copy reaches. Only [`LedgerCopy::check`] proves it.
@@ -81,11 +81,11 @@ pub(crate) fn verify(trust: &TrustRoot, header: &Header, certificate: &BlockCert
 }
 
 impl LedgerCopy {
-    /// Opens the copy of `ledger` for reading.
+    /// Opens the copy of `ledger` for reading; with `None`, that of any ledger.
     ///
     /// # Errors
     /// If the database cannot be reached, or the file does not exist.
-    pub fn reader(location: &Location, ledger: LedgerId) -> Result<Self> {
+    pub fn reader(location: &Location, ledger: impl Into<Option<LedgerId>>) -> Result<Self> {
         Ok(Self::of(location.open(Access::Read)?, ledger))
     }
 
@@ -98,8 +98,8 @@ impl LedgerCopy {
         copy.head().map(|_| copy)
     }
 
-    pub(crate) fn of(db: Box<dyn Database>, ledger: LedgerId) -> Self {
-        Self { db, ledger }
+    pub(crate) fn of(db: Box<dyn Database>, ledger: impl Into<Option<LedgerId>>) -> Self {
+        Self { db, ledger: ledger.into() }
     }
 
     /// Tries to become the copy's only follower, until this value is dropped.
@@ -128,7 +128,7 @@ impl LedgerCopy {
         if layout != layout::VERSION {
             return Err(Error::Layout(layout));
         }
-        if ledger != self.ledger.to_string() {
+        if self.ledger.is_some_and(|wanted| ledger != wanted.to_string()) {
             return Err(Error::OtherLedger(ledger.to_owned()));
         }
         let found = self.db.rows(&format!("select {} from head", HEAD.list("")), &[])?;

@@ -39,14 +39,25 @@ impl Location {
                 Ok(Self(Place::Server(Box::new(postgres::Url::parse(&whole)?))))
             }
             Some((scheme, _)) => Err(Error::Location(format!("{scheme}:// is no URL of PostgreSQL"))),
+            None if ["host=", "dbname="]
+                .iter()
+                .any(|word| whole.split(' ').any(|pair| pair.starts_with(word))) =>
+            {
+                Err(Error::Location("it names a database of PostgreSQL, but not as a URL".to_owned()))
+            }
             None => Ok(Self(Place::File(text))),
         }
+    }
+
+    /// Whether this is a file of SQLite.
+    pub fn is_file(&self) -> bool {
+        matches!(self.0, Place::File(_))
     }
 
     pub(crate) fn open(&self, access: Access) -> Result<Box<dyn Database>> {
         Ok(match &self.0 {
             Place::File(path) => Box::new(Sqlite::open(path, access)?),
-            Place::Server(url) => Box::new(postgres::Postgres::connect(url)?),
+            Place::Server(url) => Box::new(postgres::Postgres::connect(url, access)?),
         })
     }
 }
@@ -71,7 +82,7 @@ pub(crate) enum Access {
 pub(crate) trait Database: Send {
     /// Whether the database has nothing where a copy would stand.
     fn is_empty(&mut self) -> Result<bool>;
-    /// Whether a table `head` has the columns `layout` and `ledger`.
+    /// Whether a table `head` has the columns `layout` and `ledger`. Call this before any table is read.
     fn has_head(&mut self) -> Result<bool>;
     /// Tries to become the only follower.
     fn try_lock(&mut self) -> Result<bool>;
@@ -91,8 +102,8 @@ pub(crate) trait Database: Send {
     fn insert(&mut self, table: &Table, rows: &[Row]) -> Result;
     /// Removes the rows with these keys.
     fn remove(&mut self, table: &Table, keys: &[Row]) -> Result;
-    /// For each pair of a height and a leaf's hash, ends that leaf's row of `history` at the height.
-    fn end_rows(&mut self, ends: &[Row]) -> Result;
+    /// For each pair of a number and a leaf's hash, sets `column` in that leaf's row of `history`.
+    fn update_current(&mut self, column: &str, pairs: &[Row]) -> Result;
     /// Runs a user's query, so that it can change nothing. `state` replaces the view of this name. `page`
     /// is called at least once. The connection is of no further use.
     fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result;

@@ -19,6 +19,9 @@ pub enum Error {
     /// The database's disk is full.
     #[error("{0}")]
     Full(String),
+    /// The user may not read, or may not write, the database.
+    #[error("{0}")]
+    Denied(String),
     /// The database has refused something else.
     #[error("{0}")]
     Database(String),

@@ -17,8 +17,8 @@ pub(crate) enum Kind {
 pub(crate) struct Table {
     pub(crate) name: &'static str,
     pub(crate) columns: &'static [(&'static str, Kind)],
-    /// Whether a row replaces an older one with its key.
-    replaces: bool,
+    /// What a row changes in an older one with its key.
+    on_conflict: Option<&'static str>,
 }
 
 impl Table {
@@ -34,46 +34,48 @@ impl Table {
     /// The statement that inserts the `rows`.
     pub(crate) fn insert(&self, rows: &str) -> String {
         let mut statement = format!("insert into {} ({}) {rows}", self.name, self.list(""));
-        if self.replaces {
-            let set: Vec<_> =
-                self.columns[1..].iter().map(|(name, _)| format!("{name} = excluded.{name}")).collect();
-            statement += &format!(" on conflict ({}) do update set {}", self.key(), set.join(", "));
+        if let Some(set) = self.on_conflict {
+            statement += &format!(" on conflict ({}) do update set {set}", self.key());
         }
         statement
     }
 }
 
+const NEW_NAME: &str = "name = excluded.name, name_bytes = excluded.name_bytes";
+/// A leaf with a new lifetime keeps its row.
+const NEW_LEAF: &str = "value = excluded.value, seq = coalesce(excluded.seq, leaves.seq)";
+
 #[rustfmt::skip]
-pub(crate) const HISTORY: Table = Table { name: "history", replaces: false, columns: &[
+pub(crate) const HISTORY: Table = Table { name: "history", on_conflict: None, columns: &[
     ("seq", Int), ("height", Int), ("pos", Int), ("until", Int), ("app", Text), ("app_bytes", Bytes),
     ("key", Text), ("key_bytes", Bytes), ("value", Text), ("value_bytes", Bytes), ("is_json", Int),
     ("expires_ms", Int),
 ] };
 #[rustfmt::skip]
-pub(crate) const ENTRIES: Table = Table { name: "entries", replaces: false, columns: &[
+pub(crate) const ENTRIES: Table = Table { name: "entries", on_conflict: None, columns: &[
     ("seq", Int), ("height", Int), ("pos", Int), ("number", Int), ("topic", Text), ("topic_bytes", Bytes),
     ("value", Text), ("value_bytes", Bytes), ("is_json", Int),
 ] };
 #[rustfmt::skip]
-pub(crate) const TRANSACTIONS: Table = Table { name: "transactions", replaces: false, columns: &[
+pub(crate) const TRANSACTIONS: Table = Table { name: "transactions", on_conflict: None, columns: &[
     ("seq", Int), ("height", Int), ("pos", Int), ("signed", Bytes), ("signature", Bytes), ("result", Bytes),
     ("id", Text), ("sender", Text), ("outcome", Text), ("code", Text), ("app", Text), ("app_bytes", Bytes),
     ("request_text", Text), ("request_is_json", Int), ("output_text", Text), ("output_is_json", Int),
 ] };
 #[rustfmt::skip]
-pub(crate) const BLOCKS: Table = Table { name: "blocks", replaces: false, columns: &[
+pub(crate) const BLOCKS: Table = Table { name: "blocks", on_conflict: None, columns: &[
     ("height", Int), ("time_ms", Int), ("header", Bytes), ("certificate", Bytes),
 ] };
 #[rustfmt::skip]
-pub(crate) const NAMES: Table = Table { name: "names", replaces: true, columns: &[
+pub(crate) const NAMES: Table = Table { name: "names", on_conflict: Some(NEW_NAME), columns: &[
     ("sender", Text), ("name", Text), ("name_bytes", Bytes),
 ] };
 #[rustfmt::skip]
-pub(crate) const LEAVES: Table = Table { name: "leaves", replaces: true, columns: &[
+pub(crate) const LEAVES: Table = Table { name: "leaves", on_conflict: Some(NEW_LEAF), columns: &[
     ("hash", Bytes), ("key", Bytes), ("value", Bytes), ("seq", Int),
 ] };
 #[rustfmt::skip]
-pub(crate) const HEAD: Table = Table { name: "head", replaces: false, columns: &[
+pub(crate) const HEAD: Table = Table { name: "head", on_conflict: None, columns: &[
     ("layout", Int), ("ledger", Text), ("height", Int), ("time_ms", Int), ("base", Int),
     ("confirmed_ms", Int), ("handovers", Bytes),
 ] };

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 /// A row of `history` begins with `seq`, `height`, `pos` and `until`.
 pub(crate) const UNTIL: usize = 3;
+pub(crate) const EXPIRES: usize = 11;
 
 /// A key with its value, as the users of an application know them.
 #[derive(Debug)]
@@ -25,7 +26,9 @@ pub(crate) struct Record<'a> {
     key: &'a [u8],
     /// `None` for a deletion.
     value: Option<Vec<u8>>,
-    expires: Option<LedgerTime>,
+    pub(crate) expires: Option<LedgerTime>,
+    /// The height and the position of the value's write. Only `kv` records them.
+    pub(crate) revision: Option<(u64, u64)>,
 }
 
 impl<'a> Record<'a> {
@@ -38,7 +41,7 @@ impl<'a> Record<'a> {
             coord::APP => key.strip_prefix(&[coord::ENTRY])?,
             _ => key,
         };
-        Some(Self { app, key, value: None, expires: None })
+        Some(Self { app, key, value: None, expires: None, revision: None })
     }
 
     /// Decodes a leaf. `get` finds the other leaves, which hold the parts of a large value of `coord`.
@@ -48,10 +51,12 @@ impl<'a> Record<'a> {
         get: impl Fn(&[u8]) -> io::Result<Option<Arc<[u8]>>>,
     ) -> io::Result<Option<Self>> {
         let Some(mut record) = Self::deletion(leaf) else { return Ok(None) };
-        (record.value, record.expires) = match record.app {
-            operation::APP => {
-                StoredValue::from_bytes(stored).map_or((None, None), |it| (Some(it.value), it.expires))
-            }
+        record.value = match record.app {
+            operation::APP => StoredValue::from_bytes(stored).ok().map(|stored| {
+                (record.expires, record.revision) =
+                    (stored.expires, Some((stored.height, stored.index.into())));
+                stored.value
+            }),
             coord::APP => {
                 let mut whole = Vec::new();
                 for part in coord::part_keys(record.key, coord::split_length(stored).unwrap_or(0)) {
@@ -60,9 +65,9 @@ impl<'a> Record<'a> {
                     );
                 }
                 let entry = coord::Entry::from_bytes(if whole.is_empty() { stored } else { &whole });
-                (entry.ok().map(|entry| entry.value.to_vec()), None)
+                entry.ok().map(|entry| entry.value.to_vec())
             }
-            _ => (Some(stored.to_vec()), None),
+            _ => Some(stored.to_vec()),
         };
         Ok(record.value.is_some().then_some(record))
     }

@@ -43,6 +43,29 @@ fn history(ledger: &Ledger, blocks: u64) -> Vec<Option<Arc<HashedBatch>>> {
     all
 }
 
+#[test]
+fn a_follower_gets_each_header_and_enough_changes_to_keep_the_state() {
+    let new = || Machine::genesis(&genesis(), built_in_applications()).unwrap();
+    let (mut replica, mut follower) = (new(), new());
+    let mut copy = follower.state().tree.clone();
+    let mut batches = history(&Ledger::new(), 12);
+    // The clocks step back.
+    batches.push(Some(batch(CREATED, Vec::new())));
+    for batch in batches {
+        let block = replica.execute(replica.height().next(), batch);
+        let transactions = block.transactions().map(|(_, signed, _)| signed.clone()).collect();
+        let trace = follower.follow(&block.header, transactions).unwrap().expect("the same header");
+        copy.apply(&trace.leaves).unwrap();
+        assert_eq!(copy.root(), block.header.state_root);
+        let committed = (0..)
+            .zip(&block.results)
+            .filter(|(_, result)| matches!(result, TransactionResult::Committed { .. }));
+        assert!(committed.map(|(index, _)| index).eq(trace.writes.iter().map(|(index, _)| *index)));
+    }
+    let header = replica.execute(replica.height().next(), None).header.clone();
+    assert!(follower.follow(&Header { state_root: Digest::ZERO, ..header }, Vec::new()).unwrap().is_none());
+}
+
 fn play(machine: &mut Machine, history: &[Option<Arc<HashedBatch>>]) -> Vec<Digest> {
     let from = usize::try_from(machine.height().get()).unwrap();
     let play_one = |batch: &Option<Arc<HashedBatch>>| {

@@ -6,9 +6,9 @@ use crate::copy::Head;
 use crate::db::{Database, Scan};
 use crate::error::{Result, wrong};
 use crate::layout::{HISTORY, NAMES};
-use crate::rows::{self, Record, UNTIL};
+use crate::rows::{self, EXPIRES, Record, UNTIL};
 use quorate_ledger::tree::Tree;
-use quorate_types::{Genesis, LedgerTime};
+use quorate_types::Genesis;
 use std::collections::HashMap;
 
 type Progress<'a> = &'a mut dyn FnMut(&'static str, u64, u64);
@@ -27,7 +27,8 @@ pub(super) fn check_history(
         for name in [&row[4..], &row[6..]] {
             expected.extend(cell::name(cell::joined(name).unwrap_or_default()));
         }
-        expected.extend(cell::value(cell::joined(&row[8..])).into_iter().chain([row[11].unsigned().into()]));
+        expected
+            .extend(cell::value(cell::joined(&row[8..])).into_iter().chain([row[EXPIRES].unsigned().into()]));
         same(&HISTORY, Some(&row), Some(&expected))?;
         let is_placed = row[1].unsigned().is_some_and(|height| {
             let has_ended_since = row[UNTIL].unsigned().is_some_and(|until| (height..=last).contains(&until));
@@ -50,7 +51,7 @@ pub(super) fn check_history(
 pub(super) fn check_current(
     db: &mut (dyn Database + 'static),
     tree: &Tree,
-    time: LedgerTime,
+    head: &Head,
     progress: Progress<'_>,
 ) -> Result<u64> {
     let columns = format!("l.hash, l.key, l.value, l.seq, {}", HISTORY.list("h."));
@@ -65,9 +66,14 @@ pub(super) fn check_current(
         match &record {
             None if leaf[3] == Cell::Null => {}
             Some(record) if row[0] != Cell::Null => {
-                let expected = record.row(number(0).unwrap_or(0), number(1).unwrap_or(0), number(2));
+                let (height, pos) = match record.revision {
+                    Some((height, pos)) if height > head.base.get() => (height, Some(pos)),
+                    Some(_) => (head.base.get(), None),
+                    None => (number(1).unwrap_or(0), number(2)),
+                };
+                let expected = record.row(number(0).unwrap_or(0), height, pos);
                 same(&HISTORY, Some(row), Some(&expected))?;
-                (current, shown) = (current + 1, shown + u64::from(record.holds_at(time)));
+                (current, shown) = (current + 1, shown + u64::from(record.holds_at(head.time)));
             }
             _ => {
                 return Err(wrong(

@@ -10,7 +10,6 @@ use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, Kind, RELATIONS, Table, definitions};
 use crate::query::Page;
-use postgres::error::SqlState;
 use postgres::fallible_iterator::FallibleIterator;
 use postgres::types::{ToSql, Type};
 use postgres::{Client, Statement};
@@ -67,7 +66,9 @@ impl From<postgres::Error> for Error {
         let text =
             [Some(refusal.message()), refusal.hint()].into_iter().flatten().collect::<Vec<_>>().join(". ");
         match refusal.code().code() {
-            _ if *refusal.code() == SqlState::DISK_FULL => Self::Full(text),
+            "53100" => Self::Full(text),
+            "42501" | "25006" => Self::Denied(text),
+            "3D000" => Self::Location(format!("{text}: make it with createdb -E UTF8 -T template0")),
             // Connections, conflicts of transactions, resources, and a server that stops or starts.
             code if ["08", "40", "53", "57P"].iter().any(|class| code.starts_with(class)) => Self::Away(text),
             _ => Self::Database(text),
@@ -97,8 +98,13 @@ fn cells(row: &postgres::Row) -> std::result::Result<Row, postgres::Error> {
 }
 
 impl Postgres {
-    pub(super) fn connect(url: &Url) -> Result<Self> {
+    pub(super) fn connect(url: &Url, access: Access) -> Result<Self> {
         let mut client = url.connect()?;
+        client.batch_execute("set search_path = pg_catalog")?;
+        if access == Access::Read {
+            // `check` and past states need temporary tables. A reader never commits.
+            client.batch_execute("set default_transaction_read_only = off")?;
+        }
         let facts =
             "select current_setting('server_encoding'), current_setting('server_version_num')::bigint";
         let facts = client.query_one(facts, &[])?;
@@ -159,23 +165,43 @@ impl Postgres {
     fn number(&mut self, what: &str) -> Result<u64> {
         (self as &mut dyn Database).number(what)
     }
+
+    /// Like [`Postgres::number`], but nothing in the schema can stand in for a function or an operator.
+    fn in_catalogue(&mut self, what: &str) -> Result<u64> {
+        self.run("set search_path = pg_catalog")?;
+        let number = self.number(what)?;
+        self.run("set search_path = quorate").map(|()| number)
+    }
 }
 
 impl Database for Postgres {
     fn is_empty(&mut self) -> Result<bool> {
-        if self.number("count(*) from pg_class where relnamespace = to_regnamespace('quorate')")? == 0 {
+        if self.in_catalogue("count(*) from pg_class where relnamespace = to_regnamespace('quorate')")? == 0 {
             return Ok(true);
         }
         // Without this right the tables would seem to be missing.
-        match self.number("count(*) where has_schema_privilege('quorate', 'usage')")? {
-            0 => Err(Error::Database("this role lacks the right USAGE on the schema quorate".to_owned())),
+        match self.in_catalogue("count(*) where has_schema_privilege('quorate', 'usage')")? {
+            0 => Err(Error::Denied("this role lacks the right USAGE on the schema quorate".to_owned())),
             _ => Ok(false),
         }
     }
 
     fn has_head(&mut self) -> Result<bool> {
-        let columns = "pg_attribute where attrelid = to_regclass('head') and attname in ('layout', 'ledger')";
-        Ok(self.number(&format!("count(*) from {columns}"))? == 2)
+        let columns = "count(*) from pg_attribute join pg_class c on c.oid = attrelid
+            where c.oid = to_regclass('quorate.head') and relkind = 'r' and attname in ('layout', 'ledger')";
+        if self.in_catalogue(columns)? != 2 {
+            return Ok(false);
+        }
+        // One that fits its arguments better than the server's own would run in its place, here and in queries.
+        let overloads = "(select count(*) from pg_proc where pronamespace = 'quorate'::regnamespace)
+            + (select count(*) from pg_operator where oprnamespace = 'quorate'::regnamespace)";
+        match self.in_catalogue(overloads)? {
+            0 => Ok(true),
+            _ => Err(wrong(
+                "the schema quorate",
+                "it has a function or an operator, which belongs in another schema",
+            )),
+        }
     }
 
     fn try_lock(&mut self) -> Result<bool> {
@@ -188,7 +214,7 @@ impl Database for Postgres {
 
     fn create(&mut self) -> Result {
         // With `if not exists`, even the schema's owner would need the right to make schemas.
-        if self.number("count(*) from pg_namespace where nspname = 'quorate'")? == 0 {
+        if self.in_catalogue("count(*) from pg_namespace where nspname = 'quorate'")? == 0 {
             self.run("create schema quorate")?;
         }
         self.run(&definitions(&DIALECT))
@@ -247,18 +273,17 @@ impl Database for Postgres {
         })
     }
 
-    fn end_rows(&mut self, ends: &[Row]) -> Result {
-        self.for_all(&[Kind::Int, Kind::Bytes], ends, |ends| {
+    fn update_current(&mut self, column: &str, pairs: &[Row]) -> Result {
+        self.for_all(&[Kind::Int, Kind::Bytes], pairs, |pairs| {
             format!(
-                "update history set until = ended.height from {ends} ended(height, hash)
-                 where history.seq = (select seq from leaves where leaves.hash = ended.hash)"
+                "update history set {column} = given.number from {pairs} given(number, hash)
+                 where history.seq = (select seq from leaves where leaves.hash = given.hash)"
             )
         })
     }
 
     fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result {
         self.run(&PLANNER.map(|name| format!("reset {name};")).concat())?;
-        self.run("reset row_security")?;
         if let Some(state) = state {
             self.run(&format!("create temp view state as {state}"))?;
         }

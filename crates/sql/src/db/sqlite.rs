@@ -6,6 +6,7 @@ use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, RELATIONS, Table, definitions};
 use crate::query::Page;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use rusqlite::config::DbConfig;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::types::{Assign, ValueRef};
@@ -13,7 +14,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, ToSql, params_from_iter};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ const DESCRIBING: [&str; 6] =
 pub(crate) struct Sqlite {
     connection: Connection,
     path: PathBuf,
+    /// The file that `path` named when it was opened.
+    file: Option<(u64, u64)>,
     lock: Option<File>,
 }
 
@@ -49,6 +52,7 @@ impl From<rusqlite::Error> for Error {
                 Self::Full(text)
             }
             Some(ErrorCode::DatabaseBusy | ErrorCode::FileLockingProtocolFailed) => Self::Away(text),
+            Some(ErrorCode::ReadOnly) => Self::Denied(text),
             Some(ErrorCode::NotADatabase) => Self::Foreign("the file is no database of SQLite".to_owned()),
             Some(ErrorCode::DatabaseCorrupt) => wrong("the file", text),
             _ => Self::Database(text),
@@ -85,6 +89,9 @@ fn cells(row: &rusqlite::Row<'_>) -> Row {
 fn unusable(error: &io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Full(error.to_string()),
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
+            Error::Denied(error.to_string())
+        }
         _ => Error::Location(error.to_string()),
     }
 }
@@ -94,6 +101,10 @@ fn private() -> std::fs::OpenOptions {
     let mut options = File::options();
     options.write(true).mode(0o600);
     options
+}
+
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    path.metadata().ok().map(|about| (about.dev(), about.ino()))
 }
 
 fn beside(path: &Path, suffix: &str) -> PathBuf {
@@ -143,14 +154,14 @@ impl Sqlite {
                 if lacks_log(&error) { connect("mode=ro&immutable=1") } else { Err(error) }
             })?,
         };
-        Ok(Self { connection, path, lock: None })
+        Ok(Self { connection, file: identity(&path), path, lock: None })
     }
 
     /// A database in a temporary file without a name.
     pub(crate) fn temporary() -> Result<Self> {
         let connection = Connection::open("")?;
         connection.execute_batch("pragma cache_size = -24000; pragma journal_mode = off")?;
-        Ok(Self { connection, path: PathBuf::new(), lock: None })
+        Ok(Self { connection, path: PathBuf::new(), file: None, lock: None })
     }
 
     fn for_each(&mut self, statement: &str, rows: &[Row]) -> Result {
@@ -206,6 +217,10 @@ impl Database for Sqlite {
                 return Err(wrong(name, "its definition was changed"));
             }
         }
+        let shadows = "count(*) from sqlite_schema where lower(name) in ('json_each', 'json_tree', 'jsonb_each', 'jsonb_tree')";
+        if (self as &mut dyn Database).number(shadows)? > 0 {
+            return Err(wrong("the file", "a table has the name of one of SQLite's functions for JSON"));
+        }
         // A query may take its answer from an index alone.
         let verdict: String = self.connection.query_row("pragma integrity_check(1)", [], |row| row.get(0))?;
         if verdict == "ok" { Ok(()) } else { Err(wrong("the file", verdict)) }
@@ -216,13 +231,31 @@ impl Database for Sqlite {
     }
 
     fn change(&mut self, statement: &str, values: &[Cell]) -> Result<u64> {
+        // SQLite would go on writing to a file that nobody can open.
+        if identity(&self.path) != self.file {
+            return Err(Error::Away("the file was removed or replaced".to_owned()));
+        }
         Ok(self.connection.prepare_cached(statement)?.execute(params_from_iter(values))? as u64)
     }
 
     fn select(&mut self, query: &str, values: &[Cell], each: &mut dyn FnMut(Row) -> bool) -> Result {
         let mut statement = self.connection.prepare_cached(query)?;
         let mut rows = statement.query(params_from_iter(values))?;
-        while rows.next()?.is_some_and(|row| each(cells(row))) {}
+        while let Some(row) = rows.next()? {
+            let cells = cells(row);
+            // A query would not take such text for the same bytes.
+            let is_text = |at: usize| matches!(row.get_ref_unwrap(at), ValueRef::Text(_));
+            if let Some(at) = (0..cells.len()).find(|at| matches!(cells[*at], Cell::Bytes(_)) && is_text(*at))
+            {
+                return Err(wrong(
+                    "the file",
+                    format!("a column {} has text that is not UTF-8", row.as_ref().column_name(at)?),
+                ));
+            }
+            if !each(cells) {
+                break;
+            }
+        }
         Ok(())
     }
 
@@ -234,10 +267,10 @@ impl Database for Sqlite {
         self.for_each(&format!("delete from {} where {} = ?", table.name, table.key()), keys)
     }
 
-    fn end_rows(&mut self, ends: &[Row]) -> Result {
+    fn update_current(&mut self, column: &str, pairs: &[Row]) -> Result {
         self.for_each(
-            "update history set until = ? where seq = (select seq from leaves where hash = ?)",
-            ends,
+            &format!("update history set {column} = ? where seq = (select seq from leaves where hash = ?)"),
+            pairs,
         )
     }
 
@@ -248,6 +281,8 @@ impl Database for Sqlite {
         // The file is open for reading only. What remains is to keep the query from other files, and from
         // pragmas, which act while they are parsed.
         self.connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
+        // A misspelt column in double quotes would otherwise count as text.
+        self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
         self.connection.authorizer(Some(|context: AuthContext<'_>| match context.action {
             AuthAction::Pragma { pragma_name, .. } if !DESCRIBING.contains(&&*pragma_name.to_lowercase()) => {
                 Authorization::Deny

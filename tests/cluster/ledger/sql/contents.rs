@@ -31,9 +31,7 @@ fn in_copy(db: &Db<'_>, options: &[&str]) -> State {
 /// What `kv list`, `etcdctl get` and `app keys` say.
 fn in_ledger(net: &Net<'_>, proxy: &Proxy) -> State {
     let mut state = State::new();
-    for (app, command) in
-        [("kv", &["kv", "list", "--values"][..]), ("count", &["app", "keys", "--app", "count"])]
-    {
+    for (app, command) in [("kv", &["kv", "list"][..]), ("count", &["app", "keys", "--app", "count"])] {
         for entry in net.json(command)["entries"].as_array().unwrap() {
             state.insert(
                 (app.to_owned(), bytes_in(&entry["key"]).unwrap()),
@@ -101,20 +99,18 @@ async fn after_random_calls_the_state_is_the_ledgers() {
     let live = Db::both(&net, &postgres, "live");
     let followers =
         live.each_ref().map(|db| db.follow(&["--metrics", "127.0.0.1:0", "-o", "json"]).says("sql.follow"));
-    // Only the first rules allow so long a key.
-    let long = Operations(vec![Operation::Put { key: vec![b'k'; 3_000], value: b"long".to_vec() }]);
-    connect(&net, "client")
-        .await
-        .execute_payload("kv", &long.to_payload())
-        .await
-        .unwrap()
-        .committed()
-        .unwrap();
+    net.json(&["kv", "put", "k1", "under the first rules"]);
     operator(&net, 1, "rules raise");
     operator(&net, 1, "app add coord");
+    operator(&net, 1, "app upgrade coord");
     deploy_counter(&net);
     let (client, proxy, draws) = (connect(&net, "client").await, Proxy::start(&net, ""), &mut Draws(0));
     random_calls(&client, &proxy, draws).await;
+    net.json(&["kv", "put", "prolonged", "once"]);
+    // The followers change a row that they have written already.
+    live.iter().for_each(|db| assert!(db.catch_up() > 0));
+    let expire = Operations(vec![Operation::Expire { key: b"prolonged".to_vec(), lasts_ms: 86_400_000 }]);
+    client.execute(&expire).await.unwrap().committed().unwrap();
     // A value in parts, and keys that go with their lease.
     proxy.put("large", &"0123456789".repeat(30_000));
     proxy.done("lease/grant", &json!({ "ID": 7, "TTL": 3_600 }));
@@ -130,7 +126,10 @@ async fn after_random_calls_the_state_is_the_ledgers() {
     proxy.done("lease/revoke", &json!({ "ID": 7 }));
 
     operator(&net, 1, "member rotate --dir node3");
-    until("the next epoch has begun", || net.json(&["block", "show"])["epoch"] == 1);
+    until("the next epoch has begun", || {
+        net.json(&["kv", "put", "waiting", ""]);
+        net.json(&["block", "show"])["epoch"] == 1
+    });
     random_calls(&client, &proxy, draws).await;
     let (_, expected) = settled("second");
     assert_ne!(earlier, expected);
@@ -159,6 +158,10 @@ async fn after_random_calls_the_state_is_the_ledgers() {
             late.number(
                 "count(*) from activity where app = 'count' and output_text = 'no' and code = 'Q0417'"
             ) > 0
+        );
+        assert_eq!(
+            late.sql("select count(*), count(expires_ms) from history where key = 'prolonged'"),
+            "1|1"
         );
         let entries = "select topic, number, value from entries order by topic, number";
         assert_eq!(based.sql(entries), late.sql(entries));

@@ -143,6 +143,18 @@ fn fifty_kills_and_other_accidents_change_no_row() {
             (first.said() + &second.said()).contains("has written to the copy")
         });
         advances(file);
+        drop((first, second));
+
+        let removed = Db::file(&net, "removed");
+        let follower = removed.follow(&[]).says("following from");
+        ["-wal", "-shm", ""]
+            .iter()
+            .for_each(|end| std::fs::remove_file(format!("{}{end}", removed.url)).unwrap());
+        let follower = follower.says("was removed or replaced");
+        until("it has begun a new copy", || follower.said().matches("following from").count() == 2);
+        removed.catch_up();
+        advances(&removed);
+        drop(follower);
 
         let follower = database.follow(&[]).says("following from");
         for _ in 0..2 {

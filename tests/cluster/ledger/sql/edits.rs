@@ -10,7 +10,7 @@ const ROWS: [(&str, &str, &str); 8] = [
     ("head", "true", ""),
     ("blocks", "height = (select height from head)", ""),
     ("transactions", "app = 'count'", ""),
-    ("history", "value = '{\"n\":2}'", "height pos"),
+    ("history", "value = '{\"n\":2}'", ""),
     ("history", "value = '{\"n\":1}'", "app key value expires_ms height pos until"),
     ("entries", "number = 0", ""),
     ("names", "name = 'client'", ""),
@@ -87,6 +87,8 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
     edits.push((past.to_owned(), "history", true));
     let own = match db.is_file() {
         true => [
+            ("update history set key_bytes = cast(key_bytes as text)", "key_bytes"),
+            ("create virtual table json_each using fts5(value)", "functions for JSON"),
             (
                 "pragma writable_schema = on; update sqlite_schema set sql = replace(sql, 'then value', 'then key') where name = 'history'",
                 "history",
@@ -97,6 +99,11 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
             ),
         ],
         false => [
+            (
+                "create function concat_ws(text, \"char\", bool, bool, text, text, text) returns text return ''",
+                "a function",
+            ),
+            ("create operator = (leftarg = text, rightarg = name, function = textnename)", "an operator"),
             ("alter table history alter json drop expression; update history set json = '1'", "history"),
             ("create table more () inherits (history)", "history"),
         ],

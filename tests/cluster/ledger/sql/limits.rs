@@ -47,6 +47,7 @@ fn a_query_changes_neither_the_copy_nor_any_file() {
         &format!("select set_config('role', 'none', true), query_to_xml($${export}$$, true, true, '')"),
         "selec 1",
         "select nothing from state",
+        "select 1 from state where \"nothing\" <> ''",
         "select value->>'a', 1 / 0 from state where json(value) = 1",
         "",
     ];
@@ -79,6 +80,35 @@ fn a_query_changes_neither_the_copy_nor_any_file() {
             Vec::from_iter(1..=2_500)
         );
     }
+}
+
+#[test]
+fn an_analyst_needs_only_the_right_to_read() {
+    let place = Place::beside_others(463);
+    let Some(postgres) = postgres(&[]) else { return };
+    let net = place.testnet(&ONE_MEMBER);
+    let first = net.json(&["kv", "put", "a", "1"])["height"].to_string();
+    let db = Db::database(&net, &postgres, "shared", "");
+    db.catch_up();
+    postgres.sql(
+        "admin",
+        "shared",
+        "create role analyst login; alter role analyst set default_transaction_read_only = on",
+    );
+    db.sql(
+        "grant usage on schema quorate to analyst; grant select on all tables in schema quorate to analyst",
+    );
+    let analyst = Db { url: url(postgres.dir.path(), "analyst", "shared"), ..Db::file(&net, "") };
+    net.json(&["kv", "put", "a", "2"]);
+    has(&analyst.fail(&["query", "select 1"], 1), &["needs a running `quorate sql follow`, or --offline"]);
+    let _follower = db.follow(&[]).says("following from");
+    assert_eq!(analyst.rows("select value from state")[0]["value"], "2");
+    analyst.json(&["check", "--replay"]);
+    // Outside the testnet's directory, no genesis is known.
+    assert_eq!(
+        place.succeed(&analyst.arguments(&["query", "--offline", "--at", &first, "select value from state"])),
+        "value\n1\n"
+    );
 }
 
 #[test]
@@ -124,6 +154,8 @@ fn a_foreign_database_stays_as_it_is() {
         &net.fail(&["sql", "follow", "--db", "mysql://localhost/a"], 1).to_string(),
         &["no URL of PostgreSQL"],
     );
+
+    has(&net.fail(&["sql", "follow", "--db", "host=localhost dbname=a"], 1).to_string(), &["not as a URL"]);
 
     // A server elsewhere needs TLS and a password.
     postgres.create("guarded", "");

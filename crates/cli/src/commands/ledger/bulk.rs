@@ -11,6 +11,7 @@ mod input;
 mod json;
 mod layout;
 mod listed;
+mod numbers;
 mod objects;
 mod reader;
 mod record;

@@ -1,6 +1,7 @@
 //! `quorate sql`: asks SQL of a verified copy of the ledger.
 
 mod check;
+mod doubts;
 mod failures;
 mod follow;
 mod health;
@@ -33,7 +34,7 @@ pub(crate) enum Sql {
         changes   the same for every write, with height, pos and until (table history)\n  \
         appends   topic, number, value, json: the entries of topics (table entries)\n  \
         activity  app, outcome, request, output: the transactions (table transactions)\n\n\
-        Times are in UTC.")]
+        A field of a JSON value is json->>'NAME'. Times are in UTC.")]
     Query(query::Query),
     /// Keep the copy current, until you stop this command
     Follow(follow::Follow),
@@ -77,11 +78,15 @@ impl Db {
                 dir.join(format!("{ledger}.sqlite"))
             }
         };
-        Location::parse(path).map_err(|error| {
-            Failure::input("--db cannot be used", error.to_string())
-                .fix("name a file, or a database: --db postgres://USER@HOST/DATABASE")
-        })
+        parsed(path)
     }
+}
+
+fn parsed(db: PathBuf) -> Result<Location> {
+    Location::parse(db).map_err(|error| {
+        Failure::input("--db cannot be used", error.to_string())
+            .fix("name a file, or a database: --db postgres://USER@HOST/DATABASE")
+    })
 }
 
 fn place(text: &str) -> Result<(u64, u32), &'static str> {

@@ -22,7 +22,7 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
         client.batch_execute(AS_READER)?;
     }
     client.batch_execute(
-        "set transaction read only; set local search_path = quorate, public; set local timezone = 'UTC';
+        "set transaction read only; set local timezone = 'UTC';
          set local datestyle = 'ISO'; set local bytea_output = 'hex'",
     )?;
     // Only one statement can be prepared. One without columns, such as COPY or DO, is no query.
@@ -92,7 +92,7 @@ fn refused(error: postgres::Error) -> Error {
         return Error::NotAQuery;
     }
     match error.into() {
-        Error::Database(why) => Error::Query(why),
+        Error::Database(why) | Error::Denied(why) => Error::Query(why),
         other => other,
     }
 }

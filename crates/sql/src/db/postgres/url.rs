@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -75,7 +75,7 @@ impl Url {
         config.ssl_mode(if trusted.is_some() { SslMode::Require } else { SslMode::Disable });
         config.keepalives_idle(PATIENCE).tcp_user_timeout(2 * PATIENCE);
         if config.get_connect_timeout().is_none() {
-            config.connect_timeout(PATIENCE / 3);
+            config.connect_timeout(PATIENCE);
         }
         if config.get_application_name().is_none() {
             config.application_name("quorate");
@@ -84,10 +84,16 @@ impl Url {
     }
 
     pub(super) fn connect(&self) -> Result<Client> {
-        Ok(match &self.trusted {
-            Some(path) => self.config.connect(tls(path)?)?,
-            None => self.config.connect(NoTls)?,
-        })
+        let (config, tls) = (self.config.clone(), self.trusted.as_deref().map(tls).transpose()?);
+        let hosts = u32::try_from(config.get_hosts().len()).unwrap_or(1).max(1);
+        let limit = config.get_connect_timeout().map_or(PATIENCE, |each| each.saturating_mul(hosts));
+        // The library's limit covers only the socket, which even a stopped server accepts.
+        let (sender, connected) = mpsc::channel();
+        std::thread::spawn(move || {
+            let _ = sender.send(tls.map_or_else(|| config.connect(NoTls), |tls| config.connect(tls)));
+        });
+        let silent = |_| Error::Away(format!("the server has not answered within {} s", limit.as_secs()));
+        Ok(connected.recv_timeout(limit).map_err(silent)??)
     }
 }
 

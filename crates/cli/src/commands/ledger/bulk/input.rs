@@ -31,7 +31,7 @@ enum Format {
 pub(super) struct Reading {
     /// Store each whole row of CSV, or each object of JSON, as a JSON value under the key in --key-column
     ///
-    /// The headings name the fields, and all cells stay text. The command checks the whole input first.
+    /// The headings name the fields, and cells stay text unless --numbers names them. The command checks the whole input first.
     /// If a record is bad or a key repeats, it writes nothing.
     #[arg(long, requires = "key_column", conflicts_with_all = ["value_column", "no_heading", "base64"])]
     pub(super) records: bool,

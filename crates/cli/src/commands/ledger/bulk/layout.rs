@@ -38,6 +38,12 @@ pub(super) struct Choices {
     /// Rows of CSV may lack their last cells, or end with further empty ones
     #[arg(long)]
     pub(super) uneven_rows: bool,
+    /// With --records, store the cells of these CSV columns as numbers, and empty ones as null
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', value_parser = column, requires = "records")]
+    pub(super) numbers: Vec<Column>,
+    /// Decimal mark of those numbers. By default a point
+    #[arg(long, value_name = "MARK", value_parser = decimal, requires = "numbers")]
+    pub(super) decimal: Option<char>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +81,13 @@ fn column(text: &str) -> Result<Column, String> {
     }
 }
 
+fn decimal(text: &str) -> Result<char, String> {
+    text.parse()
+        .ok()
+        .filter(|mark| ['.', ','].contains(mark))
+        .ok_or_else(|| "give a point or a comma".to_owned())
+}
+
 fn separator(text: &str) -> Result<u8, String> {
     match text.as_bytes() {
         b"tab" | br"\t" => Ok(b'\t'),
@@ -95,7 +108,7 @@ impl Choices {
 
     /// Whether they say anything that applies only to CSV, even with `--records`.
     pub(super) fn describe_rows(&self) -> bool {
-        self.separator.is_some() || self.heading || self.uneven_rows
+        self.separator.is_some() || self.heading || self.uneven_rows || !self.numbers.is_empty()
     }
 
     /// Whether `row` has the names that mark a heading.

@@ -1,9 +1,10 @@
 //! Reads each row of a table as one JSON object, for `--records`. The headings name its fields, and
-//! all cells stay text.
+//! cells stay text unless the user asks for numbers.
 
 use super::csv::{Row, is_blank};
 use super::guesses;
 use super::layout::{self, Choices, Column};
+use super::numbers;
 use super::record::{Record, Span, Unit};
 use super::repeats::UniqueKeys;
 use super::source::{Fault, Source, excerpt};
@@ -14,10 +15,22 @@ use std::collections::HashMap;
 
 const CHOOSE: &str = "name the column with the keys, by heading or number: --key-column COLUMN";
 
+/// How a column is stored, and what it has had so far.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Number,
+    Empty,
+    /// Text that always looked like a number.
+    Digits,
+    Text,
+}
+
 pub(super) struct Rows {
     separator: u8,
     /// The heading of each column. A column without one must be empty, as the margins of a sheet are.
     headings: Vec<String>,
+    kinds: Vec<Kind>,
+    decimal: Option<char>,
     key: usize,
     may_be_uneven: bool,
     keys: UniqueKeys,
@@ -70,8 +83,25 @@ impl Rows {
                 return Err(Fault::new(why, "give each column a heading of its own"));
             }
         }
+        let mut kinds = vec![Kind::Empty; headings.len()];
+        kinds[key] = Kind::Text;
+        for column in &choices.numbers {
+            let at = match column {
+                Column::Number(at) if *at < headings.len() => Ok(*at),
+                other => other.among(&headings, "heading"),
+            };
+            kinds[at.map_err(|why| Fault::new(why, "correct --numbers"))?] = Kind::Number;
+        }
         let (separator, may_be_uneven) = (heading.separator, choices.uneven_rows);
-        Ok(Self { separator, headings, key, may_be_uneven, keys: UniqueKeys::default() })
+        Ok(Self {
+            separator,
+            headings,
+            kinds,
+            decimal: choices.decimal,
+            key,
+            may_be_uneven,
+            keys: UniqueKeys::default(),
+        })
     }
 
     /// Reads the next row that is not blank.
@@ -79,6 +109,14 @@ impl Rows {
         let Some(row) = Row::next_filled(source, self.separator)? else {
             if self.keys.is_empty() {
                 source.warn("the table has a heading, but no rows to import");
+            }
+            let digits = self.headings.iter().zip(&self.kinds).filter(|(_, kind)| **kind == Kind::Digits);
+            let digits = Vec::from_iter(digits.map(|(heading, _)| heading.as_str())).join(",");
+            if !digits.is_empty() {
+                source.warn(&format!(
+                    "SQL would compare some numbers as text; to store them as numbers: --numbers {}",
+                    excerpt(&digits)
+                ));
             }
             return Ok(None);
         };
@@ -94,9 +132,20 @@ impl Rows {
             source.warn(&format!("the row {} looks like a total, but counts as a record", excerpt(key)));
         }
         self.keys.add(source, key, Unit::Line, source.line)?;
-        let named = self.headings.iter().enumerate().filter(|(_, heading)| !heading.is_empty());
-        let fields = named.map(|(column, heading)| format!("{}:{}", json!(heading), json!(row.text(column))));
-        let value = format!("{{{}}}", Vec::from_iter(fields).join(",")).into_bytes();
+        let mut fields = Vec::new();
+        for (column, heading) in self.headings.iter().enumerate().filter(|(_, heading)| !heading.is_empty()) {
+            let (cell, kind) = (row.text(column), &mut self.kinds[column]);
+            if matches!(kind, Kind::Empty | Kind::Digits) && !cell.is_empty() {
+                *kind =
+                    if numbers::is_plain(&cell.replacen(',', ".", 1)) { Kind::Digits } else { Kind::Text };
+            }
+            let value = match kind {
+                Kind::Number => numbers::read(cell, self.decimal, self.separator)?,
+                _ => json!(cell).to_string(),
+            };
+            fields.push(format!("{}:{value}", json!(heading)));
+        }
+        let value = format!("{{{}}}", fields.join(",")).into_bytes();
         let span = Span { first: source.line, last: source.line + row.lines - 1 };
         source.consume(row.next, row.lines);
         Ok(Some(Record { span, key: key.into(), value, expires_ms: None }))

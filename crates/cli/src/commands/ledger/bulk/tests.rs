@@ -154,15 +154,37 @@ fn records_import_alike_however_a_spreadsheet_saves_them() {
 #[test]
 fn doubtful_records_get_a_warning() {
     for (text, note) in [
-        ("id,kg\na,1\nGrand Total:,1\n", "looks like a total"),
+        ("id,kg\na,x\nGrand Total:,x\n", "looks like a total"),
+        ("id,kg,code\n1,,007\n2,\"1,5\",8\n", "--numbers \"kg\""),
         ("id,kg\n\n", "no rows"),
-        ("id, kg\na, 1\n", "space after a separator"),
-        ("id,kg\na ,1\n", "ends with a space"),
-        ("id,kg\n4.00638E+12,1\n", "rounded"),
+        ("id, kg\na, x\n", "space after a separator"),
+        ("id,kg\na ,x\n", "ends with a space"),
+        ("id,kg\n4.00638E+12,x\n", "rounded"),
     ] {
         let mut input = Input::begin(file(text), keys(RECORDS)).unwrap();
         while input.next().unwrap().is_some() {}
         assert!(matches!(&input.source.notes[..], [only] if only.contains(note)), "{:?}", input.source.notes);
+    }
+}
+
+#[test]
+fn named_columns_become_numbers_or_are_refused() {
+    for (input, options, expected) in [
+        (
+            "id,kg\na, 1.250\nb,\nc,-12345678901234567890\n",
+            "",
+            r#"2:s/a={"id":"a","kg":1.250} | 3:s/b={"id":"b","kg":null} | 4:s/c={"id":"c","kg":-12345678901234567890}"#,
+        ),
+        ("id;kg\na;1,50\n", " --decimal ,", r#"{"id":"a","kg":1.50}"#),
+        ("id;kg\na;1.250\n", " --decimal .", r#"{"id":"a","kg":1.250}"#),
+        ("id;kg\na;1.250\n", "", "may have a separator of thousands"),
+        ("id;kg\na;1.250\n", " --decimal ,", "not a plain number"),
+        ("id;kg\na;1,50\n", "", "not a plain number"),
+        ("id,kg\na,12 kg\n", "", "not a plain number"),
+        ("id,lb\na,1\n", "", "no heading \"kg\""),
+    ] {
+        let told = read(input, || keys(&format!("{RECORDS} --numbers kg{options}")));
+        assert!(told.contains(expected), "{input}: {told}");
     }
 }
 

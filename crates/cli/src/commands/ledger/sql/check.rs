@@ -132,10 +132,9 @@ fn text(checked: &Checked, report: &Report, compared: Result<(), String>) -> Str
         ),
         match (checked.replayed, base) {
             (true, _) => format!("PASS  executing all blocks gives the {history} rows of history"),
-            (false, 0) => "SKIP  past values, and who wrote each row: add --replay".to_owned(),
+            (false, 0) => "SKIP  past values, and who wrote them: add --replay".to_owned(),
             (false, _) => {
-                "SKIP  past values, and who wrote each row: only a copy from block 1 can be replayed"
-                    .to_owned()
+                "SKIP  past values, and who wrote them: only a copy from block 1 can be replayed".to_owned()
             }
         },
         match (compared, checked.blocks_behind) {

@@ -86,6 +86,11 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
         Error::Away(_) | Error::Overtaken => {
             (ErrorCode::Busy, format!("{location} is not available"), "check that the database runs, and try again".to_owned())
         }
+        Error::Denied(_) => (
+            ErrorCode::Permissions,
+            format!("this user lacks a right on {location}"),
+            "who may only read needs a running `quorate sql follow`, or --offline; otherwise grant the right".to_owned(),
+        ),
         Error::Full(_) => (
             ErrorCode::Io,
             format!("the disk of {location} is full"),
@@ -120,13 +125,13 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
             "the copy does not reach that far".to_owned(),
             "see what it has: quorate sql query 'select base, height from head'".to_owned(),
         ),
-        Error::Query(_) => (ErrorCode::BadInput, "the database refuses the SQL".to_owned(), "correct it; for the tables, see: quorate sql query --help".to_owned()),
+        Error::Query(_) => (ErrorCode::BadInput, "the database refuses the SQL".to_owned(), "the views are state, changes, appends and activity, and a field is json->>'NAME': see quorate sql query --help".to_owned()),
         Error::NotAQuery => (
             ErrorCode::BadInput,
             "the SQL is no query".to_owned(),
             "give one SELECT; to change the ledger, send a transaction: quorate kv put".to_owned(),
         ),
-        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check this user's rights, and any index or trigger that you have added".to_owned()),
+        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check the login, and any index or trigger that you have added".to_owned()),
     };
     Failure::new(code).what(what).why(error.to_string()).fix(fix)
 }

@@ -214,6 +214,7 @@ impl Service<'_> {
             }
             let mut facts = self.health.facts();
             (facts.height, facts.history_rows) = (follower.committed().get(), follower.history_rows());
+            facts.active_ms = wall_ms();
             facts.ledger_height = facts.ledger_height.max(wanted.get());
         }
         Ok(follower.commit(&client.trust())?)

@@ -24,6 +24,8 @@ pub(super) struct Facts {
     pub(super) history_rows: u64,
     pub(super) confirmed_ms: u64,
     pub(super) restarts: u64,
+    /// When the follower last came back from its database.
+    pub(super) active_ms: u64,
 }
 
 impl Facts {
@@ -31,6 +33,9 @@ impl Facts {
         match &self.obstacle {
             Some(why) => Err(why.clone()),
             None if now_ms.saturating_sub(self.confirmed_ms) <= FRESH_MS => Ok(()),
+            None if now_ms.saturating_sub(self.active_ms) > FRESH_MS => {
+                Err("the database does not answer".to_owned())
+            }
             None if self.height < self.ledger_height => {
                 Err(format!("the copy is at block {} of {}", self.height, self.ledger_height))
             }
@@ -101,9 +106,16 @@ mod tests {
 
     #[test]
     fn a_copy_is_ready_only_while_it_was_lately_current() {
-        let facts = Facts { height: 5, ledger_height: 9, confirmed_ms: 100_000, ..Facts::default() };
+        let facts = Facts {
+            height: 5,
+            ledger_height: 9,
+            confirmed_ms: 100_000,
+            active_ms: 130_000,
+            ..Facts::default()
+        };
         assert_eq!(facts.ready(130_000), Ok(()));
         assert_eq!(facts.ready(130_001), Err("the copy is at block 5 of 9".to_owned()));
+        assert_eq!(facts.ready(160_001), Err("the database does not answer".to_owned()));
         assert!(Facts { height: 9, ..facts }.ready(130_001).unwrap_err().contains("no quorum"));
     }
 }

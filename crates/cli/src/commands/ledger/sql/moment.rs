@@ -20,7 +20,11 @@ pub(super) fn parse(text: &str) -> Result<At, &'static str> {
 
 /// A day means its end. Without an offset, days and times are in UTC.
 fn time(text: &str, now_ms: u64) -> Option<u64> {
+    let text = text.strip_suffix(" UTC").unwrap_or(text);
     let words = text.to_lowercase();
+    if words == "now" || words == "today" {
+        return Some(now_ms);
+    }
     if let Some(span) = words.strip_suffix("ago") {
         return Some(now_ms.saturating_sub(millis(humantime::parse_duration(span.trim()).ok()?)));
     }
@@ -54,6 +58,8 @@ mod tests {
             ("2027-01-10 18:00", "2027-01-10T18:00Z"),
             ("2027-01-10 18:00:01.250+00", "2027-01-10T18:00:01.25Z"),
             ("2027-01-10T18:00+01:00", "2027-01-10T17:00Z"),
+            ("2027-01-10 18:00 UTC", "2027-01-10T18:00Z"),
+            ("today", "2027-01-15T12:00Z"),
             ("yesterday", "2027-01-14T23:59:59.999Z"),
             ("Monday", "2027-01-11T23:59:59.999Z"),
             ("last Friday", "2027-01-08T23:59:59.999Z"),

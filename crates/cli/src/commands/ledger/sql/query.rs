@@ -1,9 +1,9 @@
 //! `quorate sql query`: brings the copy up to date, and prints its answer.
 
-use super::Db;
 use super::failures::{Stop, failure};
 use super::moment;
 use super::start::Source;
+use super::{Db, doubts, parsed};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::{List, time};
@@ -32,7 +32,7 @@ pub(crate) struct Query {
     db: Db,
     /// Let the view `state` show a past block or time: 812, 2027-01-15, friday, '2h ago'
     ///
-    /// A day means its end. Days and times are in UTC, unless they have an offset, as in
+    /// A day means its end, and a weekday the last one before today. Days and times are in UTC, unless they have an offset, as in
     /// 2027-01-15T18:00+01:00.
     #[arg(long, value_name = "BLOCK|TIME", value_parser = moment::parse)]
     at: Option<At>,
@@ -44,12 +44,17 @@ pub(crate) struct Query {
 pub(super) fn run(context: &Context, asked: &Query) -> Result {
     let output = context.output;
     let sql = if asked.sql == "-" { crate::values::read_text(Path::new("-"))? } else { asked.sql.clone() };
-    let (ledger, location) = if asked.offline {
-        let ledger = context.ledger()?;
-        (ledger, asked.db.location(ledger)?)
-    } else {
-        catch_up(context, &asked.db)?
+    let (ledger, location) = match &asked.db.db {
+        _ if !asked.offline => {
+            catch_up(context, &asked.db).map(|(ledger, location)| (Some(ledger), location))?
+        }
+        // Whoever may only read a database need not know its ledger.
+        Some(db) if context.global.genesis.is_none() => (None, parsed(db.clone())?),
+        _ => context.ledger().and_then(|ledger| Ok((Some(ledger), asked.db.location(ledger)?)))?,
     };
+    for warning in doubts::check(&sql, location.is_file(), asked.at.is_some())? {
+        output.note(format!("warning: {warning}"));
+    }
     let (names, headings, mut list) = (OnceCell::new(), OnceCell::new(), None);
     let copy = LedgerCopy::reader(&location, ledger).map_err(|error| failure(&location, error))?;
     let answered = copy.query(&sql, asked.at, &mut |head, shown, page| {
@@ -58,8 +63,17 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
             if asked.offline {
                 output.note(format!("the copy ends at block {}, of {}", head.height, time(head.time.0)));
             }
-            if matches!(asked.at, Some(At::Time(_))) {
-                output.note(format!("state shows block {shown}"));
+            if let Some(At::Time(at)) = asked.at {
+                let (at, known) = (at.0, head.confirmed_ms.unwrap_or(0).max(head.time.0));
+                output.note(match shown {
+                    Seq::ZERO => {
+                        format!("warning: state is empty, since the ledger had no block at {}", time(at))
+                    }
+                    _ if asked.offline && at > known => {
+                        format!("warning: the copy may lack blocks from before {}", time(at))
+                    }
+                    _ => format!("state shows {}, after block {shown}", time(at)),
+                });
             }
             let head = json!({
                 "schema": "quorate.sql.query.v1", "columns": names, "height": head.height.get(),
@@ -79,9 +93,11 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
 /// Returns once the copy has all that was committed before this call.
 fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
     let or_offline = |failure: Failure| match failure.code {
-        ErrorCode::Unreachable | ErrorCode::NoQuorum | ErrorCode::Busy => {
-            failure.with_default_fix().fix("or ask the copy as it is: --offline")
-        }
+        ErrorCode::Unreachable
+        | ErrorCode::NoQuorum
+        | ErrorCode::Busy
+        | ErrorCode::NoEndpoint
+        | ErrorCode::MayNotRead => failure.with_default_fix().fix("or ask the copy as it is: --offline"),
         _ => failure,
     };
     let runtime = runtime::new(0)?;
