@@ -73,7 +73,7 @@ fn a_million_writes_need_level_memory_and_use_an_index() {
             f64::from(keys - written) / begun.elapsed().as_secs_f64()
         );
         written = keys;
-        let past = run(&net, "kv put ship/7 changed")["height"].as_u64().unwrap() - 1;
+        let past = run(&net, &format!("kv put ship/7 after-{keys}"))["height"].as_u64().unwrap() - 1;
         for db in Db::both(&net, &postgres, &format!("keys{keys}")) {
             let (seconds, memory) = follow(&net, &db);
             let starts: Vec<_> = (0..RUNS).map(|_| follow(&net, &db)).collect();
@@ -105,7 +105,7 @@ fn a_million_writes_need_level_memory_and_use_an_index() {
                         && !plan.contains("Seq Scan on history"),
                     "{plan}"
                 );
-                assert_eq!(ask(query)[0]["value"] == "changed", at.is_none());
+                assert_eq!(ask(query)[0]["value"] == format!("after-{keys}"), at.is_none());
             }
         }
     }

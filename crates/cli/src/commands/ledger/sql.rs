@@ -29,11 +29,11 @@ pub(crate) enum Sql {
         quorate sql query \"select key, value from state where json->>'status' = 'damaged'\"\n  \
         quorate sql query \"select time, key from changes where sender_name = 'port' and time >= current_date\"\n  \
         quorate sql query --at friday -o csv 'select key, value from state'\n\n\
-        Views, which add time, sender and sender_name to the tables:\n  \
-        state     app, key, value, json: the present value of each key\n  \
-        changes   the same for every write, with height, pos and until (table history)\n  \
-        appends   topic, number, value, json: the entries of topics (table entries)\n  \
-        activity  app, outcome, request, output: the transactions (table transactions)\n\n\
+        Views, each also with time, sender_name, sender, height, pos and seq:\n  \
+        state(app, key, value, json): the present value of each key\n  \
+        changes(app, key, value, json, until): every write\n  \
+        appends(topic, number, value, json): the entries of topics\n  \
+        activity(app, outcome, request, output): the transactions\n\n\
         A field of a JSON value is json->>'NAME'. Times are in UTC.")]
     Query(query::Query),
     /// Keep the copy current, until you stop this command
