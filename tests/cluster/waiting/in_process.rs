@@ -32,12 +32,14 @@ fn now_ms() -> u64 {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
 }
 
+type Node = JoinHandle<Result<(), NodeError>>;
+
 struct Cluster {
     directory: tempfile::TempDir,
     trust: TrustRoot,
     client: Ed25519Signer,
     peers: Vec<SocketAddr>,
-    running: Vec<(SocketAddr, oneshot::Sender<()>, JoinHandle<Result<(), NodeError>>)>,
+    running: Vec<(SocketAddr, oneshot::Sender<()>, Node)>,
     _turn: Turn,
 }
 

@@ -303,7 +303,7 @@ impl Database for Sqlite {
         if statement.column_count() == 0 || !statement.readonly() {
             return Err(Error::NotAQuery);
         }
-        let columns: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+        let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
         let mut found = statement.query([]).map_err(refused)?;
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(row) = found.next().map_err(refused)?.map(cells) {
