@@ -112,8 +112,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until the port is free. A socket of this process outlives its node: closing connections
-    /// still use it, and each child that another test spawns has a copy until it calls `exec`.
+    /// Waits until the port and the directory are free. Closing connections still use a stopped node's
+    /// socket, and each child that another test spawns has a copy of every open file until it calls `exec`.
     async fn start_node(&mut self, config: FileConfig) {
         let start = Instant::now();
         loop {
@@ -125,7 +125,11 @@ impl Cluster {
                 return self.running.push((api, stop, node));
             }
             let error = node.await.unwrap().unwrap_err();
-            assert!(error.code() == ErrorCode::PortInUse && start.elapsed() < TIME_LIMIT, "{error}");
+            assert!(
+                [ErrorCode::PortInUse, ErrorCode::StoreLocked].contains(&error.code())
+                    && start.elapsed() < TIME_LIMIT,
+                "{error}"
+            );
             tokio::task::block_in_place(|| pause(start));
         }
     }
