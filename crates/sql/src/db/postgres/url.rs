@@ -53,6 +53,9 @@ impl Url {
                 "the URL is not of the form postgres://USER@HOST:PORT/DATABASE, or has an unknown parameter",
             )
         })?;
+        if config.get_hosts().iter().any(|host| matches!(host, Host::Tcp(name) if name.contains('@'))) {
+            return Err(refused("the URL has a second @: pass the password in PGPASSWORD"));
+        }
         if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
             config.host_path("/var/run/postgresql");
         }
@@ -160,11 +163,8 @@ mod tests {
         let url = Url::parse("postgres://ann:secret@localhost:6/shop?password=secret").unwrap();
         assert_eq!(url.to_string(), "postgres://localhost:6/shop");
         assert!(!format!("{url:?}").contains("secret"));
-        assert!(
-            !Url::parse("postgres://ann:x?secret=1@localhost/shop")
-                .unwrap_err()
-                .to_string()
-                .contains("secret")
-        );
+        for url in ["postgres://ann:x@localhost/shop?secret=1", "postgres://ann:x@secret@localhost/shop"] {
+            assert!(!Url::parse(url).unwrap_err().to_string().contains("secret"), "{url}");
+        }
     }
 }
