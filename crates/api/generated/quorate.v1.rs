@@ -1611,6 +1611,102 @@ pub struct ContractAnswer {
     pub fuel: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadSignedRequest {
+    /// An encoded Question. Send the same bytes to all members.
+    #[prost(bytes = "vec", tag = "1")]
+    pub question: ::prost::alloc::vec::Vec<u8>,
+    /// The node waits up to 2 s until it has executed the block with this height, and otherwise fails
+    /// with `FAILED_PRECONDITION`.
+    #[prost(uint64, tag = "2")]
+    pub at_least: u64,
+}
+/// A node signs the fields of a question that it does not know, too. So a new option must become a new
+/// case of `what`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Question {
+    /// 32 random bytes, new for each read.
+    #[prost(bytes = "vec", tag = "1")]
+    pub nonce: ::prost::alloc::vec::Vec<u8>,
+    /// A page has at most 1,000 entries, and ends once its values total 256 KiB.
+    #[prost(oneof = "question::What", tags = "2, 3, 4, 5, 6, 7")]
+    pub what: ::core::option::Option<question::What>,
+}
+/// Nested message and enum types in `Question`.
+pub mod question {
+    /// Runs a call as QueryContract does, and so needs an access token on every ledger.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Call {
+        #[prost(string, tag = "1")]
+        pub contract: ::prost::alloc::string::String,
+        #[prost(bytes = "vec", tag = "2")]
+        pub payload: ::prost::alloc::vec::Vec<u8>,
+        /// The key of the access token. The member's signature covers it, so that no gateway can pass off the
+        /// answer to another sender's call.
+        #[prost(bytes = "vec", tag = "3")]
+        pub sender: ::prost::alloc::vec::Vec<u8>,
+    }
+    /// A page has at most 1,000 entries, and ends once its values total 256 KiB.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum What {
+        #[prost(message, tag = "2")]
+        Keys(super::read_local_request::KvScan),
+        #[prost(message, tag = "3")]
+        Topics(super::read_local_request::TopicPage),
+        /// The entries have the same form as in ReadList.
+        #[prost(message, tag = "4")]
+        Leases(super::read_local_request::KvScan),
+        /// The entries have only `key` and `value`.
+        #[prost(message, tag = "5")]
+        App(super::read_list_request::AppScan),
+        #[prost(message, tag = "6")]
+        TopicEntries(super::read_local_request::TopicRead),
+        #[prost(message, tag = "7")]
+        Call(Call),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignedAnswer {
+    /// An encoded Answer. Compare these bytes, and decode them only once enough members agree.
+    #[prost(bytes = "vec", tag = "1")]
+    pub answer: ::prost::alloc::vec::Vec<u8>,
+    /// The index of the member in its epoch.
+    #[prost(uint32, tag = "2")]
+    pub member: u32,
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+    /// The certified block from whose state the member has answered. 0 before the first block.
+    #[prost(uint64, tag = "4")]
+    pub height: u64,
+    /// Made with the member's transport key. docs/reference/formats.md defines the signed bytes.
+    #[prost(bytes = "vec", tag = "5")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+}
+/// All versions of the node must encode the answer to one question alike, so it has nothing that differs
+/// between members, and gets no further fields for the existing questions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Answer {
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<KvEntry>,
+    #[prost(message, repeated, tag = "2")]
+    pub topics: ::prost::alloc::vec::Vec<TopicInfo>,
+    #[prost(message, repeated, tag = "3")]
+    pub topic_entries: ::prost::alloc::vec::Vec<TopicEntry>,
+    /// Whether more entries may follow, even if this page has none.
+    #[prost(bool, tag = "4")]
+    pub more: bool,
+    /// If `more` is set, the `after` of the next page. A topic goes on at the index after the last entry.
+    #[prost(bytes = "vec", tag = "5")]
+    pub next: ::prost::alloc::vec::Vec<u8>,
+    /// Only for a call: the ledger has no such contract.
+    #[prost(bool, tag = "6")]
+    pub no_contract: bool,
+    /// Only for a call: as in ContractAnswer.
+    #[prost(uint32, tag = "7")]
+    pub reason: u32,
+    #[prost(bytes = "vec", tag = "8")]
+    pub output: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetContractCallsRequest {
     /// The contract's name. For an unknown name, the answer has no calls.
     #[prost(string, tag = "1")]
@@ -2339,6 +2435,29 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "GetContractCalls"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads one page of a list, or queries a contract, and signs the answer. An answer that f + 1 members
+        /// have signed is true (X8). Earlier versions of the node answer with `UNIMPLEMENTED`.
+        pub async fn read_signed(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadSignedRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignedAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/ReadSigned",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "ReadSigned"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2545,6 +2664,12 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetContractCallsRequest>,
         ) -> std::result::Result<tonic::Response<super::ContractCalls>, tonic::Status>;
+        /// Reads one page of a list, or queries a contract, and signs the answer. An answer that f + 1 members
+        /// have signed is true (X8). Earlier versions of the node answer with `UNIMPLEMENTED`.
+        async fn read_signed(
+            &self,
+            request: tonic::Request<super::ReadSignedRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignedAnswer>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct LedgerServer<T> {
@@ -3704,6 +3829,49 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetContractCallsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/ReadSigned" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadSignedSvc<T: Ledger>(pub Arc<T>);
+                    impl<T: Ledger> tonic::server::UnaryService<super::ReadSignedRequest>
+                    for ReadSignedSvc<T> {
+                        type Response = super::SignedAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadSignedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::read_signed(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadSignedSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -277,6 +277,21 @@ impl From<ClientError> for Failure {
     }
 }
 
+impl From<quorate_client::Error> for Failure {
+    fn from(error: quorate_client::Error) -> Self {
+        let failure = Self::new(error.code());
+        match error {
+            quorate_client::Error::Client(error) => error.into(),
+            quorate_client::Error::NoAgreement(lack) => failure
+                .what(lack.what())
+                .why(lack.why())
+                .only_fix(lack.fix())
+                .fix("or take one gateway's word: leave out --consistency agreed"),
+            other => failure.what(other.to_string()),
+        }
+    }
+}
+
 impl From<KeyError> for Failure {
     fn from(error: KeyError) -> Self {
         let code = match error {

@@ -1,5 +1,9 @@
 //! Paginates lists that do not fit into a single gateway response.
 
+mod lister;
+
+pub(crate) use lister::{Consistency, Lister, agreed};
+
 use crate::context::Context;
 use crate::failure::Result;
 use crate::output::List;
@@ -126,7 +130,7 @@ where
 /// this function follows the cursor until it has an entry or the list ends.
 pub(crate) async fn some_keys(
     mut scan: KvScan,
-    mut ask: impl AsyncFnMut(KvScan) -> Result<LocalRead, ClientError>,
+    mut ask: impl AsyncFnMut(KvScan) -> Result<LocalRead>,
 ) -> Result<LocalRead> {
     loop {
         let read = ask(scan.clone()).await?;

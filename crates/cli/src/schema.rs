@@ -63,7 +63,7 @@ pub(crate) const LIST: Fields = &[
     ("current", "boolean"),
     ("snapshot", "boolean"),
     ("first_height", "integer"),
-    ("last_height", "integer"),
+    ("last_height", "integer|null"),
     ("more", "boolean"),
     ("next", "bytes|integer|null"),
 ];

@@ -8,6 +8,7 @@ mod names;
 mod raises;
 mod reads;
 mod reports;
+mod session_pool;
 mod state;
 mod submissions;
 
@@ -18,6 +19,7 @@ pub use access::{
 };
 pub use contract::{Contract, QueryAnswer};
 pub use download::{Leaves, StateDownload};
+pub use session_pool::SessionPool;
 
 use crate::checks::{check_application, check_operations};
 use crate::error::{ClientError, TRANSACTION};
@@ -112,6 +114,11 @@ impl Client {
         Self { timeout, read_timeout: Some(timeout), ..self.clone() }
     }
 
+    /// When a call that begins now must end.
+    pub(crate) fn deadline(&self) -> Instant {
+        deadline_after(self.timeout)
+    }
+
     /// Awaits `read`, and fails if it exceeds the timeout set by [`Client::with_timeout`].
     pub(crate) async fn in_time<T>(
         &self,
@@ -184,6 +191,9 @@ impl Client {
     /// number. If the session is kept in a file, this method also saves the transaction next to
     /// that file.
     ///
+    /// A transaction that is never sent blocks its session 1,024 numbers later. If this client has submitted a
+    /// later one, it then begins a new session. To sign for other senders, use a [`SessionPool`].
+    ///
     /// # Errors
     /// If the client has no signing key, the session file cannot be written, or the transaction or
     /// one of its operations exceeds a limit of the ledger. The error names the limit.
@@ -220,24 +230,33 @@ impl Client {
     /// # Errors
     /// Fails in the same cases as [`Client::sign`].
     pub fn sign_payload(&self, app: &str, payload: Vec<u8>) -> Result<SignedTransaction, ClientError> {
+        let (mut draft, key) = self.draft(app, payload)?;
+        (draft.session, draft.number) = self.session.take()?;
+        if self.submitter.has_skipped(draft.nonce(), self.trust().genesis().parameters.session_window) {
+            tracing::info!("an unused number blocks the session: the client begins a new session");
+            self.session.renew(draft.session)?;
+            (draft.session, draft.number) = self.session.take()?;
+        }
+        let signed = sign(draft, key);
+        self.submitter.take(signed.transaction.nonce());
+        if self.session.pending().is_some() {
+            self.session.keep(transaction_id(&signed.transaction), &signed)?;
+        }
+        Ok(signed)
+    }
+
+    /// A transaction that lacks only its session and number, and the key that is to sign it. All checks come
+    /// before a number is taken: an unused number eventually blocks its session.
+    fn draft(&self, app: &str, payload: Vec<u8>) -> Result<(Transaction, &Ed25519Signer), ClientError> {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         check_application(app)?;
-        // Check the size before taking a transaction number. Otherwise, an oversized transaction
-        // would leave a gap in the session's numbers. A gap eventually blocks the session, because
-        // the ledger refuses numbers far beyond the lowest unused one.
         let most = self.trust().genesis().parameters.max_transaction_bytes;
         let draft = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), key.public_key());
         if !draft.within_limits(most) {
             let size = draft.signed_len() + 64;
             return Err(ClientError::TooLarge { what: TRANSACTION, size, most: most as usize });
         }
-        let (session, number) = self.session.take()?;
-        let signed = sign(Transaction { session, number, ..draft }, key);
-        self.submitter.take(signed.transaction.nonce());
-        if self.session.pending().is_some() {
-            self.session.keep(transaction_id(&signed.transaction), &signed)?;
-        }
-        Ok(signed)
+        Ok((draft, key))
     }
 
     /// Signs a transaction without operations. Its only effect is to use up `number`.

@@ -6,6 +6,7 @@ use crate::checks::too_large;
 use crate::governance::ChangeError;
 use crate::lease::LeaseError;
 use crate::link::reason;
+use crate::read::NoAgreement;
 use crate::session::SessionError;
 use crate::submit::{Denial, NotCommitted};
 use crate::writer::WriteError;
@@ -47,6 +48,12 @@ pub enum Error {
     /// The members or the rules were not changed.
     #[error("{0}")]
     Change(#[from] ChangeError),
+    /// Too few members have signed the same list, or the same answer to a query.
+    #[error("{0}")]
+    NoAgreement(#[from] NoAgreement),
+    /// A [`crate::SessionPool`] has this many sessions, and unsent transactions block all of them.
+    #[error("unsent transactions block all {0} sessions: submit them, or wait until they have expired")]
+    SessionsBlocked(usize),
 }
 
 impl Error {
@@ -58,6 +65,8 @@ impl Error {
             Self::Lease(error) => error.code(),
             Self::Write(error) => error.code(),
             Self::Change(error) => error.code(),
+            Self::NoAgreement(_) => ErrorCode::TooOld,
+            Self::SessionsBlocked(_) => ErrorCode::TooManySessions,
         }
     }
 
@@ -65,7 +74,7 @@ impl Error {
     /// [`ClientError::MayNotRead`] instead.
     pub fn denial(&self) -> Option<Denial> {
         match self {
-            Self::Client(_) | Self::Change(_) => None,
+            Self::Client(_) | Self::Change(_) | Self::NoAgreement(_) | Self::SessionsBlocked(_) => None,
             Self::NotCommitted(error) => error.denial(),
             Self::Lease(error) => error.denial(),
             Self::Write(error) => error.denial(),

@@ -2,10 +2,12 @@
 //! logs called topics.
 
 use crate::client::Client;
-use crate::error::ClientError;
+use crate::error::{ClientError, Error};
 use crate::history::{KeyHistory, TopicHistory};
-use crate::read::{Changes, Guarantee, KeyValue, Listing, ProvenEntries, TopicEntry, Wanted};
+use crate::read::{AgreedListing, Changes, Guarantee, KeyValue, Listing, ProvenEntries, TopicEntry, Wanted};
 use crate::submit::Outcome;
+use quorate_api::v1::question::What;
+use quorate_api::v1::read_local_request::KvScan;
 use quorate_types::{Operation, Operations, StateKey};
 use std::time::Duration;
 
@@ -79,6 +81,16 @@ impl Kv<'_> {
     /// Fails in the same cases as [`Kv::list`].
     pub async fn listing(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, ClientError> {
         self.client.list_keys(prefix.as_ref()).await
+    }
+
+    /// Like [`Kv::list`], but f + 1 members must sign each page. So the list is true and complete.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::agreed_pager`] and [`crate::AgreedPager::page`].
+    pub async fn agreed_list(&self, prefix: impl AsRef<[u8]>) -> Result<AgreedListing, Error> {
+        let prefix = prefix.as_ref();
+        let page = |after| What::Keys(KvScan { prefix: prefix.to_vec(), after, ..KvScan::default() });
+        self.client.agreed_pager().await?.all(page).await
     }
 
     /// Streams every change to the keys that start with `prefix`, beginning with the block at

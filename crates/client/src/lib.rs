@@ -33,6 +33,7 @@
 //! | call | what it guarantees |
 //! |---|---|
 //! | [`Kv::value`], [`Topic::read`], [`Contract::get`] | the same as [`Client::read_current`] |
+//! | [`Kv::agreed_list`], [`Contract::agreed_keys`], [`Contract::agreed_query`] | the same, by the signatures of f + 1 members |
 //! | [`Contract::keys`] | the same for each entry, but a gateway can leave one out |
 //! | [`Kv::list`] | includes every write acknowledged before the call, if the node that answers is honest |
 //! | [`Client::read_current`] | linearizable: includes every write acknowledged before the call |
@@ -90,7 +91,7 @@ pub use builder::Builder;
 pub use client::governance;
 pub use client::{
     Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Contract,
-    Evidence, Leaves, Membership, Newest, OperatorKey, QueryAnswer, StateDownload,
+    Evidence, Leaves, Membership, Newest, OperatorKey, QueryAnswer, SessionPool, StateDownload,
 };
 pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
@@ -98,9 +99,10 @@ pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
 pub use link::{LinkFault, NO_ANSWER};
 pub use read::{
-    AppEntry, AppKeys, AppListing, Appended, BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap,
-    Freshness, Guarantee, KeyValue, ListHeights, Listing, LocalRead, Pager, ProvenEntries, ProvenRead,
-    TopicEntry, VerifiedBlock,
+    AgreedAnswer, AgreedEntry, AgreedListing, AgreedPager, AppEntry, AppKeys, AppListing, Appended,
+    BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue,
+    ListHeights, Listing, LocalRead, NoAgreement, Pager, ProvenEntries, ProvenRead, TopicEntry,
+    VerifiedBlock,
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};

@@ -1,5 +1,6 @@
 //! The ways to read the ledger: local reads, proven reads, linearizable reads and block streams.
 
+mod agreed;
 mod app_keys;
 mod authors;
 mod block;
@@ -23,6 +24,7 @@ mod scan;
 mod sources;
 mod topic;
 
+pub use agreed::{AgreedAnswer, AgreedEntry, AgreedListing, AgreedPager, NoAgreement};
 pub use app_keys::{AppEntry, AppKeys, AppListing};
 pub(crate) use authors::{Authored, Authors};
 pub use block::{Appended, Change, VerifiedBlock};

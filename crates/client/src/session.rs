@@ -75,7 +75,7 @@ impl fmt::Debug for Otherwise {
 #[derive(Debug)]
 pub struct Session(Kind);
 
-fn random() -> SessionId {
+pub(crate) fn random() -> SessionId {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).expect("the operating system must have random bytes");
     SessionId::new(u64::from_be_bytes(bytes))

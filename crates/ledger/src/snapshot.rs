@@ -89,6 +89,20 @@ impl Snapshot {
         })
     }
 
+    /// Like [`Snapshot::kv_scan`] with values, but ends once it has read `most_bytes` of them.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn short_kv_scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+        most_bytes: usize,
+    ) -> io::Result<KvScan> {
+        self.scan(prefix, after, limit, true, |keys, bytes| keys == KvScan::KEYS || bytes >= most_bytes)
+    }
+
     /// `is_enough` ends the scan early. It gets the numbers of keys and bytes read so far.
     fn scan(
         &self,

@@ -33,6 +33,7 @@ pub(crate) mod server;
 pub(crate) mod server_tls;
 pub(crate) mod service;
 pub(crate) mod serving;
+pub(crate) mod signed;
 pub(crate) mod slow_reads;
 pub(crate) mod state;
 pub(crate) mod status;

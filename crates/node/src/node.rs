@@ -338,7 +338,7 @@ fn start(
         Network::start_on(socket, network_config(config, &loaded))?
     };
     let peer = network.local_address();
-    let store = loaded.directory.store_id();
+    let (store, transport) = (loaded.directory.store_id(), Arc::new(loaded.member.transport.clone()));
     let peers = PeerNetwork { network: network.clone(), events, outgoing };
     let (threads, handles) = threads::start(config, loaded, peers)?;
     let service = Service {
@@ -348,6 +348,7 @@ fn start(
         core: handles.core.clone(),
         state_server: handles.state_server.clone(),
         readiness: Arc::new(Readiness::new(store, keys.vote_keys(), config.clone())),
+        transport,
         subscriptions: Arc::new(Semaphore::new(limits::SUBSCRIPTIONS)),
         reading: Arc::default(),
         raises: Arc::default(),

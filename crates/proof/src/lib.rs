@@ -7,6 +7,7 @@
 #![warn(missing_docs)]
 
 mod access;
+mod agreement;
 pub mod chain;
 mod expiry;
 mod expiry_file;
@@ -22,6 +23,7 @@ mod trust;
 mod trust_file;
 
 pub use access::{AccessError, AccessToken};
+pub use agreement::{Agreement, SignedAnswer};
 pub use expiry::{Expiry, ExpiryError, VerifiedExpiry, never_commits};
 pub use key_file::{KeyProof, KeyRights};
 pub use read_index::{Nonce, ReadIndex, ReadMark};

@@ -3,12 +3,15 @@
 //! The proxy keeps a mirror of `coord` in memory, and builds it only from certified states and
 //! blocks. So it trusts no single replica. It answers all reads from the mirror, and sends writes to
 //! the ledger in bundles.
+//!
+//! [`http`] is apart from all this: it offers the client's calls as JSON, and needs no mirror.
 
 #![warn(missing_docs)]
 
 pub mod consul;
 mod convert;
 pub mod etcd;
+pub mod http;
 pub mod kubernetes;
 mod mirror;
 mod serve;

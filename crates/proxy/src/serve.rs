@@ -172,6 +172,11 @@ impl Listener {
     pub fn serve(self, protocol: Router, store: Store, is_shared: bool) -> BoxFuture<'static, ()> {
         let health = Health::default();
         health.report_on(store);
+        self.serve_with(protocol, health, is_shared)
+    }
+
+    /// Like [`Listener::serve`], for a proxy that may have no store.
+    pub fn serve_with(self, protocol: Router, health: Health, is_shared: bool) -> BoxFuture<'static, ()> {
         self.serve_routes(protocol.merge(health.routes()), is_shared)
     }
 
@@ -191,8 +196,8 @@ impl Listener {
     /// Waits for a client. The handshake is left to the returned future, so that it delays nobody else.
     async fn next(&mut self) -> (Connection, BoxFuture<'static, Option<Box<dyn Stream>>>) {
         static REFUSALS: Refusals = Refusals::new();
-        let mut connection =
-            Connection { client: None, local: self.address.clone(), has_tls: self.tls.is_some() };
+        let (local, has_tls) = (self.address.clone(), self.tls.is_some());
+        let mut connection = Connection { client: None, local, has_tls, login: Arc::default() };
         let stream: Box<dyn Stream> = match &mut self.socket {
             Socket::Unix(socket) => Box::new(axum::serve::Listener::accept(socket).await.0),
             Socket::Tcp(socket) => {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Random simulator runs cannot detect these mutants, because the mutants violate none of the
 /// properties that such runs check, or do so only at a very rare moment. Scripted scenarios and unit
 /// tests detect them instead.
-const LEFT_TO_OTHER_TESTS: [Mutant; 10] = [
+const LEFT_TO_OTHER_TESTS: [Mutant; 11] = [
     Mutant::NullBatchIsEmptyBatch,
     Mutant::AcceptOtherStatePart,
     Mutant::ProveExpiryTooLate,
@@ -22,6 +22,7 @@ const LEFT_TO_OTHER_TESTS: [Mutant; 10] = [
     Mutant::EndKeysWithoutBlock,
     Mutant::ReopenLowestView,
     Mutant::CheckLastEpochOnly,
+    Mutant::OneMemberAgrees,
 ];
 
 /// The mutants that change only what a pair does.

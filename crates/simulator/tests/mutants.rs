@@ -11,12 +11,16 @@ use quorate_crypto::{
 };
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
+use quorate_proof::{Agreement, SignedAnswer, TrustRoot};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, OF_TRADES, run_against};
 use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
-use quorate_types::{Batch, Digest, LedgerId, LedgerTime, Message, Quorums, Seq, Statement, View, limits};
+use quorate_types::{
+    Batch, Digest, Epoch, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Parameters,
+    Quorums, RegistryMode, ReplicaId, Seq, Statement, View, limits,
+};
 use std::io;
 use std::panic::catch_unwind;
 use std::path::PathBuf;
@@ -279,6 +283,42 @@ fn the_cache_vouches_for_no_other_signature() -> bool {
     [b"vote", b"else"].map(verifies) == [true, false]
 }
 
+/// X8: one member cannot make an answer agreed, however often it signs it.
+fn one_member_makes_no_agreement() -> bool {
+    let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]);
+    let member = |id: u8| GenesisMember {
+        name: format!("node{id}"),
+        vote: key(id).public_key(),
+        transport: key(id + 4).public_key(),
+        peer: format!("127.0.0.1:{id}"),
+        api: String::new(),
+        standby: false,
+    };
+    let trust = TrustRoot::from_genesis(Genesis {
+        name: "lists".to_owned(),
+        created: LedgerTime(1),
+        app: "kv".to_owned(),
+        faults: 1,
+        allow_crash_only: false,
+        parameters: Parameters::default(),
+        members: (0..4).map(member).collect(),
+        clients: Vec::new(),
+        operators: vec![NamedKey { name: "operator".to_owned(), key: key(9).public_key() }],
+        approvals: 1,
+        registry: RegistryMode::Open,
+    });
+    let (trust, question, answer) = (trust.expect("a valid genesis"), Digest([1; 32]), Digest([2; 32]));
+    let mut agreement = Agreement::new(question, Seq::ZERO);
+    let agreed = [(0, 1), (0, 2), (1, 2)].map(|(member, height)| {
+        let (epoch, height) = (Epoch::ZERO, Seq::new(height));
+        let bytes = SignedAnswer::signed_bytes(&trust.ledger(), epoch, height, &question, &answer);
+        let signature = key(member + 4).sign(&bytes);
+        let signed = SignedAnswer { epoch, member: ReplicaId::new(member.into()), height, answer, signature };
+        agreement.add(&trust, &signed) && agreement.is_agreed(&trust, &answer)
+    });
+    agreed == [false, false, true]
+}
+
 type Test = fn() -> bool;
 
 /// Pairs each mutant with the test that detects it. `NullBatchIsEmptyBatch` does not change how a
@@ -352,6 +392,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::TooFewSealedStores, || reopening::a_recovery_is_prepared(&[0]).is_ok()),
     (Mutant::IgnoreLostVotes, || reopening::a_survivor_has_lost_votes().is_ok()),
     (Mutant::OpenWithoutGap, || quorate_simulator::run_reopening_seed(0).is_ok()),
+    (Mutant::OneMemberAgrees, one_member_makes_no_agreement),
 ];
 
 #[test]

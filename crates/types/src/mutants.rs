@@ -152,6 +152,7 @@ mutants! {
     IgnoreFailedMessage "m116" "a call commits although one of its messages has failed"
     MessageWithoutRight "m117" "a message reaches a contract that the signer may not call"
     ClientOfIsItself "m118" "`client_of` takes every key for a first key"
+    OneMemberAgrees "m119" "one member's signed answer counts as agreed"
 }
 
 #[cfg(feature = "mutants")]

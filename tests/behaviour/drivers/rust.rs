@@ -154,6 +154,17 @@ async fn call(request: Request) -> Result<Value, Error> {
             let gist: Vec<_> = list.entries.iter().map(|one| [text(&one.key), text(&one.value)]).collect();
             marked(gist, &list, list.unproven())
         }
+        "agreed_list" | "agreed_keys" => {
+            let list = match request.call.as_str() {
+                "agreed_list" => kv.agreed_list(word(0)).await?,
+                _ => client.contract(word(0)).agreed_keys("").await?,
+            };
+            proven(Vec::from_iter(list.entries.iter().map(|one| [text(&one.key), text(&one.value)])), &list)
+        }
+        "agreed_query" => {
+            let answer = client.contract(word(0)).agreed_query(word(1)).await?;
+            proven((answer.failure.is_none(), hex::encode(&answer.output)), &answer)
+        }
         "entries" => {
             for one in client.topic(word(0)).read_from(number(1)).await? {
                 let gist = (text(&one.entry), one.sender.map(|sender| hex::encode(sender.0)));

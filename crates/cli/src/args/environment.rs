@@ -13,8 +13,9 @@ use std::ffi::OsString;
 const PREFIX: &str = "QUORATE_";
 /// The variable of `--endpoint`, and its second name, which counts if the first is not set.
 const ENDPOINTS: [&str; 2] = ["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT"];
-/// Variables that `lock`, `elect` and the watches set for the commands that they run.
-const GIVEN: [&str; 12] = [
+/// Variables that `dev`, `lock`, `elect` and the watches set for the commands that they run.
+const GIVEN: [&str; 13] = [
+    "QUORATE_PROXY",
     "QUORATE_LOCK_NAME",
     "QUORATE_LOCK_HOLDERS",
     "QUORATE_FENCE",

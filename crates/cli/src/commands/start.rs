@@ -30,11 +30,12 @@ pub(crate) enum Command {
                       console --genesis genesis.toml --key client.pem --tls-trust ca.pem"
     )]
     Console(console::Console),
-    /// Serve the clients of etcd, Consul and Kubernetes Leases, without trusting any single replica
+    /// Serve plain HTTP, and the clients of etcd, Consul and Kubernetes Leases, without trusting any single replica
     #[command(
-        after_help = "Without --tls-clients or --users, whoever reaches the proxy writes with its key. The \
-                      ledger must run the application coord: \
-                      quorate app add coord\n\nExamples:\n  quorate proxy --etcd 127.0.0.1:2379\n  \
+        after_help = "Without --tls-clients or --users, whoever reaches the proxy writes with its key. For \
+                      all but --http, the ledger must run the application coord: \
+                      quorate app add coord\n\nExamples:\n  quorate proxy --key client.pem --http \
+                      127.0.0.1:7300\n  quorate proxy --etcd 127.0.0.1:2379\n  \
                       quorate proxy --consul 127.0.0.1:8500 --kubernetes 127.0.0.1:8001"
     )]
     Proxy(proxy::Proxy),

@@ -4,14 +4,18 @@ use super::{Client, deadline_after};
 use crate::checks::{at_most, check_contract, invalid};
 use crate::error::{ClientError, Error};
 use crate::gateways::{Api, token_header, wall_ms};
-use crate::read::{AppKeys, Calls};
+use crate::read::{AgreedAnswer, AgreedListing, AppKeys, Calls};
 use crate::submit::Outcome;
 use quorate_api::v1;
+use quorate_api::v1::question::{Call, What};
+use quorate_api::v1::read_list_request::AppScan;
+use quorate_crypto::Signer;
 use quorate_types::contracts::{self, ContractChange};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{FailReason, StateKey};
 use std::time::Duration;
 use tokio::time::Instant;
+use tonic::metadata::{Ascii, MetadataValue};
 
 /// The first and the longest pause before a busy call is signed again. No debt lasts longer than a second.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -21,6 +25,12 @@ impl Client {
     /// Returns a handle for the contract `name`, which need not exist yet.
     pub fn contract<'c>(&'c self, name: &'c str) -> Contract<'c> {
         Contract { client: self, name }
+    }
+
+    /// A new access token of this client's key, which makes it the sender of a query.
+    pub(crate) fn own_token(&self) -> Result<MetadataValue<Ascii>, ClientError> {
+        let now = wall_ms().saturating_add_signed(self.clock_ahead_ms());
+        Ok(token_header(self.key.as_ref().ok_or(ClientError::NoKey)?, &self.trust().ledger(), now))
     }
 }
 
@@ -109,9 +119,7 @@ impl Contract<'_> {
     ) -> Result<QueryAnswer, ClientError> {
         let (client, pool, payload) = (self.client, &self.client.pool, payload.as_ref());
         self.check(payload)?;
-        let now = wall_ms().saturating_add_signed(client.clock_ahead_ms());
-        let token =
-            token_header(client.key.as_ref().ok_or(ClientError::NoKey)?, &client.trust().ledger(), now);
+        let token = client.own_token()?;
         let ask = |mut api: Api| {
             let asked = v1::QueryContractRequest {
                 name: self.name.to_owned(),
@@ -133,6 +141,27 @@ impl Contract<'_> {
         let (endpoint, (failure, v1::ContractAnswer { height, output, fuel, .. })) =
             client.in_time(pool.first_valid(&pool.query_delay, ask, |_| None, check)).await?;
         Ok(QueryAnswer { endpoint, height, failure, output, fuel })
+    }
+
+    /// Like [`Contract::query`], but f + 1 members must sign the same answer, so it is true. Each member runs
+    /// the call with its own clock: an answer that holds the time may never agree.
+    ///
+    /// # Errors
+    /// [`ClientError::NotFound`] if the members agree that there is no such contract. Otherwise like
+    /// [`Client::agreed_pager`] and [`crate::AgreedPager::page`].
+    pub async fn agreed_query(&self, payload: impl AsRef<[u8]>) -> Result<AgreedAnswer, Error> {
+        let payload = payload.as_ref().to_vec();
+        self.check(&payload)?;
+        let sender = self.client.key.as_ref().ok_or(ClientError::NoKey)?.public_key().0.to_vec();
+        let mut pager = self.client.agreed_pager().await?;
+        let answer = pager.page(What::Call(Call { contract: self.name.to_owned(), payload, sender })).await?;
+        if answer.no_contract {
+            return Err(ClientError::NotFound(format!("the ledger has no contract {}", self.name)).into());
+        }
+        // A correct member has given the reason, so an unknown one comes from newer rules.
+        let known = u8::try_from(answer.reason).ok().and_then(FailReason::from_code);
+        let failure = (answer.reason != 0).then(|| known.unwrap_or(FailReason::Application));
+        Ok(AgreedAnswer { height: pager.height(), failure, output: answer.output })
     }
 
     /// Reads the value of one of the contract's keys; `None` if the key is absent. The read is linearizable
@@ -160,6 +189,18 @@ impl Contract<'_> {
     /// ```
     pub fn keys(&self, prefix: impl Into<Vec<u8>>) -> AppKeys {
         AppKeys::of_contract(self.client.clone(), self.name.to_owned(), prefix.into())
+    }
+
+    /// Like [`Contract::keys`], but f + 1 members must sign each page. So no key is missing.
+    ///
+    /// # Errors
+    /// Like [`Client::agreed_pager`] and [`crate::AgreedPager::page`].
+    pub async fn agreed_keys(&self, prefix: impl AsRef<[u8]>) -> Result<AgreedListing, Error> {
+        check_contract(self.name)?;
+        let (app, prefix) = (self.name, prefix.as_ref());
+        let page =
+            |after| What::App(AppScan { app: app.to_owned(), prefix: prefix.to_vec(), after, limit: 0 });
+        self.client.agreed_pager().await?.all(page).await
     }
 
     /// Streams the contract's committed calls, beginning with the block at height `from`. It shows only

@@ -4,8 +4,9 @@ use super::Client;
 use crate::checks::check_keys;
 use crate::error::ClientError;
 use crate::read::{
-    AppKeys, Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries, ProvenRead,
-    TopicEntry, VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys, read_local,
+    AgreedPager, AppKeys, Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries,
+    ProvenRead, TopicEntry, VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys,
+    read_local,
 };
 use quorate_api::v1;
 use quorate_types::StateKey;
@@ -28,6 +29,14 @@ impl Client {
     /// does without if none answers.
     pub async fn pager(&self) -> Pager {
         Pager::new(self.pool.clone()).await
+    }
+
+    /// Begins a list whose pages f + 1 members sign, so that none can invent an entry or leave one out.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::read_current`].
+    pub async fn agreed_pager(&self) -> Result<AgreedPager, ClientError> {
+        Ok(AgreedPager::new(self.clone(), self.current_height().await?))
     }
 
     /// Reads `keys` from the state as of a certified block. The block header proves each key's

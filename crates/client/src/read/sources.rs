@@ -109,7 +109,7 @@ pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
 }
 
 /// Picks the reason to report. It takes `witnesses` gateways to include an honest one.
-fn verdict(lacks: Vec<Lack>, witnesses: usize) -> Lack {
+pub(super) fn verdict(lacks: Vec<Lack>, witnesses: usize) -> Lack {
     use ClientError::{BadAnswer, MayNotRead, NotFound, TooOld, Unreachable};
     let agree = |says: fn(&Lack) -> bool| lacks.iter().filter(|lack| says(lack)).count() >= witnesses;
     let has_no_proof = agree(|lack| matches!(lack, Lack::NoProof { .. }));

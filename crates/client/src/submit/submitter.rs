@@ -35,6 +35,11 @@ impl Submitter {
         self.window.take(nonce);
     }
 
+    /// See [`SessionWindow::has_skipped`].
+    pub(crate) fn has_skipped(&self, nonce: TransactionNonce, width: u32) -> bool {
+        self.window.has_skipped(nonce, width)
+    }
+
     /// Stops tracking `nonce`, because the ledger has used its number.
     pub(crate) fn forget(&self, nonce: &TransactionNonce) {
         self.window.forget(nonce);

@@ -34,6 +34,8 @@ struct Taken {
     /// The nonces of signed transactions that are not being submitted now. Each such transaction
     /// was never sent, or has no known outcome.
     idle: BTreeSet<TransactionNonce>,
+    /// The transaction that was submitted last.
+    latest: Option<TransactionNonce>,
 }
 
 /// Tracks the nonces of this client's unfinished transactions. The client uses them to avoid
@@ -74,6 +76,7 @@ impl SessionWindow {
         let nonce = transaction.nonce();
         let mut taken = self.lock();
         taken.idle.remove(&nonce);
+        taken.latest = Some(nonce);
         let is_first = taken.in_flight.insert(nonce);
         InFlight { window: self, nonce: is_first.then_some(nonce), used: AtomicBool::new(false) }
     }
@@ -100,6 +103,15 @@ impl SessionWindow {
     /// a gap.
     pub(crate) fn is_blocked(&self, nonce: TransactionNonce, width: u32) -> bool {
         nonce.number.above(lowest(&self.lock().idle, nonce)) >= u64::from(width)
+    }
+
+    /// Like [`Self::is_blocked`], but the client must have submitted a later number than the gap. A program
+    /// that signs ahead, or that submits elsewhere, has no gap, and must not use up sessions.
+    pub(crate) fn has_skipped(&self, nonce: TransactionNonce, width: u32) -> bool {
+        let taken = self.lock();
+        let gap = TransactionNonce { number: lowest(&taken.idle, nonce), ..nonce };
+        nonce.number.above(gap.number) >= u64::from(width)
+            && taken.latest.is_some_and(|latest| gap < latest && latest < nonce)
     }
 }
 

@@ -18,7 +18,7 @@ use tokio::sync::{Mutex as Turn, OwnedMutexGuard};
 use tonic::Status;
 
 /// How long a query waits for the block that it must see.
-const BLOCK_WAIT: Duration = Duration::from_secs(2);
+pub(super) const BLOCK_WAIT: Duration = Duration::from_secs(2);
 /// How many queries may wait or run, and how many of one key. Each holds a payload.
 const MAX_QUERIES: usize = 256;
 const MAX_QUERIES_EACH: usize = 64;
@@ -77,6 +77,15 @@ impl Service {
         reader: &Reader,
         asked: v1::QueryContractRequest,
     ) -> Result<v1::ContractAnswer, Status> {
+        self.query_in_place(reader, asked).await.map(|(answer, _)| answer)
+    }
+
+    /// Also returns the query's place. A caller that waits with the answer keeps it, so that few can.
+    pub(super) async fn query_in_place(
+        &self,
+        reader: &Reader,
+        asked: v1::QueryContractRequest,
+    ) -> Result<(v1::ContractAnswer, Arc<Turn<()>>), Status> {
         let sender = reader.key()?;
         check_name(&asked.name)
             .map_err(|why| refuse(Reason::NoContract, format!("there is no such contract: {why}")))?;
@@ -89,7 +98,8 @@ impl Service {
         let place = line.place(sender)?;
         self.reach((asked.at_least, 0), BLOCK_WAIT).await?;
         let turn = line.turn(place).await;
-        self.on_thread(turn, move |service| service.run_query(sender, &asked)).await
+        let place = OwnedMutexGuard::mutex(&turn[0]).clone();
+        Ok((self.on_thread(turn, move |service| service.run_query(sender, &asked)).await?, place))
     }
 
     fn run_query(

@@ -85,7 +85,11 @@ fn page(state: &Snapshot, list: &List, mut page: v1::ReadLocalResponse) -> io::R
     Ok(v1::ListPage { page: Some(page), may_lack: lacks, proof: None })
 }
 
-fn add_leases(state: &Snapshot, scan: &KvScan, page: &mut v1::ReadLocalResponse) -> io::Result<()> {
+pub(super) fn add_leases(
+    state: &Snapshot,
+    scan: &KvScan,
+    page: &mut v1::ReadLocalResponse,
+) -> io::Result<()> {
     let found = leases(state, &scan.prefix, scan.after.as_deref(), max_entries(scan.limit), state.time)?;
     let entry = |(key, lease): (Vec<u8>, Lease)| {
         let (value, expires_ms) = (lease.to_bytes(), Some(lease.expires.0));
@@ -128,7 +132,7 @@ pub(crate) fn leases(
 }
 
 /// Describes `list` for the access log.
-fn list_text(list: &List) -> Value {
+pub(super) fn list_text(list: &List) -> Value {
     let (field, prefix) = match list {
         List::Keys(scan) => ("keys", &scan.prefix[..]),
         List::Topics(topics) => ("topics", &topics.prefix[..]),

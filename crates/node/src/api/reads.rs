@@ -110,8 +110,8 @@ impl Service {
                 response.more = Some(false);
                 if let Some(leaf) = leaf {
                     let length = leaf.length;
-                    response.topic_entries =
-                        self.topic_entries(&read, max_entries(read.limit), (length, height))?;
+                    let most = (max_entries(read.limit), limits::MAX_PAGE_BYTES);
+                    response.topic_entries = self.topic_entries(&read, most, (length, height))?;
                     let last = response.topic_entries.last();
                     response.more = Some(last.is_some_and(|last| last.index + 1 < length));
                     response.topics = vec![topic_info(read.topic, leaf)];
@@ -147,7 +147,7 @@ impl Service {
 }
 
 /// Describes `query` for the access log.
-fn query_text(query: &Query) -> Value {
+pub(super) fn query_text(query: &Query) -> Value {
     let (field, name) = match query {
         Query::KvGet(key) => ("key", key),
         Query::KvList(KvList { prefix, .. })
@@ -203,7 +203,7 @@ pub(crate) fn topic_page(
     Ok((found.into_iter().map(|(topic, leaf)| topic_info(topic, leaf)).collect(), Some(more)))
 }
 
-fn kv_entry((key, stored): (Vec<u8>, StoredValue)) -> v1::KvEntry {
+pub(super) fn kv_entry((key, stored): (Vec<u8>, StoredValue)) -> v1::KvEntry {
     let expires_ms = stored.expires.map(|expires| expires.0);
     v1::KvEntry { key, value: stored.value, height: stored.height, index: stored.index, expires_ms }
 }

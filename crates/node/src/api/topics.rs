@@ -6,7 +6,7 @@ use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::{Service, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
 use quorate_crypto::transaction_id;
-use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId, limits};
+use quorate_types::{Batch, Operation, Operations, PublicKey, Seq, TransactionId};
 use std::cell::Cell;
 use std::sync::Arc;
 use tonic::Status;
@@ -35,7 +35,7 @@ struct ReadTransaction {
 }
 
 impl Service {
-    /// Returns as many entries of a topic as fit into an answer, up to `limit`. `length` is the
+    /// Returns up to `limit` entries of a topic, and ends once it has `most_bytes`. `length` is the
     /// number of entries that the topic has after the block at `height`.
     ///
     /// # Errors
@@ -43,7 +43,7 @@ impl Service {
     pub(crate) fn topic_entries(
         &self,
         read: &TopicRead,
-        limit: usize,
+        (limit, most_bytes): (usize, usize),
         (length, height): (u64, Seq),
     ) -> Result<Vec<TopicEntry>, Status> {
         let (first, has_gap) = (self.first_block()?, self.shared.index_may_have_gap());
@@ -75,7 +75,7 @@ impl Service {
             bytes += entry.len();
             let (txid, sender) = (id.0.to_vec(), sender.0.to_vec());
             entries.push(TopicEntry { index, entry, txid, height: height.get(), sender });
-            if bytes >= limits::MAX_PAGE_BYTES || read_bytes.get() >= MAX_READ_BYTES {
+            if bytes >= most_bytes || read_bytes.get() >= MAX_READ_BYTES {
                 break;
             }
         }

@@ -131,6 +131,19 @@ fn x1_marks_of_two_epochs_make_no_quorum() {
 }
 
 #[test]
+fn x8_answers_of_two_epochs_make_no_agreement() {
+    use crate::agreement::tests::{agreement, signed};
+    let (mut trust, mut agreement, answer) = (trust(), agreement(), Digest([1; 32]));
+    assert!(agreement.add(&trust, &signed(&trust, 0, 1, 5, answer)));
+    trust.follow(&handover(&trust.clone(), 0)).expect("the handover must prove the next members");
+    assert!(!agreement.add(&trust, &signed(&trust, 0, 2, 5, answer)));
+    for (id, is_agreed) in [(2, false), (3, true)] {
+        assert!(agreement.add(&trust, &signed(&trust, 1, id, 5, answer)));
+        assert_eq!(agreement.is_agreed(&trust, &answer), is_agreed);
+    }
+}
+
+#[test]
 fn g4_an_invalid_handover_is_refused() {
     let trust = trust();
     let good = handover(&trust, 0);

@@ -2,9 +2,10 @@
 
 use super::{Address, authority};
 use crate::lock;
+use axum::http::HeaderValue;
 use axum::http::uri::Authority;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// An extension of every request.
@@ -15,6 +16,8 @@ pub(crate) struct Connection {
     /// The proxy's end.
     pub(crate) local: Address,
     pub(crate) has_tls: bool,
+    /// The header with which a user has last logged in on this connection, and the token for it.
+    pub(crate) login: Arc<Mutex<Option<(HeaderValue, String)>>>,
 }
 
 impl Connection {

@@ -1,6 +1,6 @@
 //! The routes for probes and for monitoring, which every port has.
 
-use crate::Store;
+use crate::{Store, http};
 use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
@@ -22,24 +22,32 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 const STARTING: &str = "the proxy is starting: its mirror is not current yet";
 
-/// What a proxy tells probes. Until it has a store, it is alive but not ready. Clones share the store.
+/// What a proxy tells probes. Until it has something to report on, it is alive but not ready. Clones
+/// share that.
 #[derive(Clone, Debug, Default)]
-pub struct Health(Arc<OnceLock<Store>>);
+pub struct Health(Arc<OnceLock<(Option<Store>, Option<http::Service>)>>);
 
 impl Health {
     /// Reports on `store` from now on. Only the first call counts.
     pub fn report_on(&self, store: Store) {
-        self.0.get_or_init(|| store);
+        self.report_on_all(Some(store), None);
     }
 
-    /// Whether the store can do its work.
+    /// Like [`Health::report_on`], for all parts that a proxy has.
+    pub fn report_on_all(&self, store: Option<Store>, http: Option<http::Service>) {
+        self.0.get_or_init(|| (store, http));
+    }
+
+    /// Whether all parts can do their work.
     fn ready(&self) -> Result<(), String> {
-        self.0.get().map_or_else(|| Err(STARTING.to_owned()), Store::health)
+        let (store, http) = self.0.get().ok_or(STARTING)?;
+        store.iter().try_for_each(Store::health)?;
+        http.iter().try_for_each(http::Service::health)
     }
 
     /// Fails only if a restart could help. An outage of the ledger is no reason for one.
     fn alive(&self) -> Result<(), String> {
-        self.0.get().and_then(|store| store.stopped().now_or_never()).map_or(Ok(()), Err)
+        self.0.get().and_then(|(store, _)| store.as_ref()?.stopped().now_or_never()).map_or(Ok(()), Err)
     }
 
     pub(super) fn routes(self) -> Router {
@@ -78,9 +86,10 @@ async fn health(State(own): State<Health>, RawQuery(query): RawQuery) -> Respons
 }
 
 async fn metrics(State(own): State<Health>) -> Response {
-    let Some(store) = own.0.get() else { return probe(Err(STARTING.to_owned())).into_response() };
-    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], store.metrics())
-        .into_response()
+    let Some((store, http)) = own.0.get() else { return probe(Err(STARTING.to_owned())).into_response() };
+    let text = http.as_ref().map(|http| http.metrics(store.is_none())).unwrap_or_default()
+        + &store.as_ref().map_or_else(|| "# EOF\n".to_owned(), Store::metrics);
+    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text).into_response()
 }
 
 /// Like etcd, the proxy reports only on the whole server, whose name is empty.

@@ -110,7 +110,8 @@ async fn answer_after(frames: Vec<u8>, stream: u32) -> String {
         .write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, 0, 0, &[]), &frames].concat())
         .await
         .unwrap();
-    let connection = Connection { client: None, local: Address::Unix("s".into()), has_tls: false };
+    let connection =
+        Connection { client: None, local: Address::Unix("s".into()), has_tls: false, login: Arc::default() };
     let conversation =
         converse(Box::new(server), connection, Health::default().routes(), Unsent::new(MAX_UNSENT));
     // Otherwise tokio would make the server pause in its reading.
@@ -149,7 +150,8 @@ async fn any_authority_is_served_also_from_the_table() {
 #[test]
 fn a_client_is_told_an_address_that_it_can_dial() {
     let url = |local: &str, has_tls, host: &str| {
-        Connection { client: None, local: local.parse().unwrap(), has_tls }.url(host.parse().ok().as_ref())
+        Connection { client: None, local: local.parse().unwrap(), has_tls, login: Arc::default() }
+            .url(host.parse().ok().as_ref())
     };
     assert_eq!(url("10.0.0.1:1", true, "etcd.example:2379"), "https://etcd.example:2379");
     assert_eq!(url("[::ffff:10.0.0.1]:1", false, "____"), "http://10.0.0.1:1");

@@ -48,8 +48,8 @@ pub(crate) enum App {
     },
     /// List the keys of the application's state in order, with proven values
     ///
-    /// The list includes everything that was committed before it began. Each entry is proven, but a
-    /// gateway could leave one out. The list is the state after one block. If the gateway cannot hold
+    /// The list includes everything that was committed before it began. Each entry is proven, but by
+    /// default a gateway could leave one out. The list is the state after one block. If the gateway cannot hold
     /// that state until the list ends, the command warns, and the JSON field `snapshot` is false.
     #[command(
         after_help = "Examples:\n  quorate app keys --app tokens balance/\n  quorate app keys --hex 62616c --limit 10"

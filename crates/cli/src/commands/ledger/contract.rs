@@ -17,6 +17,7 @@ pub(super) use deploy::Switch;
 use crate::context::Context;
 use crate::failure::Result;
 use crate::outcome::Write;
+use crate::pages::Consistency;
 use crate::runtime::online;
 use crate::schema::{Document, Fields, SENDER, WRITTEN};
 use crate::watch::Watch;
@@ -74,9 +75,14 @@ pub(crate) enum Contract {
         #[command(flatten)]
         write: Write,
     },
-    /// Ask one gateway what a call would return, without a transaction or a proof
+    /// Ask what a call would return, without a transaction
     #[command(after_help = "Example:\n  quorate contract query tokens '{\"balance\":{}}'")]
-    Query(Request),
+    Query {
+        #[command(flatten)]
+        request: Request,
+        #[command(flatten)]
+        consistency: Consistency,
+    },
     /// Print each committed call of a contract with its output, from verified blocks
     ///
     /// A block shows only the contract that a transaction calls, and no messages between contracts.
@@ -115,7 +121,9 @@ pub(super) fn run(context: &Context, command: Contract) -> Result {
         Contract::Test { folder, arguments } => replay::test(context.output, &folder, &arguments),
         Contract::Deploy(asked) => online(asked.run(context)),
         Contract::Call { request, dry_run, write } => online(call::call(context, request, dry_run, &write)),
-        Contract::Query(request) => online(call::query(context, request)),
+        Contract::Query { request, consistency } => {
+            online(call::query(context, request, consistency.is_agreed()))
+        }
         Contract::Watch { name, failed, mut watch } => {
             online(call::watch(context, &watch.name(name, "contract")?, failed, &watch))
         }
@@ -135,8 +143,8 @@ pub(super) const DOCUMENTS: &[Document] = &[
     ("contract.call", WRITTEN, &[]),
     (
         "contract.query",
-        &[("output", "bytes"), ("fuel", "integer"), ("height", "integer"), ("endpoint", "string")],
-        &[],
+        &[("output", "bytes"), ("height", "integer"), ("consistency", "string")],
+        &[("fuel?", "integer"), ("endpoint?", "string"), ("current?", "boolean")],
     ),
     (
         "contract.watch",

@@ -13,14 +13,15 @@ use crate::failure::Result;
 use crate::options::duration;
 use crate::outcome::{Fence, Write, document, line, revision, write};
 use crate::output::{List, bytes, time};
-use crate::pages::{Pages, Prefix, end, some_keys, source};
+use crate::pages::{Consistency, Lister, Pages, Prefix, some_keys};
 use crate::schema::{Document, Fields, LIST, SENDER, WRITTEN};
 use crate::values;
 use crate::watch::Watch;
 use clap::Subcommand;
 use get::Get;
-use quorate_client::v1::read_local_request::{KvScan, Query};
-use quorate_client::{Operation, Operations, Pager, v1};
+use quorate_client::v1::question::What;
+use quorate_client::v1::read_local_request::KvScan;
+use quorate_client::{Operation, Operations, v1};
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -132,9 +133,9 @@ pub(crate) enum Kv {
         #[arg(long)]
         raw: bool,
     },
-    /// List keys in order, as one replica reports them, without a proof
+    /// List keys in order
     ///
-    /// The list is the state after one block. If the replica cannot hold that state until the list
+    /// By default, one replica reports them without a proof. The list is the state after one block. If the replica cannot hold that state until the list
     /// ends, the command warns, and the JSON field `snapshot` is false.
     List {
         #[command(flatten)]
@@ -148,6 +149,8 @@ pub(crate) enum Kv {
         /// List only the keys, without values
         #[arg(long)]
         keys_only: bool,
+        #[command(flatten)]
+        consistency: Consistency,
     },
     /// List the writes to a key, newest first, as `quorate history` does
     History {
@@ -190,8 +193,9 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
         Kv::History { name, down_to, range } => {
             history::run(context, History { name: Some(name), topic: None, down_to, range }).await
         }
-        Kv::List { prefix, after, limit, keys_only } => {
-            list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, keys_only).await
+        Kv::List { prefix, after, limit, keys_only, consistency } => {
+            list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, keys_only, &consistency)
+                .await
         }
         Kv::Watch { name, prefix, watch: options, raw } => {
             let name = name.map(key).transpose()?;
@@ -219,6 +223,7 @@ async fn list(
     after: Option<Vec<u8>>,
     limit: Option<u32>,
     keys_only: bool,
+    consistency: &Consistency,
 ) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
@@ -226,12 +231,12 @@ async fn list(
         let after = last.map(|last| last.key.clone()).or_else(|| after.clone());
         KvScan { prefix: prefix.clone(), after, limit, without_values: keys_only }
     };
-    let ask = async |pager: &mut Pager, scan| {
-        some_keys(scan, async |scan| pager.page(Query::KvScan(scan)).await).await
+    let ask = async |lister: &mut Lister, scan| {
+        some_keys(scan, async |scan| lister.page(What::Keys(scan)).await).await
     };
-    let mut pages =
-        Pages::begin(client.pager().await, limit, page, ask, |answer| &mut answer.entries).await?;
-    let head = source(context, "quorate.kv.list.v1", &pages.endpoint, &pages.pager);
+    let lister = Lister::new(&client, consistency.is_agreed()).await?;
+    let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;
+    let head = pages.pager.source(context, "quorate.kv.list.v1", &pages.endpoint);
     let document = |entry: &v1::KvEntry| {
         let mut object = json!({
             "key": bytes(&entry.key), "revision": revision(entry.height, entry.index),
@@ -255,7 +260,7 @@ async fn list(
         list.page(&entries, document, row);
     }
     let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));
-    end(context, (Some(list), pages.pager.heights()), "--after", next);
+    pages.pager.end(context, list, next);
     Ok(())
 }
 

@@ -9,11 +9,12 @@ use crate::governance;
 use crate::key_names::KeyNames;
 use crate::outcome::lease_document;
 use crate::output::{List, bytes, time};
-use crate::pages::{Pages, Prefix, end, some_keys, source};
+use crate::pages::{Consistency, Lister, Pages, Prefix, some_keys};
 use crate::schema::{Document, LIST};
 use clap::Args;
+use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::KvScan;
-use quorate_client::{AccessChange, Lease, Pager, v1};
+use quorate_client::{AccessChange, Lease, v1};
 use quorate_types::Refusal;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -28,9 +29,11 @@ pub(crate) struct Asked {
     /// List at most this many locks; without this option, all are listed
     #[arg(long)]
     limit: Option<u32>,
+    #[command(flatten)]
+    consistency: Consistency,
 }
 
-pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Asked) -> Result {
+pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consistency }: Asked) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
     let (prefix, after) = (prefix.into_vec(), after.map(OsString::into_vec));
@@ -40,9 +43,9 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Aske
     };
     // An idle ledger makes no blocks, so its state may still have leases that have expired.
     let now = wall_ms();
-    let ask = async |pager: &mut Pager, scan| {
+    let ask = async |lister: &mut Lister, scan| {
         let held = async |scan| {
-            let mut read = pager.leases(scan).await?;
+            let mut read = lister.page(What::Leases(scan)).await?;
             read.answer.entries.retain(|entry| entry.expires_ms > Some(now));
             Ok(read)
         };
@@ -55,9 +58,9 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Aske
             }
         })
     };
-    let mut pages =
-        Pages::begin(client.pager().await, limit, page, ask, |answer| &mut answer.entries).await?;
-    let head = source(context, "quorate.lease.list.v1", &pages.endpoint, &pages.pager);
+    let lister = Lister::new(&client, consistency.is_agreed()).await?;
+    let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;
+    let head = pages.pager.source(context, "quorate.lease.list.v1", &pages.endpoint);
     let mut list = List::new(context.output, head, "leases", &["NAME", "FENCE", "UNTIL", "CLIENT", "HOLDER"]);
     let mut names = KeyNames::default();
     while let Some(entries) = pages.next().await? {
@@ -77,7 +80,7 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit }: Aske
         });
     }
     let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));
-    end(context, (Some(list), pages.pager.heights()), "--after", next);
+    pages.pager.end(context, list, next);
     Ok(())
 }
 

@@ -11,14 +11,16 @@ use crate::escape::{shell_word, shown};
 use crate::failure::Result;
 use crate::outcome::{Fence, Write, document, line, revision, write};
 use crate::output::{List, bytes};
-use crate::pages::{Pages, Prefix, end, source};
+use crate::pages::{Consistency, Lister, Pages, Prefix};
 use crate::schema::{Document, LIST, SENDER, WRITTEN};
 use crate::values;
 use crate::watch::{Event, Watch, blocks};
 use clap::Subcommand;
+use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
 use quorate_client::{
-    Appended, ClientError, Guarantee, LocalRead, Operation, OperationOutput, Pager, VerifiedBlock, v1,
+    Appended, ClientError, ErrorCode, Guarantee, LocalRead, Operation, OperationOutput, Pager, VerifiedBlock,
+    v1,
 };
 use read::Read;
 use serde_json::json;
@@ -89,9 +91,9 @@ pub(crate) enum Topic {
         #[arg(long)]
         raw: bool,
     },
-    /// List topics, as one replica reports them, without a proof
+    /// List topics
     ///
-    /// The list is the state after one block. If the replica cannot hold that state until the list
+    /// By default, one replica reports them without a proof. The list is the state after one block. If the replica cannot hold that state until the list
     /// ends, the command warns, and the JSON field `snapshot` is false.
     List {
         #[command(flatten)]
@@ -102,6 +104,8 @@ pub(crate) enum Topic {
         /// List at most this many topics; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
+        #[command(flatten)]
+        consistency: Consistency,
     },
     /// List who appended the entries, newest first, as `quorate history --topic` does
     History {
@@ -159,8 +163,8 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
         Topic::History { topic, range } => {
             history::run(context, History { name: None, topic: Some(topic), down_to: None, range }).await
         }
-        Topic::List { prefix, after, limit } => {
-            list(context, prefix.into_vec(), after.map(OsString::into_vec), limit).await
+        Topic::List { prefix, after, limit, consistency } => {
+            list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, &consistency).await
         }
         Topic::Watch { topic, mut watch, raw } => {
             follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, raw).await
@@ -217,7 +221,13 @@ async fn first_topics(pager: &mut Pager, asked: TopicPage) -> Result<LocalRead> 
     Ok(read)
 }
 
-async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit: Option<u32>) -> Result {
+async fn list(
+    context: &Context,
+    prefix: Vec<u8>,
+    after: Option<Vec<u8>>,
+    limit: Option<u32>,
+    consistency: &Consistency,
+) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
     // To a node, an empty `after` means the start of the list.
@@ -225,18 +235,21 @@ async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit:
     let after = after.unwrap_or_default();
     let page = |last: Option<&v1::TopicInfo>, limit| {
         let after = last.map_or_else(|| after.clone(), |last| last.topic.clone());
-        Query::TopicPage(TopicPage { prefix: prefix.clone(), after, limit })
+        TopicPage { prefix: prefix.clone(), after, limit }
     };
-    let ask = async |pager: &mut Pager, query: Query| {
-        let mut read = match (pager.page(query.clone()).await, query) {
-            (Err(ClientError::Unreachable(_)), Query::TopicPage(asked)) => first_topics(pager, asked).await?,
+    let ask = async |lister: &mut Lister, asked: TopicPage| {
+        let mut read = match (lister.page(What::Topics(asked.clone())).await, lister) {
+            (Err(failure), Lister::Local(pager)) if failure.code == ErrorCode::Unreachable => {
+                first_topics(pager, asked).await?
+            }
             (read, _) => read?,
         };
         read.answer.topics.retain(|topic| !(skips_empty && topic.topic.is_empty()));
         Ok(read)
     };
-    let mut pages = Pages::begin(client.pager().await, limit, page, ask, |answer| &mut answer.topics).await?;
-    let head = source(context, "quorate.topic.list.v1", &pages.endpoint, &pages.pager);
+    let lister = Lister::new(&client, consistency.is_agreed()).await?;
+    let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.topics).await?;
+    let head = pages.pager.source(context, "quorate.topic.list.v1", &pages.endpoint);
     let document = |topic: &v1::TopicInfo| {
         json!({
             "topic": bytes(&topic.topic), "length": topic.length, "running_hash": hex::encode(&topic.hash),
@@ -249,7 +262,7 @@ async fn list(context: &Context, prefix: Vec<u8>, after: Option<Vec<u8>>, limit:
         });
     }
     let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.topic), shell_word(&last.topic)));
-    end(context, (Some(list), pages.pager.heights()), "--after", next);
+    pages.pager.end(context, list, next);
     Ok(())
 }
 

@@ -166,6 +166,9 @@ fn client_variable((protocol, address): &(&str, Address)) -> Option<(&'static st
     let name = match *protocol {
         "etcd" => "ETCDCTL_ENDPOINTS",
         "consul" => "CONSUL_HTTP_ADDR",
+        "http" if matches!(address, Address::Tcp(_)) => {
+            return Some(("QUORATE_PROXY", format!("http://{address}")));
+        }
         _ => return None,
     };
     Some(match address {

@@ -1,4 +1,5 @@
-//! `quorate proxy`: serves the clients of etcd, Consul and Kubernetes Leases until it is stopped.
+//! `quorate proxy`: serves verified answers over HTTP, and the clients of etcd, Consul and Kubernetes Leases,
+//! until it is stopped.
 
 mod cache;
 mod ports;
@@ -9,8 +10,8 @@ use crate::failure::{Failure, Result};
 use crate::runtime;
 use crate::schema::Document;
 use axum::Router;
-use clap::Args;
-use quorate_proxy::{Address, Options, StartError, Store, consul, etcd, kubernetes, receipts};
+use clap::{ArgGroup, Args};
+use quorate_proxy::{Address, Health, Options, StartError, Store, consul, etcd, http, kubernetes, receipts};
 use quorate_types::ErrorCode;
 use quorate_types::roles::KeyRange;
 use serde_json::{Value, json};
@@ -18,6 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Clone, Debug, Args)]
 #[command(mut_group("Protocols", |group| group.required(true)))]
+#[command(group(ArgGroup::new("logins").args(["etcd", "http"]).multiple(true)))]
 pub(crate) struct Proxy {
     #[command(flatten)]
     protocols: Protocols,
@@ -48,17 +50,29 @@ pub(super) struct Protocols {
     /// Serve Kubernetes Leases at IP:PORT or unix:PATH
     #[arg(long, value_name = "ADDRESS")]
     kubernetes: Option<Address>,
+    /// Sign, submit, read and watch with plain JSON, and verify every answer, at IP:PORT or unix:PATH
+    #[arg(long, value_name = "ADDRESS")]
+    http: Option<Address>,
     /// The datacenter that Consul's clients name [default: dc1]
     #[arg(long, value_name = "NAME", requires = "consul")]
     datacenter: Option<consul::Datacenter>,
 }
 
+const HTTP: &str = "http";
+
 /// Makes the routes of a protocol, and adds those that all protocols share.
 type Routes = fn(Store, &Protocols, &Ports, Router) -> Router;
 
 impl Protocols {
-    /// The name, address and routes of each protocol to serve.
-    fn chosen(&self) -> impl Iterator<Item = (&'static str, &Address, Routes)> {
+    /// The name and address of each protocol to serve.
+    fn chosen(&self) -> impl Iterator<Item = (&'static str, &Address)> {
+        self.mirrored()
+            .map(|(name, address, _)| (name, address))
+            .chain(self.http.iter().map(|one| (HTTP, one)))
+    }
+
+    /// Those that need a mirror of `coord`, with their routes.
+    fn mirrored(&self) -> impl Iterator<Item = (&'static str, &Address, Routes)> {
         let all: [(_, _, Routes); 3] = [
             ("etcd", &self.etcd, |store, _, ports, more| etcd::router_with(store, ports.etcd.clone(), more)),
             ("consul", &self.consul, |store, all, _, more| {
@@ -75,18 +89,19 @@ impl Protocols {
 
     /// Fails, with the advice `fix`, if other machines could reach one of the addresses.
     pub(super) fn need_local(&self, fix: &str) -> Result {
-        let Some((name, address, _)) = self.chosen().find(|(_, address, _)| !address.is_local()) else {
+        let Some((name, address)) = self.chosen().find(|(_, address)| !address.is_local()) else {
             return Ok(());
         };
         Err(Failure::new(ErrorCode::Usage)
             .what(format!("--{name} is not a local address"))
-            .why(exposure(address))
+            .why(exposure(name, address))
             .only_fix(fix))
     }
 }
 
-fn exposure(address: &Address) -> String {
-    format!("whoever reaches {address} reads all of coord, and writes with the proxy's key")
+fn exposure(protocol: &str, address: &Address) -> String {
+    let reads = if protocol == HTTP { "reads" } else { "reads all of coord," };
+    format!("whoever reaches {address} {reads} and writes with the proxy's key")
 }
 
 /// How a proxy runs. By default it keeps nothing on disk, and serves every program on this machine.
@@ -99,29 +114,39 @@ pub(super) struct Settings {
 
 /// A proxy that serves on the runtime that started it.
 pub(super) struct Running {
-    store: Store,
+    store: Option<Store>,
     /// The name of each protocol, and where it is served.
     pub(super) addresses: Vec<(&'static str, Address)>,
 }
 
 impl Running {
-    /// Returns once the mirror is current and all addresses are open.
+    /// Returns once the mirror, if there is one, is current and all addresses are open.
     pub(super) async fn start(context: &Context, protocols: &Protocols, settings: Settings) -> Result<Self> {
         let Settings { options, keeps_cache, ports } = settings;
         let client = context.client_of_proxy().await?;
-        let cache = if keeps_cache { cache::claim(context, &client, protocols).await } else { None };
-        let store =
-            Store::start_with_cache(client.clone(), options, cache.clone()).await.map_err(not_started)?;
-        let receipts = receipts(store.clone(), client);
-        let mut addresses = Vec::new();
-        for (name, address, routes) in protocols.chosen() {
+        let (mut store, mut service, mut cache, mut served) = (None, None, None, Vec::new());
+        if protocols.mirrored().next().is_some() {
+            cache = if keeps_cache { cache::claim(context, &client, protocols).await } else { None };
+            let started = Store::start_with_cache(client.clone(), options, cache.clone()).await;
+            let store = store.insert(started.map_err(not_started)?);
+            let receipts = receipts(store.clone(), client.clone());
+            served.extend(protocols.mirrored().map(|(name, address, routes)| {
+                (name, address, routes(store.clone(), protocols, &ports, receipts.clone()))
+            }));
+        }
+        if let Some(address) = &protocols.http {
+            let service = service.insert(http::Service::start(client).await?);
+            served.push((HTTP, address, service.router(ports.etcd.users.clone())));
+        }
+        let (health, mut addresses) = (Health::default(), Vec::new());
+        health.report_on_all(store.clone(), service.clone());
+        for (name, address, routes) in served {
             let listener = ports.listen(address).await?;
             addresses.push((name, listener.address().clone()));
-            let routes = routes(store.clone(), protocols, &ports, receipts.clone());
-            tokio::spawn(listener.serve(routes, store.clone(), ports.is_shared));
+            tokio::spawn(listener.serve_with(routes, health.clone(), ports.is_shared));
         }
         cache::serves(context, cache, &addresses);
-        ports.health.report_on(store.clone());
+        ports.health.report_on_all(store.clone(), service);
         addresses.extend(ports.metrics.map(|address| ("metrics", address)));
         Ok(Self { store, addresses })
     }
@@ -136,7 +161,8 @@ impl Running {
 
     /// Waits until the proxy cannot go on.
     pub(super) async fn failure(&self) -> Failure {
-        stopped(self.store.stopped().await)
+        let Some(store) = &self.store else { return std::future::pending().await };
+        stopped(store.stopped().await)
     }
 }
 
@@ -199,6 +225,12 @@ fn stopped(why: String) -> Failure {
 
 pub(super) const DOCUMENTS: &[Document] = &[(
     "proxy",
-    &[("etcd?", "string"), ("consul?", "string"), ("kubernetes?", "string"), ("metrics?", "string")],
+    &[
+        ("etcd?", "string"),
+        ("consul?", "string"),
+        ("kubernetes?", "string"),
+        ("http?", "string"),
+        ("metrics?", "string"),
+    ],
     &[],
 )];

@@ -73,3 +73,15 @@ fn a_number_that_was_never_sent_blocks_its_session() {
     window.forget(&nonce(1));
     assert!(!window.is_blocked(nonce(9), 4), "the client has learned that number 1 was used");
 }
+
+#[test]
+fn only_a_number_that_was_passed_over_makes_signing_begin_a_new_session() {
+    let (window, nonce) = (SessionWindow::default(), |number| transaction(1, number).nonce());
+    (0..4).for_each(|number| window.take(nonce(number)));
+    assert!(!window.has_skipped(nonce(4), 4), "the program may be signing ahead");
+    window.enter(&transaction(1, 0)).set_used();
+    window.enter(&transaction(2, 3)).set_used();
+    assert!(!window.has_skipped(nonce(5), 4), "it submits in order");
+    window.enter(&transaction(1, 2)).set_used();
+    assert!(!window.has_skipped(nonce(4), 4) && window.has_skipped(nonce(5), 4));
+}

@@ -62,7 +62,7 @@ const FOR_REGISTERED: [&str; 20] = [
     "/quorate.v1.Ledger/QueryContract",
 ];
 
-const BY_REQUEST: [&str; 14] = [
+const BY_REQUEST: [&str; 15] = [
     "/v1/kv",
     "/v1/kv/",
     "/v1/topics",
@@ -75,6 +75,7 @@ const BY_REQUEST: [&str; 14] = [
     "/v1/tx/",
     "/quorate.v1.Ledger/ReadLocal",
     "/quorate.v1.Ledger/ReadList",
+    "/quorate.v1.Ledger/ReadSigned",
     "/quorate.v1.Ledger/ProveState",
     "/quorate.v1.Ledger/GetOutcome",
 ];

@@ -21,7 +21,7 @@ use tonic::Status;
 /// The most keys of a page with proofs. Each key costs a walk through the tree, and a Merkle path.
 const PROVEN_KEYS: usize = 256;
 /// A page ends once its keys and values total this many bytes.
-const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
 
 /// Whether an application can have this name. The empty one stands for the ledger's own records.
 pub(crate) fn is_app_name(name: &str) -> bool {
@@ -40,20 +40,21 @@ pub(crate) struct AppPage {
     pub(crate) next: Option<Vec<u8>>,
 }
 
-/// Returns up to `most` keys of `app`. It reads no value that it does not return.
+/// Returns up to `most` keys of `app`, and ends once it has `most_bytes`. It reads no value that it does not
+/// return.
 pub(crate) fn app_page(
     state: &Snapshot,
     app: &str,
     prefix: &[u8],
     after: Option<&[u8]>,
-    most: usize,
+    (most, most_bytes): (usize, usize),
 ) -> io::Result<AppPage> {
     let space = StateKey::Of(app, &[]).to_bytes();
     let from = after.map(|after| [&space, after, &[0]].concat()).unwrap_or_default();
     let (mut entries, mut bytes) = (Vec::<(Vec<u8>, Vec<u8>)>::new(), 0);
     for full in state.tree.keys(&[&space, prefix].concat(), &from) {
         let full = full?;
-        if entries.len() == most || bytes >= PAGE_BYTES {
+        if entries.len() == most || bytes >= most_bytes {
             return Ok(AppPage { next: entries.last().map(|(last, _)| last.clone()), entries });
         }
         let missing = || io::Error::new(io::ErrorKind::InvalidData, "a listed key has no value");
@@ -109,7 +110,8 @@ fn proven_page(
     AppScan { app, prefix, after, limit }: &AppScan,
     mut page: v1::ReadLocalResponse,
 ) -> io::Result<v1::ListPage> {
-    let found = app_page(state, app, prefix, after.as_deref(), max_entries(*limit).min(PROVEN_KEYS))?;
+    let found =
+        app_page(state, app, prefix, after.as_deref(), (max_entries(*limit).min(PROVEN_KEYS), PAGE_BYTES))?;
     (page.height, page.block_time_ms) = (state.height.get(), state.time.0);
     (page.more, page.next) = (Some(found.next.is_some()), found.next.unwrap_or_default());
     let mut leaves = Vec::new();

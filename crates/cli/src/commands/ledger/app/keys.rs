@@ -5,10 +5,12 @@ use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::output::{List, bytes};
-use crate::pages::{Prefix, end};
+use crate::pages::{Lister, Pages, Prefix, end};
 use clap::Args;
-use quorate_client::AppEntry;
-use serde_json::json;
+use quorate_client::v1::question::What;
+use quorate_client::v1::read_list_request::AppScan;
+use quorate_client::{AppEntry, Client, v1};
+use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
@@ -28,13 +30,29 @@ pub(crate) struct Keys {
     /// PREFIX and --after are written in hex, with two digits for each byte
     #[arg(long)]
     hex: bool,
+    /// What the answer guarantees
+    ///
+    /// `current`: each entry is proven, but a gateway could leave one out.
+    ///
+    /// `agreed`: f + 1 members have signed each page, so no entry is missing.
+    #[arg(long, value_parser = ["current", "agreed"], default_value = "current")]
+    consistency: String,
 }
 
-pub(super) async fn run(context: &Context, Keys { prefix, app, after, limit, hex }: Keys) -> Result {
+const SCHEMA: &str = "quorate.app.keys.v1";
+const COLUMNS: &[&str] = &["KEY", "VALUE"];
+
+pub(super) async fn run(
+    context: &Context,
+    Keys { prefix, app, after, limit, hex, consistency }: Keys,
+) -> Result {
     let prefix = key_from(prefix.into_vec(), hex, "prefix")?;
     let after = after.map(|after| key_from(after.into_vec(), hex, "key of --after")).transpose()?;
     let client = context.client(None).await?;
     let app = other_than_kv(&client, app, "quorate kv list PREFIX").await?;
+    if consistency == "agreed" {
+        return agreed(context, &client, AppScan { app, prefix, after, limit: 0 }, limit, hex).await;
+    }
     let mut keys = client.app_keys(&app, prefix.clone());
     if let Some(after) = after {
         keys = keys.after(after);
@@ -43,11 +61,11 @@ pub(super) async fn run(context: &Context, Keys { prefix, app, after, limit, hex
     let height = keys.heights().first;
     context.output.note(format!("each entry is proven at block {height}; a gateway could leave one out"));
     let head = json!({
-        "schema": "quorate.app.keys.v1", "application": app, "height": height, "consistency": "current",
+        "schema": SCHEMA, "application": app, "height": height, "consistency": "current",
         "current": true, "unproven": keys.unproven(),
     });
-    let mut list = List::new(context.output, head, "entries", &["KEY", "VALUE"]);
-    let document = |entry: &AppEntry| json!({ "key": bytes(&entry.key), "value": bytes(&entry.value) });
+    let mut list = List::new(context.output, head, "entries", COLUMNS);
+    let document = |entry: &AppEntry| document(&entry.key, &entry.value);
     let row = |entry: &AppEntry| vec![context.output.cell(&entry.key), context.output.cell(&entry.value)];
     let (mut left, mut last) = (limit.map_or(usize::MAX, |limit| limit as usize), None);
     let more = loop {
@@ -63,6 +81,36 @@ pub(super) async fn run(context: &Context, Keys { prefix, app, after, limit, hex
     let next = last.filter(|_| more).map(|last| (bytes(&last), after_text(&last, &prefix, hex)));
     end(context, (Some(list), keys.heights()), "--after", next);
     Ok(())
+}
+
+async fn agreed(
+    context: &Context,
+    client: &Client,
+    scan: AppScan,
+    limit: Option<u32>,
+    is_hex: bool,
+) -> Result {
+    let page = |last: Option<&v1::KvEntry>, limit| {
+        let after = last.map(|last| last.key.clone()).or_else(|| scan.after.clone());
+        What::App(AppScan { after, limit, ..scan.clone() })
+    };
+    let lister = Lister::new(client, true).await?;
+    let mut pages = Pages::begin(lister, limit, page, Lister::page, |answer| &mut answer.entries).await?;
+    let mut head = pages.pager.source(context, SCHEMA, &pages.endpoint);
+    head["application"] = json!(scan.app);
+    let mut list = List::new(context.output, head, "entries", COLUMNS);
+    let row = |entry: &v1::KvEntry| vec![context.output.cell(&entry.key), context.output.cell(&entry.value)];
+    while let Some(entries) = pages.next().await? {
+        list.page(&entries, |entry| document(&entry.key, &entry.value), row);
+    }
+    let last = pages.last.filter(|_| pages.more);
+    let next = last.map(|last| (bytes(&last.key), after_text(&last.key, &scan.prefix, is_hex)));
+    pages.pager.end(context, list, next);
+    Ok(())
+}
+
+fn document(key: &[u8], value: &[u8]) -> Value {
+    json!({ "key": bytes(key), "value": bytes(value) })
 }
 
 /// What must follow `--after` for the list to go on after `last`.

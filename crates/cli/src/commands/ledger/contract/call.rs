@@ -7,10 +7,11 @@ use crate::failure::{Failure, Result};
 use crate::governance::contracts::{check_name, existing, missing};
 use crate::outcome::{Committed, Write, document, line, revision, settled, with_progress, with_sender};
 use crate::output::bytes;
+use crate::pages::agreed;
 use crate::values;
 use crate::watch::{Event, Watch, blocks};
 use clap::Args;
-use quorate_client::{ClientError, Outcome, QueryAnswer, VerifiedBlock};
+use quorate_client::{AgreedAnswer, ClientError, Error, Outcome, QueryAnswer, VerifiedBlock};
 use quorate_types::contracts::{self, BUSY_OUTPUT, DEAF_OUTPUT, MISSING_OUTPUT, PAUSED_OUTPUT, RULES};
 use quorate_types::roles::NO_CALL_OUTPUT;
 use quorate_types::{FailReason, TransactionResult, rules, text_file};
@@ -94,19 +95,38 @@ pub(super) async fn call(context: &Context, request: Request, dry_run: bool, wri
     Ok(())
 }
 
-pub(super) async fn query(context: &Context, request: Request) -> Result {
+pub(super) async fn query(context: &Context, request: Request, is_agreed: bool) -> Result {
+    const SCHEMA: &str = "quorate.contract.query.v1";
     let (name, payload) = (&request.name, request.payload()?);
     let client = context.client(None).await?;
+    let refused = |error| match error {
+        Error::Client(ClientError::NotFound(_)) => missing(name),
+        Error::Client(error @ ClientError::MayNotRead(_)) => Failure::from(error)
+            .what("only a registered key may query a contract")
+            .why("a query runs as a call from your key, which is unknown, frozen or replaced")
+            .only_fix(
+                "pass another key with --key FILE, or let an operator run: quorate client add NAME KEY",
+            ),
+        other => other.into(),
+    };
+    if is_agreed {
+        let AgreedAnswer { height, failure, output, .. } =
+            client.contract(name).agreed_query(payload).await.map_err(refused)?;
+        if let Some(reason) = failure {
+            return Err(explained(
+                Failure::new(reason.into()),
+                name,
+                (reason, &output),
+                "f + 1 members agree",
+            ));
+        }
+        let mut document = agreed(context, SCHEMA, height);
+        document["output"] = bytes(&output);
+        request.print(context, &document, &output);
+        return Ok(());
+    }
     let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
-        match client.contract(name).query(payload).await {
-            Err(ClientError::NotFound(_)) => return Err(missing(name)),
-            Err(error @ ClientError::MayNotRead(_)) => {
-                return Err(Failure::from(error).what("only a registered key may query a contract")
-.why("a query runs as a call from your key, which is unknown, frozen or replaced")
-.only_fix("pass another key with --key FILE, or let an operator run: quorate client add NAME KEY"));
-            }
-            answer => answer?,
-        };
+        client.contract(name).query(payload).await.map_err(|error| refused(error.into()))?;
     if let Some(reason) = failure {
         return Err(explained(
             Failure::new(reason.into()).unproven(),
@@ -116,7 +136,7 @@ pub(super) async fn query(context: &Context, request: Request) -> Result {
         ));
     }
     let document = json!({
-        "schema": "quorate.contract.query.v1", "output": bytes(&output), "fuel": fuel, "height": height,
+        "schema": SCHEMA, "output": bytes(&output), "fuel": fuel, "height": height, "consistency": "local",
         "endpoint": endpoint, "unproven": ["*"],
     });
     context.output.note("one gateway's answer, without a proof");

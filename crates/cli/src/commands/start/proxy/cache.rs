@@ -10,7 +10,7 @@ pub(super) async fn claim(context: &Context, client: &Client, protocols: &Protoc
         warn(context, "neither XDG_STATE_HOME nor HOME is set");
         return None;
     };
-    let addresses: Vec<Address> = protocols.chosen().map(|(_, address, _)| address.clone()).collect();
+    let addresses: Vec<Address> = protocols.chosen().map(|(_, address)| address.clone()).collect();
     let (ledger, folder) = (client.trust().ledger(), parent.clone());
     let claimed = tokio::task::spawn_blocking(move || Cache::claim(&folder, ledger, &addresses)).await;
     let claimed = claimed.expect("claiming a folder must not panic");

@@ -1,6 +1,6 @@
 //! The ports of a proxy: who may use them, and how they are opened.
 
-use super::Protocols;
+use super::{HTTP, Protocols};
 use crate::commands::operate::password;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -26,8 +26,8 @@ pub(super) struct PortOptions {
     /// Admit only clients with a certificate from one of these authorities (PEM)
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_clients: Option<PathBuf>,
-    /// Let etcd's clients log in as the users in this file, which `quorate password set` writes
-    #[arg(long, value_name = "FILE", requires = "etcd")]
+    /// Let the clients of --etcd and --http log in as the users in this file, which `quorate password set` writes
+    #[arg(long, value_name = "FILE", requires = "logins")]
     users: Option<PathBuf>,
     /// Also serve health and metrics at IP:PORT or unix:PATH, without TLS, from the very start
     #[arg(long, value_name = "ADDRESS")]
@@ -60,7 +60,7 @@ impl PortOptions {
     pub(super) fn check(&self, context: &Context, protocols: &Protocols) -> Result {
         let is_tcp = |address: &Address| matches!(address, Address::Tcp(_));
         let needs_certificate = |address: &Address| self.tls_clients.is_some() && is_tcp(address);
-        if self.tls_cert.is_some() && !protocols.chosen().any(|(_, address, _)| is_tcp(address)) {
+        if self.tls_cert.is_some() && !protocols.chosen().any(|(_, address)| is_tcp(address)) {
             let what = "--tls-cert has no port to protect".to_owned();
             return Err(usage(
                 what,
@@ -68,11 +68,12 @@ impl PortOptions {
                 "listen on IP:PORT, or leave --tls-cert out",
             ));
         }
-        let mut others = protocols.chosen().filter(|(name, ..)| self.users.is_some() && *name != "etcd");
-        if let Some((name, ..)) = others.find(|(_, address, _)| !needs_certificate(address)) {
+        let mut others =
+            protocols.chosen().filter(|(name, _)| self.users.is_some() && !["etcd", HTTP].contains(name));
+        if let Some((name, _)) = others.find(|(_, address)| !needs_certificate(address)) {
             return Err(usage(
                 format!("--{name} would bypass --users"),
-                "only etcd's clients can log in, and all protocols share the proxy's key",
+                "only the clients of --etcd and --http can log in, and all protocols share the proxy's key",
                 "demand certificates on its TCP port with --tls-clients FILE, or serve it from another proxy",
             ));
         }
@@ -85,9 +86,9 @@ impl PortOptions {
                  behind a firewall",
             )?;
         }
-        for (_, address, _) in protocols.chosen().filter(|(_, address, _)| !address.is_local()) {
+        for (name, address) in protocols.chosen().filter(|(_, address)| !address.is_local()) {
             context.output.note(match (&self.users, &self.tls_cert) {
-                (None, _) => format!("warning: {}", super::exposure(address)),
+                (None, _) => format!("warning: {}", super::exposure(name, address)),
                 (Some(_), None) => {
                     format!("warning: without --tls-cert, passwords travel to {address} in plain")
                 }

@@ -9,7 +9,7 @@ use super::shapes::{ApplicationEntry, Bytes};
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
 use crate::api::http::paths::escaped;
-use crate::api::lists::apps::{AppPage, app_page, is_app_name};
+use crate::api::lists::apps::{AppPage, PAGE_BYTES, app_page, is_app_name};
 use crate::api::reads::max_entries;
 use crate::api::service::Service;
 use axum::Extension;
@@ -191,7 +191,7 @@ pub(super) async fn app_list(
             let entries = found.entries.into_iter().map(|(key, stored)| (key, stored.value)).collect();
             AppPage { entries, next: found.next }
         } else {
-            service.or_stop(app_page(state, &app, &prefix, after, most))?
+            service.or_stop(app_page(state, &app, &prefix, after, (most, PAGE_BYTES)))?
         };
         let height = state.height.get();
         let paging = freshness.page(asked.first_height, height);

@@ -254,7 +254,11 @@ pub(super) async fn topic(
     reader.needs([Need::key(StateKey::Topic(&read.topic))])?;
     let answer = freshness.slowly(&service, move |service, state| {
         let length = service.or_stop(state.topic(&read.topic))?.ok_or(ErrorCode::NotFound)?.length;
-        let entries = service.topic_entries(&read, max_entries(limit), (length, state.height))?;
+        let entries = service.topic_entries(
+            &read,
+            (max_entries(limit), quorate_types::limits::MAX_PAGE_BYTES),
+            (length, state.height),
+        )?;
         let height = state.height.get();
         let paging = freshness.page(first_height, height);
         // A page is empty while the newest entries are not indexed, and the list must not end

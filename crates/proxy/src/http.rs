@@ -1,0 +1,104 @@
+//! The client's calls as JSON over HTTP, for programs in languages without an SDK.
+//!
+//! Every answer is verified as the client verifies it. Every request is safe to repeat, since HTTP
+//! libraries repeat requests unasked: `sign` changes nothing, and the ledger executes signed bytes once.
+
+mod body;
+mod bytes;
+mod description;
+mod login;
+mod operations;
+mod problem;
+mod reads;
+mod standing;
+mod verify;
+mod watch;
+mod writes;
+
+use crate::Users;
+use axum::Router;
+use axum::http::{Method, StatusCode, Uri};
+use axum::middleware::from_fn_with_state;
+use axum::routing::get;
+use problem::Problem;
+use quorate_client::{Client, ClientError, SessionPool};
+use standing::Standing;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// No node has this prefix, so a program that is pointed at one gets 404, and no unverified answer.
+pub const PREFIX: &str = "/verified/v1";
+
+/// How many bytes of requests the proxy holds at a time.
+const MAX_BODY_BYTES: usize = 256 << 20;
+/// How many lists and queries run at a time. Each gets an answer from every member.
+const MAX_AGREEING: usize = 48;
+const MAX_VERIFYING: usize = 2;
+const MAX_WATCHES: usize = 1_024;
+
+/// What the routes share. Clones are cheap.
+#[derive(Clone, Debug)]
+pub struct Service(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    client: Client,
+    sessions: SessionPool,
+    standing: Standing,
+    bodies: Arc<Semaphore>,
+    agreeing: Semaphore,
+    verifying: Arc<Semaphore>,
+    watches: Arc<Semaphore>,
+}
+
+impl Service {
+    /// Serves the ledger of `client`, with its key. Succeeds even while the ledger is down.
+    ///
+    /// # Errors
+    /// If the ledger is private, and refuses the client's key.
+    pub async fn start(client: Client) -> Result<Self, ClientError> {
+        Ok(Self(Arc::new(Shared {
+            standing: Standing::start(&client).await?,
+            sessions: client.session_pool(),
+            client,
+            bodies: Arc::new(Semaphore::new(MAX_BODY_BYTES)),
+            agreeing: Semaphore::new(MAX_AGREEING),
+            verifying: Arc::new(Semaphore::new(MAX_VERIFYING)),
+            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+        })))
+    }
+
+    /// The routes below [`PREFIX`]. With `users`, all but the description demand a password.
+    pub fn router(&self, users: Option<Users>) -> Router {
+        let (mut router, _) = calls().split_for_parts();
+        if let Some(users) = users {
+            router = router.route_layer(from_fn_with_state(users, login::guard));
+        }
+        router
+            .route_layer(from_fn_with_state(self.clone(), standing::count))
+            .route(&format!("{PREFIX}/openapi.json"), get(description::serve))
+            .method_not_allowed_fallback(async |method: Method, uri: Uri| {
+                let other = if method == Method::POST { "GET" } else { "POST, and JSON in the body" };
+                Problem::plain(StatusCode::METHOD_NOT_ALLOWED, format!("call {} with {other}", uri.path()))
+            })
+            .fallback(async || {
+                let routes = "sign, submit, get, list, query, watch, verify and openapi.json";
+                Problem::plain(StatusCode::NOT_FOUND, format!("the routes are below {PREFIX}/: {routes}"))
+            })
+            .with_state(self.clone())
+    }
+}
+
+fn calls() -> OpenApiRouter<Service> {
+    let calls = OpenApiRouter::new()
+        .routes(routes!(writes::sign))
+        .routes(routes!(writes::submit))
+        .routes(routes!(reads::get))
+        .routes(routes!(reads::list))
+        .routes(routes!(reads::query))
+        .routes(routes!(watch::watch))
+        .routes(routes!(verify::verify));
+    OpenApiRouter::new().nest(PREFIX, calls)
+}

@@ -1,0 +1,219 @@
+//! `sign` and `submit`: the two steps of a write.
+
+use super::Service;
+use super::body::{Json, Text};
+use super::bytes::{join, split};
+use super::operations::{Flat, Output, limited};
+use super::problem::Problem;
+use axum::extract::State;
+use axum::http::StatusCode;
+use quorate_client::{
+    ErrorCode, Expiry, Operations, ProvenOutcome, Signature, SignedTransaction, Transaction, transaction_id,
+};
+use quorate_types::{governance, operation};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use utoipa::ToSchema;
+
+/// Give `operations`, or else `app` and `request`.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SignRequest {
+    /// Operations of `kv`. All take effect, or none.
+    #[serde(default, deserialize_with = "limited")]
+    operations: Vec<Flat>,
+    /// The name of a contract or an application.
+    app: Option<String>,
+    /// The request for `app`. If it is JSON, write that into the string.
+    request: Option<String>,
+    request_hex: Option<String>,
+    /// How long the transaction can execute. The default is 60,000, and the minimum 1,000.
+    valid_for_ms: Option<u64>,
+}
+
+/// A signed transaction. Pass this whole object to `submit`, or only `signed`.
+#[derive(Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Signed {
+    /// The transaction, in hex. Store it before you submit it, if your program must survive a crash.
+    signed: String,
+    /// Its id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    txid: Option<String>,
+    /// The ledger time after which it cannot execute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    valid_until_ms: Option<u64>,
+}
+
+/// The proven, final outcome of a transaction.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub(super) struct Outcome {
+    /// `committed`. In an error also `failed`, `expired`, or `superseded` if a cancellation took its number.
+    outcome: &'static str,
+    txid: String,
+    /// The block that proves the outcome.
+    height: u64,
+    /// The ledger time of that block.
+    time_ms: u64,
+    /// The transaction's place in the block.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    index: Option<u32>,
+    /// What the operations have returned. After a failure, at most what the failing one has found.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outputs: Option<Vec<Output>>,
+    /// What a contract or an application has returned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output_hex: Option<String>,
+    /// After a failure: the index of the operation that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    operation: Option<u32>,
+    /// After a failure: whether the contract only lacked fuel for the moment. Sign the call again after a
+    /// pause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    busy: Option<bool>,
+    /// The text of a file that `verify` and `quorate receipt verify` check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    receipt: Option<String>,
+}
+
+impl Outcome {
+    /// Without the receipt.
+    pub(super) fn executed(done: &ProvenOutcome) -> Self {
+        let (verified, failure, outputs) = (&done.verified, done.failure(), done.outputs_of_kv());
+        let (output, output_hex) = split(outputs.is_none().then(|| done.output().to_vec()));
+        Self {
+            outcome: if failure.is_some() { "failed" } else { "committed" },
+            txid: verified.id.to_string(),
+            height: verified.height.get(),
+            time_ms: verified.time.0,
+            index: Some(verified.index),
+            operation: failure.filter(|_| outputs.is_some()).map(|(_, operation)| operation),
+            busy: failure.map(|_| done.is_busy()),
+            outputs: outputs.map(|outputs| outputs.into_iter().map(Output::from).collect()),
+            output,
+            output_hex,
+            receipt: None,
+        }
+    }
+
+    /// Without the proof.
+    pub(super) fn expired(expiry: &Expiry) -> Self {
+        let (txid, header) =
+            (transaction_id(&expiry.transaction.transaction).to_string(), &expiry.state.header);
+        Self {
+            outcome: "expired",
+            txid,
+            height: header.height.get(),
+            time_ms: header.time.0,
+            ..Self::default()
+        }
+    }
+}
+
+/// Signs a transaction, and sends nothing
+///
+/// Nothing changes on the ledger until `submit` gets the answer.
+#[utoipa::path(post, path = "/sign", request_body = SignRequest, responses(
+    (status = 200, description = "The signed transaction", body = Signed),
+))]
+pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<Json<Signed>, Problem> {
+    let SignRequest { operations, app, request, request_hex, valid_for_ms } = body.parse()?;
+    let (sessions, valid_for) = (&service.0.sessions, valid_for_ms.map(Duration::from_millis));
+    let SignedTransaction { transaction, signature } =
+        match (operations.is_empty(), app.as_deref(), join("request", request, request_hex)?) {
+            (false, None | Some(operation::APP), None) => {
+                let read =
+                    |(at, flat): (usize, Flat)| flat.read().map_err(|problem| problem.at_operation(at));
+                let operations = operations.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
+                sessions.sign(&Operations(operations), valid_for)?
+            }
+            (_, Some(governance::APP), _) => {
+                return Err(Problem::input(
+                    "the proxy signs no changes of members, clients, roles or contracts",
+                )
+                .fix("use the command line, with an operator's key"));
+            }
+            (true, Some(app), Some(request)) if !["", operation::APP].contains(&app) => {
+                sessions.sign_payload(app, request, valid_for)?
+            }
+            _ => {
+                return Err(Problem::input(
+                    "give `operations` for kv, or else `app` and `request` for a contract",
+                ));
+            }
+        };
+    Ok(Json(Signed {
+        signed: hex::encode([&transaction.signed_bytes()[..], &signature.0].concat()),
+        txid: Some(transaction_id(&transaction).to_string()),
+        valid_until_ms: Some(transaction.valid_until.0),
+    }))
+}
+
+/// Submits a signed transaction, and waits for its proven outcome
+///
+/// The ledger executes the same bytes at most once, through whichever proxy. So repeat this request, and not
+/// `sign`, until the status is 200 or 409.
+#[utoipa::path(post, path = "/submit", request_body = Signed, responses(
+    (status = 200, description = "The transaction has committed", body = Outcome),
+    (status = 409, description = "The transaction had no effect, and never will. `outcome` has the proof"),
+    (status = 422, description = "The transaction is refused. `may_still_commit` says whether that is final"),
+    (status = 503, description = "The outcome is not known yet: send the same bytes again"),
+))]
+pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result<Json<Outcome>, Problem> {
+    use quorate_client::Outcome::{Committed, Expired, Failed, Refused, Rejected, Superseded, Unknown};
+    let (client, Signed { signed, txid, .. }) = (&service.0.client, body.parse()?);
+    let signed = decoded(signed.trim()).ok_or_else(|| {
+        Problem::input("`signed` is not a transaction")
+            .fix("send the field `signed` as `sign` has returned it")
+    })?;
+    let id = transaction_id(&signed.transaction);
+    if txid.is_some_and(|txid| !txid.eq_ignore_ascii_case(&id.to_string())) {
+        return Err(Problem::input(format!(
+            "`txid` belongs to another transaction than `signed`, which is {id}"
+        )));
+    }
+    // The client may sign a cancellation for an expired transaction, so it must get no forged one.
+    let outcome = match client.static_fault(&signed) {
+        Some(code) => Rejected { id, code },
+        None => client.submit(signed).await?,
+    };
+    let (status, proven) = match &outcome {
+        Committed(done) => {
+            return Ok(Json(Outcome { receipt: outcome.to_file(), ..Outcome::executed(done) }));
+        }
+        Failed(done) => (StatusCode::CONFLICT, Some(Outcome::executed(done))),
+        Expired(expiry) => (StatusCode::CONFLICT, Some(Outcome::expired(expiry))),
+        Superseded(other) => {
+            let (txid, height, time_ms) =
+                (id.to_string(), other.verified.height.get(), other.verified.time.0);
+            (
+                StatusCode::CONFLICT,
+                Some(Outcome { outcome: "superseded", txid, height, time_ms, ..Outcome::default() }),
+            )
+        }
+        Rejected { .. } | Refused { .. } => (StatusCode::UNPROCESSABLE_ENTITY, None),
+        Unknown { .. } => (StatusCode::SERVICE_UNAVAILABLE, None),
+    };
+    let code = outcome.code().unwrap_or(ErrorCode::Internal);
+    let mut problem = Problem::new(status, code, format!("the transaction {outcome}"));
+    problem = match &outcome {
+        Expired(_) | Superseded(_) => problem.fix("it had no effect, so you may sign the same request again"),
+        Failed(done) if done.is_busy() => problem.fix("it had no effect: sign the call again after a pause"),
+        Unknown { .. } => problem.fix("send the same bytes again, to this proxy or another"),
+        _ => outcome.denial().into_iter().fold(problem, |problem, denial| problem.fix(denial.fix())),
+    };
+    problem.0.may_still_commit = Some(!outcome.is_final());
+    problem.0.outcome = proven.map(|proven| Outcome { receipt: outcome.to_file(), ..proven });
+    Err(problem)
+}
+
+fn decoded(digits: &str) -> Option<SignedTransaction> {
+    let bytes = hex::decode(digits).ok()?;
+    let (signed, signature) = bytes.split_last_chunk()?;
+    Some(SignedTransaction {
+        transaction: Transaction::from_signed_bytes(signed).ok()?,
+        signature: Signature(*signature),
+    })
+}
