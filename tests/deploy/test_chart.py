@@ -12,6 +12,7 @@ from support.tools import CHART, ROOT, Failed, block, run
 FOUR = block("members: {alice")
 PROXY = block("proxy:\n")
 SECURE = PROXY + block("tlsSecret")
+HTTP = PROXY.replace("etcd: 2379, consul: 8500", "http: 7300")
 BACKUP = block("backup: {")
 ALL_PODS = PROXY + "backup: {schedule: '@daily', shell: true}\ntasks: {bob: node recover, carol: shell}\n"
 
@@ -47,8 +48,32 @@ def test_only_the_named_clients_may_reach_the_proxy():
     assert {port["port"] for port in proxies["ports"]} == {2379, 8500}
 
 
-def test_only_the_proxy_gets_its_secrets_and_its_probes_need_no_certificate():
-    objects = render(SECURE + "tasks: {alice: shell}")
+@pytest.mark.parametrize("others", [{}, {"etcd": 2379}, {"kubernetes": 8001}], ids=["alone", "etcd", "kubernetes"])
+def test_the_proxy_serves_http(others):
+    values = yaml.safe_load(HTTP)
+    ports = values["proxy"]["ports"] = {"http": 7300} | others
+    objects = render(yaml.safe_dump(values))
+    _, proxy = objects["StatefulSet/trade-bob"]["template"]["spec"]["containers"]
+    assert set(proxy["args"]) == {"proxy", "--shared", *(f"--{name}=0.0.0.0:{port}" for name, port in ports.items())}
+    assert {port["name"]: port["containerPort"] for port in proxy["ports"]} == ports
+    assert proxy["readinessProbe"]["httpGet"]["port"] in ports
+    service = objects["Service/trade-proxy"]
+    assert {port["targetPort"]: port["port"] for port in service["ports"]} == ports
+    assert ("sessionAffinity" in service) == bool(others), "any proxy can answer any request of http"
+    _, proxies = objects["NetworkPolicy/trade"]["ingress"]
+    assert proxies["from"] == values["proxy"]["allowFrom"]
+    assert {port["port"] for port in proxies["ports"]} == set(ports.values())
+
+
+@pytest.mark.parametrize("ports", ["http: 7300", "etcd: 2379", "http: 7300, etcd: 2379"])
+def test_passwords_are_enough_where_all_clients_can_log_in(ports):
+    bob = render(HTTP.replace("http: 7300", ports) + "  usersSecret: a")["StatefulSet/trade-bob"]
+    assert "--users=/proxy-users/users.toml" in bob["template"]["spec"]["containers"][1]["args"]
+
+
+@pytest.mark.parametrize("proxy", [PROXY, HTTP], ids=["etcd", "http"])
+def test_only_the_proxy_gets_its_secrets_and_its_probes_need_no_certificate(proxy):
+    objects = render(proxy + block("tlsSecret") + "tasks: {alice: shell}")
     pod = objects["StatefulSet/trade-bob"]["template"]["spec"]
     node, proxy = pod["containers"]
     options = dict(arg.split("=") for arg in proxy["args"] if "=" in arg)
@@ -213,6 +238,10 @@ def test_a_release_needs_members():
         (PROXY + "  clientsSecret: a", "needs proxy.tlsSecret"),
         (PROXY + "  usersSecret: a", "would bypass proxy.usersSecret"),
         (PROXY.replace("etcd: 2379, ", "") + "  usersSecret: a", "needs proxy.ports.etcd"),
+        (PROXY.replace("etcd: 2379", "http: 7300") + "  usersSecret: a", "would bypass proxy.usersSecret"),
+        ("proxy: {ports: {http: 7300}}", "proxy.allowFrom is empty"),
+        (HTTP.replace("7300", "7238"), "proxy.ports must differ"),
+        (HTTP.replace("7300", "80"), "/proxy/ports/http"),
         (PROXY + "  tlsSecret: trade-bob", "the proxy has the Secret of bob"),
     ],
 )

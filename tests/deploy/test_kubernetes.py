@@ -1,6 +1,7 @@
 """Runs the commands of docs/operate/kubernetes.md."""
 
 import json
+import re
 import shlex
 from contextlib import closing
 from dataclasses import replace
@@ -111,6 +112,36 @@ def lose_a_volume(cluster):
     assert "world" in in_pod(cluster, "trade-bob-0", "quorate --timeout 2m kv get hello")
 
 
+def test_the_proxy_serves_http_without_coord(cluster):
+    password = shell(block("trade-proxy-users --from-file") + "quorate tls add --host shop --ca proxy-tls --out shop")
+    [password] = re.findall(r"^[0-9a-f]{32}$", password, re.MULTILINE)
+    proxy = block("proxy:\n").replace("etcd: 2379, consul: 8500", "http: 7300")
+    install(values=proxy + "  usersSecret: trade-proxy-users\n")
+    url = "http://trade-proxy.default.svc:7300/verified/v1"
+    assert url in shell("helm get notes trade")
+
+    def ask(member, route, body, options=f"--user shop:{password}"):
+        to = f"--connect-to ::{cluster.pods[f'trade-{member}-0'].host.address}:"
+        return run("curl", "-sSf", *f"{to} {options}".split(), f"{url}/{route}", "--json", body)
+
+    until("the Service has four proxies", lambda: len(cluster.api.endpoints()["trade-proxy"]) == 4)
+    signed = ask("alice", "sign", '{"operations": [{"op": "put", "key": "a", "value": "b"}]}')
+    assert json.loads(until("another submits", lambda: ask("bob", "submit", signed)))["outcome"] == "committed"
+    with pytest.raises(Failed, match="error: 401"):
+        ask("bob", "submit", signed, "")
+
+    Path("trade.yaml").write_text(block("members: {alice") + proxy + block("tlsSecret"))
+    url = url.replace("http:", "https:")
+    assert url in shell("helm upgrade trade $CHART -f trade.yaml")
+    shell("kubectl wait statefulset --all --for jsonpath=.status.observedGeneration=3 --timeout 5m")
+    shell(block("kubectl delete pod").replace("alice bob carol dave", "dave"))
+    trusting = f"--user shop:{password} --cacert proxy-tls/ca.pem"
+    certified = f"{trusting} --cert shop/tls.pem --key shop/tls-key.pem"
+    assert json.loads(until("it reads", lambda: ask("dave", "get", '{"key": "a"}', certified)))["value"] == "b"
+    with pytest.raises(Failed):
+        ask("dave", "get", '{"key": "a"}', trusting)
+
+
 def release(name, options=""):
     Path("one.yaml").write_text(block("loadBalancer").replace("alice", name))
     Path("other.yaml").write_text(OTHER_VALUES.replace("alice", name))
@@ -156,12 +187,12 @@ def join(cluster):
     shell("kubectl wait pod/eve-eve-0 --for condition=Ready --timeout 5m")
 
 
-def install(edit=str):
+def install(edit=str, values=""):
     shell(block("quorate genesis new"))
     # Short epochs make a recovery quick.
     shell("sed -i 's/checkpoint-every = 128/checkpoint-every = 8/' genesis.toml")
     shell(block("kubectl create configmap"))
-    Path("trade.yaml").write_text(block("members: {alice"))
+    Path("trade.yaml").write_text(block("members: {alice") + values)
     shell(edit(block("helm install")))
     quorate("kv put hello world")
 

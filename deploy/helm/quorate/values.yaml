@@ -45,7 +45,7 @@ env: {}
 allowFrom: []
 
 storage:
-  # With a proxy, add twice the sum of its data and its --history-mib.
+  # With a proxy that serves more than http, add twice the sum of its data and its --history-mib.
   size: 20Gi
   # By default the cluster's default class.
   className: ""
@@ -90,7 +90,8 @@ tolerations: []
 podAnnotations: {}
 
 proxy:
-  # A port for each protocol to serve: etcd, consul or kubernetes. With none, there is no proxy.
+  # A port for each protocol to serve: http, etcd, consul or kubernetes, as in {http: 7300}. With none,
+  # there is no proxy. All but http need the application coord.
   ports: {}
   # Who may reach these ports, as in `from` of a NetworkPolicy. Required with a proxy.
   allowFrom: []
@@ -99,7 +100,7 @@ proxy:
   tlsSecret: ""
   # A Secret with ca.crt. Clients then need a certificate from one of its authorities.
   clientsSecret: ""
-  # A Secret with users.toml, from `quorate password set`. etcd's clients must then log in.
+  # A Secret with users.toml, from `quorate password set`. Clients of http and etcd must then log in.
   usersSecret: ""
   # A port for probes and metrics alone, without TLS. It is open to the same clients as the nodes.
   # By default 2381 with tlsSecret, and else none.

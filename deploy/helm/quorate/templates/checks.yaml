@@ -88,11 +88,11 @@
     {{- if and .clientsSecret (not .tlsSecret) }}
       {{- fail "proxy.clientsSecret needs proxy.tlsSecret: clients show their certificates only over TLS" }}
     {{- end }}
-    {{- if and .usersSecret (not .ports.etcd) }}
-      {{- fail "proxy.usersSecret needs proxy.ports.etcd: only etcd's clients can log in" }}
+    {{- if and .usersSecret (not .ports.etcd) (not .ports.http) }}
+      {{- fail "proxy.usersSecret needs proxy.ports.etcd or proxy.ports.http: only their clients can log in" }}
     {{- end }}
-    {{- if and .usersSecret (gt (len .ports) 1) (not .clientsSecret) }}
-      {{- fail "the other ports would bypass proxy.usersSecret: serve only etcd, or set proxy.clientsSecret" }}
+    {{- if and .usersSecret (omit .ports "etcd" "http") (not .clientsSecret) }}
+      {{- fail "the other ports would bypass proxy.usersSecret: serve only etcd and http, or set proxy.clientsSecret" }}
     {{- end }}
   {{- end }}
   {{- range include "quorate.proxySecrets" . | fromJson }}
