@@ -25,6 +25,7 @@ mod scripts;
 mod sdk_pair;
 mod sdk_reopened;
 pub(crate) mod sql;
+pub(crate) mod verified;
 mod watch;
 mod web;
 mod who;

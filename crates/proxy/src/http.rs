@@ -54,7 +54,7 @@ struct Shared {
 }
 
 impl Service {
-    /// Serves the ledger of `client`, with its key. Succeeds even while the ledger is down.
+    /// Serves the ledger of `client`, with its key. Succeeds even while no quorum answers.
     ///
     /// # Errors
     /// If the ledger is private, and refuses the client's key.

@@ -10,14 +10,14 @@ use std::time::Instant;
 
 const RUNS: usize = 3;
 
-fn fast(net: &Net<'_>, line: &str) -> Command {
+pub(super) fn fast(net: &Net<'_>, line: &str) -> Command {
     let mut command = Command::new(std::env::var("QUORATE_FAST").unwrap());
     command.args(["-q", "-o", "jsonl", "--timeout", "120s"]).args(line.split(' '));
     command.current_dir(net.dir()).env("HOME", net.place.path("home"));
     command
 }
 
-fn run(net: &Net<'_>, line: &str) -> Value {
+pub(super) fn run(net: &Net<'_>, line: &str) -> Value {
     let output = fast(net, line).output().unwrap();
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap_or_default()
@@ -42,7 +42,7 @@ fn follow(net: &Net<'_>, db: &Db<'_>) -> (f64, f64) {
 }
 
 /// The median, and the text for it with the lowest and the highest value.
-fn spread(mut values: Vec<f64>) -> (f64, String) {
+pub(super) fn spread(mut values: Vec<f64>) -> (f64, String) {
     values.sort_by(f64::total_cmp);
     let median = values[values.len() / 2];
     (median, format!("{median:.2} ({:.2} to {:.2})", values[0], values[values.len() - 1]))

@@ -41,7 +41,7 @@ fn ask(address: &str, request: &str, body: &str) -> Answer {
 }
 
 /// Starts a process, and also returns the first line of its standard output.
-fn start_and_read(command: &mut Command) -> (Process, String) {
+pub(crate) fn start_and_read(command: &mut Command) -> (Process, String) {
     let mut process = Process(command.stdout(Stdio::piped()).spawn().unwrap());
     let mut line = String::new();
     BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();

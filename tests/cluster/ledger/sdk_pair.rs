@@ -18,6 +18,7 @@ pub(super) async fn works(client: &Client, value: &str) -> u64 {
     let fence = lock.fence();
     lock.give_back().await.unwrap();
     assert_eq!(client.kv().value("doc").await.unwrap().unwrap(), value.as_bytes());
+    assert_eq!(client.kv().agreed_list("doc").await.unwrap().entries[0].value, value.as_bytes());
     let (_, change) = client.kv().watch("doc", written.verified.height.get()).next().await.unwrap();
     assert_eq!(change.value.unwrap(), value.as_bytes());
     fence

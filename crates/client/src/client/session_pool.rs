@@ -186,3 +186,27 @@ impl Shared {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gateways::{Clock, Pool, Trust};
+    use crate::session::Session;
+    use quorate_crypto::Ed25519Signer;
+    use quorate_proof::TrustRoot;
+    use std::collections::BTreeSet;
+
+    #[tokio::test]
+    async fn a_pool_signs_no_number_beyond_a_window_and_opens_no_more_than_256_sessions() {
+        let mut genesis = crate::read::trust_root().genesis().clone();
+        genesis.parameters.session_window = 2;
+        let pool =
+            Pool::new(Vec::new(), 0, Trust::new(TrustRoot::from_genesis(genesis).unwrap()), Clock::default());
+        let (key, time) = (Ed25519Signer::from_seed(&[9; 32]), Duration::from_secs(1));
+        let sessions = Client::new(pool, Some(key), Session::random(), time, time).session_pool();
+        let sign = || sessions.sign(&Operations::default(), None).map(|signed| signed.transaction.nonce());
+        let nonces = BTreeSet::from_iter(std::iter::from_fn(|| sign().ok()).take(600));
+        assert!(nonces.len() == 512 && nonces.iter().all(|nonce| nonce.number.get() < 2));
+        assert!(matches!(sign(), Err(Error::SessionsBlocked(256))) && sessions.sessions() == (256, 256));
+    }
+}

@@ -7,6 +7,7 @@ use crate::ledger::contracts::{counter, deploy_counter};
 use crate::support::harness::{Place, until};
 use prost::Message;
 use quorate_api::v1::get_state_request::What;
+use quorate_api::v1::question::What as Asked;
 use quorate_api::v1::read_list_request::{AppScan, ExpiringSince, List};
 use quorate_api::v1::read_local_request::{self as query, Query};
 use quorate_api::{transaction_to, v1};
@@ -77,7 +78,16 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
     let outcome = |txid: [u8; 32], expect| {
         ("GetOutcome", v1::GetOutcomeRequest { txid: txid.into(), wait_ms: 0 }.encode_to_vec(), expect)
     };
-    let entries = |topic: &str| Query::TopicRead(query::TopicRead { topic: topic.into(), from: 0, limit: 0 });
+    let signed = |what, expect| {
+        let question = v1::Question { nonce: Vec::new(), what: Some(what) }.encode_to_vec();
+        ("ReadSigned", v1::ReadSignedRequest { question, at_least: 0 }.encode_to_vec(), expect)
+    };
+    let from_start = |topic: &str| query::TopicRead { topic: topic.into(), from: 0, limit: 0 };
+    let entries = |topic| Query::TopicRead(from_start(topic));
+    let call = |sender: &SignedTransaction| {
+        let sender = sender.transaction.sender.0.into();
+        Asked::Call(v1::question::Call { contract: "count".into(), payload: Vec::new(), sender })
+    };
     let expiring = query::KvExpiring { prefix: "acme/".into(), after: Vec::new(), limit: 1 };
     let since = ExpiringSince { keys: Some(expiring.clone()), height: 0, block_time_ms: 0 };
     let session = query::SessionQuery { sender: known.foreign.transaction.sender.0.into(), session: 0 };
@@ -93,6 +103,10 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         local(Query::Topic("other".into()), Refused),
         local(entries("acme/k"), Shows(OWN)),
         local(entries("other"), Hidden),
+        signed(Asked::TopicEntries(from_start("acme/k")), Shows(OWN)),
+        signed(Asked::TopicEntries(from_start("other")), Hidden),
+        signed(call(&known.own), Shows("lack the right to call")),
+        signed(call(&known.foreign), Fails(3)),
         local(Query::Session(session), Works),
         local(Query::KvExpiring(expiring), Refused),
         local(Query::KvExpiring(query::KvExpiring::default()), Hidden),
@@ -127,16 +141,14 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
     ];
     let app = |app: &str, prefix: &[u8], after: &[u8], expect| {
         let scan = AppScan { app: app.into(), prefix: prefix.into(), after: Some(after.into()), limit: 0 };
-        list(List::App(scan), expect)
+        [list(List::App(scan.clone()), expect), signed(Asked::App(scan), expect)]
     };
-    calls.extend([
-        app("count", b"", b"", Refused),
-        app("kv", b"", b"", Hidden),
-        app("kv", &[4], b"", Hidden),
-    ]);
-    calls.extend([app("", b"", b"", Fails(3)), app(&"a".repeat(256), b"", b"", Fails(3))]);
+    calls.extend(
+        [app("count", b"", b"", Refused), app("kv", b"", b"", Hidden), app("kv", &[4], b"", Hidden)].concat(),
+    );
+    calls.extend([app("", b"", b"", Fails(3)), app(&"a".repeat(256), b"", b"", Fails(3))].concat());
     // In the state, the byte 1 precedes each key of `kv`.
-    calls.extend(LISTS.map(|(prefix, after, expect)| {
+    calls.extend(LISTS.into_iter().flat_map(|(prefix, after, expect)| {
         app("kv", format!("\x01{prefix}").as_bytes(), format!("\x01{after}").as_bytes(), expect)
     }));
     // The paths of absent keys end at other keys' leaves.
@@ -154,6 +166,8 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
             Query::TopicPage(page.clone()),
         ];
         calls.extend(queries.map(|query| local(query, expect)));
+        let questions = [Asked::Keys(scan.clone()), Asked::Topics(page.clone()), Asked::Leases(scan.clone())];
+        calls.extend(questions.map(|what| signed(what, expect)));
         calls.extend(
             [List::Keys(scan.clone()), List::Topics(page), List::Leases(scan)].map(|it| list(it, expect)),
         );

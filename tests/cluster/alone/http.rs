@@ -1,0 +1,143 @@
+//! Measures `quorate proxy --http`, with the optimised program in `QUORATE_FAST`.
+
+use super::sql::{fast, run, spread};
+use crate::ledger::contracts::counter;
+use crate::ledger::verified::{Caller, Proxy};
+use crate::support::harness::Place;
+use crate::support::process::Process;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+const DELAY: Duration = Duration::from_millis(50);
+
+fn put(caller: &mut Caller, key: &str, value: &str) {
+    let signed =
+        caller.post("sign", format!(r#"{{"operations":[{{"op":"put","key":"{key}","value":"{value}"}}]}}"#));
+    let done = caller.post("submit", signed.body);
+    assert_eq!(done.status, 200, "{}", done.body);
+}
+
+/// Writes per second of 256 clients, as `tx bench` measures them.
+fn write_rate(proxy: &Proxy) -> f64 {
+    let (begin, value) = (Instant::now() + Duration::from_secs(2), &"x".repeat(128));
+    let end = begin + Duration::from_secs(10);
+    std::thread::scope(|scope| {
+        let write = |client| {
+            let mut caller = proxy.connect();
+            scope.spawn(move || {
+                let times = (0..).map(|number| {
+                    put(&mut caller, &format!("http/{client}/{}", number % 64), value);
+                    Instant::now()
+                });
+                times.take_while(|now| *now < end).filter(|now| *now >= begin).count()
+            })
+        };
+        Vec::from_iter((0..256).map(write)).into_iter().map(|one| one.join().unwrap()).sum::<usize>() as f64
+            / 10.0
+    })
+}
+
+#[test]
+#[ignore = "takes minutes: `.ci/full http` runs it"]
+fn writes_beside_the_rust_client() {
+    let place = Place::new(481);
+    let net = place.new_testnet(&[]);
+    run(&net, "testnet up --detach");
+    let proxy = Proxy::of(fast(&net, "--color never"), "");
+    let rust = || run(&net, "tx bench -c 256 -d 10s --warmup 2s")["throughput"].as_f64().unwrap();
+    let rates = [(); 5].map(|()| (rust(), write_rate(&proxy)));
+    println!("Rust: {}", spread(rates.map(|(rust, _)| rust).into()).1);
+    println!("HTTP: {}", spread(rates.map(|(_, http)| http).into()).1);
+    println!("ratio: {}", spread(rates.map(|(rust, http)| http / rust).into()).1);
+}
+
+/// An address that reaches `to` with [`DELAY`] in each direction.
+fn far(to: String) -> String {
+    fn carry(mut from: TcpStream, mut to: TcpStream) {
+        let (sender, pieces) = mpsc::channel::<(Instant, Vec<u8>)>();
+        to.set_nodelay(true).unwrap();
+        std::thread::spawn(move || {
+            for (due, piece) in pieces {
+                std::thread::sleep(due.saturating_duration_since(Instant::now()));
+                drop(to.write_all(&piece));
+            }
+            drop(to.shutdown(Shutdown::Both));
+        });
+        std::thread::spawn(move || {
+            let mut buffer = vec![0; 1 << 16];
+            while let Ok(length @ 1..) = from.read(&mut buffer) {
+                drop(sender.send((Instant::now() + DELAY, buffer[..length].to_vec())));
+            }
+        });
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for (client, server) in
+            listener.incoming().filter_map(|client| client.ok().zip(TcpStream::connect(&to).ok()))
+        {
+            carry(client.try_clone().unwrap(), server.try_clone().unwrap());
+            carry(server, client);
+        }
+    });
+    address
+}
+
+#[test]
+#[ignore = "takes minutes: `.ci/full http` runs it"]
+fn how_often_members_agree_under_full_load_on_slow_links() {
+    let place = Place::new(482);
+    let net = place.new_testnet(&[]);
+    run(&net, "testnet up --detach --links");
+    std::fs::write(net.dir().join("count.wasm"), counter(1)).unwrap();
+    for name in ["quiet", "busy"] {
+        run(&net, &format!("contract deploy {name} --wasm count.wasm"));
+    }
+    let gateways = [net.api(0), far(net.api(1)), far(net.api(2)), far(net.api(3))].join(",");
+    let mut command = Command::new(std::env::var("QUORATE_FAST").unwrap());
+    command.args(["-o", "json", "--follow-members", "never", "--endpoint", &gateways]);
+    command.current_dir(net.dir()).env("HOME", place.path("home"));
+    let proxy = Proxy::of(command, "");
+    (0..100).for_each(|number| put(&mut proxy.connect(), &format!("quiet/{number}"), "1"));
+    (0..4).for_each(|node| drop(run(&net, &format!("testnet net {node} --delay {DELAY:?}"))));
+    let load = |line: &str| Process(fast(&net, line).stdout(Stdio::piped()).spawn().unwrap());
+    let loads = ["tx bench -c 1000 -d 60s", "tx bench -c 64 -d 60s --app busy --payload a"].map(load);
+    let (before, end) =
+        (run(&net, "block show")["height"].as_u64().unwrap(), Instant::now() + Duration::from_secs(55));
+    std::thread::scope(|scope| {
+        for (route, request) in [
+            ("list", r#"{"prefix":"quiet/"}"#),
+            ("query", r#"{"app":"quiet","request":"a"}"#),
+            ("list", r#"{"app":"busy"}"#),
+            ("query", r#"{"app":"busy","request":"a"}"#),
+        ] {
+            let mut caller = proxy.connect();
+            scope.spawn(move || {
+                let (mut times, mut failed) = (Vec::new(), 0);
+                while Instant::now() < end {
+                    let (begun, status) = (Instant::now(), caller.post(route, request).status);
+                    assert!([200, 503].contains(&status));
+                    if status == 200 { times.push(begun.elapsed()) } else { failed += 1 }
+                }
+                times.sort_unstable();
+                let at = |percent: usize| times[(times.len() - 1) * percent / 100].as_millis();
+                let (agreed, all) = (times.len(), times.len() + failed);
+                println!(
+                    "{route} {request}: {agreed} of {all}; ms: {}, {}, {}, {}",
+                    at(0),
+                    at(50),
+                    at(90),
+                    at(100)
+                );
+            });
+        }
+    });
+    println!("{} blocks", run(&net, "block show")["height"].as_u64().unwrap() - before);
+    for mut load in loads {
+        let report: serde_json::Value = serde_json::from_reader(load.0.stdout.take().unwrap()).unwrap();
+        println!("load: {} a second", report["throughput"]);
+    }
+}
