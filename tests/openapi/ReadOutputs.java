@@ -36,7 +36,7 @@ public class ReadOutputs {
       Problem problem = client.getObjectMapper().readValue(error.getResponseBody(), Problem.class);
       same("Q0506", problem.getCode());
     }
-    System.out.println("the generated client reads every kind of output");
+    System.out.println("the generated Java client reads every kind of output of a node");
   }
 
   static void checkOutputs(List<Output> outputs, String revision) {

@@ -28,6 +28,8 @@ RUNNERS = [
     (r"tests/console/[^/]+\.test\.js", "cd tests/console && npm_checks"),
     (r"tests/console/long/[^/]+\.test\.js", "npm run test:long"),
     (r"tests/compat/commands/\w+_test\.go", ".ci/compat quick"),
+    (r"tests/compat/languages/quick_test\.go", ".ci/compat quick"),
+    (r"tests/compat/languages/\w+_test\.go", ".ci/compat languages"),
     (r"tests/compat/(?!scale/).+_test\.go", ".ci/compat full"),
     (r"tests/compat/scale/\w+_test\.go", "COMPAT_SCALE=1"),
 ]

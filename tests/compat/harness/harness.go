@@ -21,6 +21,7 @@ import (
 const (
 	startLimit = 90 * time.Second
 	stopLimit  = 20 * time.Second
+	free       = "127.0.0.1:0"
 )
 
 // Network is a running ledger of four replicas that has the application coord.
@@ -36,6 +37,7 @@ type Proxy struct {
 	Etcd       string `json:"etcd"`
 	Consul     string `json:"consul"`
 	Kubernetes string `json:"kubernetes"`
+	HTTP       string `json:"http"`
 	Metrics    string `json:"metrics"`
 	*Process   `json:"-"`
 }
@@ -135,12 +137,21 @@ func (n *Network) KillPrimary(t testing.TB) {
 	t.Fatalf("no replica is the primary:\n%s", output)
 }
 
-// Proxy starts a proxy for all protocols on free ports. Options in `more` come last.
+// Proxy starts a proxy for etcd, Consul and Kubernetes on free ports. Options in `more` come last.
 func (n *Network) Proxy(t testing.TB, more ...string) *Proxy {
 	t.Helper()
-	const free = "127.0.0.1:0"
-	args := []string{"-o", "json", "proxy", "--etcd", free, "--consul", free, "--kubernetes", free}
-	process, line := StartAndRead(t, n.Command(append(args, more...)...))
+	return n.startProxy(t, append([]string{"--etcd", free, "--consul", free, "--kubernetes", free}, more...)...)
+}
+
+// HTTPProxy starts a proxy that serves only --http, on a free port. Options in `more` come last.
+func (n *Network) HTTPProxy(t testing.TB, more ...string) *Proxy {
+	t.Helper()
+	return n.startProxy(t, append([]string{"--http", free}, more...)...)
+}
+
+func (n *Network) startProxy(t testing.TB, options ...string) *Proxy {
+	t.Helper()
+	process, line := StartAndRead(t, n.Command(append([]string{"-o", "json", "proxy"}, options...)...))
 	proxy := &Proxy{Process: process}
 	if err := json.Unmarshal([]byte(line), proxy); err != nil {
 		t.Fatalf("the proxy printed %q: %v", line, err)
