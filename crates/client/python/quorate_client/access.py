@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import time
+from typing import Any
 
 from .keys import Key
 from .layout import tag, u64
+from .wire import message
 
 # How long a token is valid. The client signs a new token halfway through this lifetime. The
 # lifetime is short because any gateway that receives the token can reuse it to read from other
@@ -13,8 +15,13 @@ from .layout import tag, u64
 _TOKEN_LIFETIME_S = 180.0
 # The API methods that need no access token, even on a private ledger.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "GetMembers", "SubmitAndWait")
-# The methods that need a token on every ledger, because they act as its key.
-PERSONAL_METHODS = ("QueryContract",)
+
+
+def is_personal(method: str, request: Any) -> bool:
+    """Whether a request needs a token on every ledger, because it acts as the token's key."""
+    if method == "ReadSigned":
+        return bool(message("Question").FromString(request.question).HasField("call"))
+    return method == "QueryContract"
 
 
 class Access:

@@ -35,7 +35,7 @@ from .snapshots import Items, Listing
 from .transaction import Operation, SignedTransaction
 from .trust import Trust
 from .unproven import Statuses
-from .values import Guarantee, LocalValue, ProvenValue
+from .values import Guarantee, ListGuarantee, LocalValue, ProvenValue
 from .writer import Writer
 
 _Found = TypeVar("_Found")
@@ -403,17 +403,17 @@ class Client:
         """See `AsyncClient.value`."""
         return self._loop.run(self._client.value(key, guarantee))
 
-    def keys(self, prefix: str | bytes = b"") -> Listing[bytes]:
+    def keys(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
         """See `AsyncClient.keys`."""
-        return self._loop.run(self._client.keys(prefix))
+        return self._loop.run(self._client.keys(prefix, guarantee=guarantee))
 
-    def items(self, prefix: str | bytes = b"") -> Items:
+    def items(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Items:
         """See `AsyncClient.items`."""
-        return self._loop.run(self._client.items(prefix))
+        return self._loop.run(self._client.items(prefix, guarantee=guarantee))
 
-    def topics(self, prefix: str | bytes = b"") -> Listing[bytes]:
+    def topics(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
         """See `AsyncClient.topics`."""
-        return self._loop.run(self._client.topics(prefix))
+        return self._loop.run(self._client.topics(prefix, guarantee=guarantee))
 
     def entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> list[Entry]:
         """See `AsyncClient.entries`."""

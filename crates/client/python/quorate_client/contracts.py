@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from . import agreed
 from .calls import Call, Calls
 from .changes import DeployContract, LedgerChange, encode_changes
 from .checks import as_bytes, check_contract, check_length, check_number, key_bytes
@@ -18,12 +19,13 @@ from .helptext import documented_like
 from .modules import ContractRecord, Module, part_key, split, upload_payload
 from .outcome import Failed, Outcome
 from .payloads import payload_of
-from .queries import QueryAnswer, query
+from .queries import QueryAnswer, agreed_query, query
 from .reading import _BLOCK_WAIT_S, _OnlyStandbyError
 from .role_proofs import many_leaves
 from .roles import application_key
 from .snapshots import Items
 from .state import app_key
+from .values import KeysGuarantee, ListGuarantee
 
 if TYPE_CHECKING:
     from .aio import AsyncClient
@@ -65,18 +67,22 @@ class AsyncContract:
             await asyncio.sleep(pause)
             pause = min(2 * pause, _LONGEST_PAUSE_S)
 
-    async def query(self, request: object, *, at_least: int | None = None) -> QueryAnswer:
+    async def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "local") -> QueryAnswer:
         """Lets one gateway run `request` like `call`, but discard the writes. That gateway can lie.
 
         The sender is the client's key, so it must have one. An honest answer includes this client's
         acknowledged calls, and those of all others if it has the addresses of a quorum of gateways.
 
         at_least: Accept any state from the block at this height on. This saves a round of requests.
+        guarantee: With `agreed`, f + 1 members must sign the same answer, so it is true and includes every
+        acknowledged call. Each member uses its own clock, so an answer that holds the time may never agree.
         """
         client, payload = self._client, self._payload(request)
         if at_least is not None:
             check_number(at_least, "at_least")
-        elif len(client.gateways) >= client.trust.members.quorum:
+        if agreed.wants_agreement(guarantee, "local"):
+            return await agreed_query(client, self.name, payload, client._own_key().public, at_least)
+        if at_least is None and len(client.gateways) >= client.trust.members.quorum:
             with contextlib.suppress(_OnlyStandbyError):
                 return await client._at_read_index(lambda height: query(client, self.name, payload, height))
         return await query(client, self.name, payload, client._own_height if at_least is None else at_least)
@@ -94,16 +100,22 @@ class AsyncContract:
         check_number(at_least, "at_least")
         return (await client._read([wanted], at_least, 0, _BLOCK_WAIT_S)).state.leaves[0][0]
 
-    async def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None) -> Items:
+    async def keys(
+        self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: KeysGuarantee = "current"
+    ) -> Items:
         """The contract's keys with this prefix and their values, in the order of the keys.
 
         Each entry is proven and as recent as a `get`, but a gateway can leave one out. The list is the
         state after the block at its `height`. If the gateway cannot hold that state until the list ends,
         its `is_snapshot` is false, and the client issues an `IncompleteWarning`.
+
+        guarantee: With `agreed`, f + 1 members must sign each page alike, so no key is missing.
         """
         wanted = as_bytes(prefix, "the prefix")
         if at_least is not None:
             check_number(at_least, "at_least")
+        if agreed.wants_agreement(guarantee, "current"):
+            return await agreed.items(self._client, "app", at_least, app=self.name, prefix=wanted)
         height = await self._client._current_height() if at_least is None else at_least
         return await read_keys(self._client, self.name, wanted, height)
 
@@ -165,17 +177,17 @@ class Contract:
         """See `AsyncContract.call`."""
         return self._loop.run(self._contract.call(request, timeout))
 
-    def query(self, request: object, *, at_least: int | None = None) -> QueryAnswer:
+    def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "local") -> QueryAnswer:
         """See `AsyncContract.query`."""
-        return self._loop.run(self._contract.query(request, at_least=at_least))
+        return self._loop.run(self._contract.query(request, at_least=at_least, guarantee=guarantee))
 
     def get(self, key: str | bytes, *, at_least: int | None = None) -> bytes | None:
         """See `AsyncContract.get`."""
         return self._loop.run(self._contract.get(key, at_least=at_least))
 
-    def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None) -> Items:
+    def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: KeysGuarantee = "current") -> Items:
         """See `AsyncContract.keys`."""
-        return self._loop.run(self._contract.keys(prefix, at_least=at_least))
+        return self._loop.run(self._contract.keys(prefix, at_least=at_least, guarantee=guarantee))
 
     def watch(self, start: int | None = None, *, failed: bool = False) -> StreamIterator[Call]:
         """See `AsyncContract.watch`."""

@@ -11,7 +11,7 @@ from typing import Any
 
 import grpc
 
-from .access import PERSONAL_METHODS, PUBLIC_METHODS, Access
+from .access import PUBLIC_METHODS, Access, is_personal
 from .causes import Cause, cause_of, printable
 from .connections import Connection, Connections
 from .errors import QuorateError
@@ -27,7 +27,17 @@ _MAX_LAST_RESORT_S = 1.0
 # The methods whose answers can be as large as other clients make them. Their timeout covers only the
 # wait until the answer begins. A faulty gateway can draw the rest out, so a caller must ask other
 # gateways meanwhile.
-_DOWNLOADS = ("GetAccess", "GetBlock", "GetHeaders", "GetOutcome", "ProveState", "QueryContract", "ReadList", "ReadLocal")
+_DOWNLOADS = (
+    "GetAccess",
+    "GetBlock",
+    "GetHeaders",
+    "GetOutcome",
+    "ProveState",
+    "QueryContract",
+    "ReadList",
+    "ReadLocal",
+    "ReadSigned",
+)
 # How long a block or another large answer may take to arrive. gRPC does not tell how much of a
 # message has arrived, so this limit must suit a slow link.
 DOWNLOAD_LIMIT_S = 300.0
@@ -151,8 +161,8 @@ class Gateway:
         self._connections.is_closed = True
         await self.disconnect()
 
-    def _metadata(self, method: str) -> tuple[tuple[str, str], ...]:
-        if self.access is None or not (self.access.is_needed or method in PERSONAL_METHODS) or method in PUBLIC_METHODS:
+    def _metadata(self, method: str, request: Any) -> tuple[tuple[str, str], ...]:
+        if self.access is None or not (self.access.is_needed or is_personal(method, request)) or method in PUBLIC_METHODS:
             return ()
         return (("authorization", self.access.header()),)
 
@@ -168,7 +178,7 @@ class Gateway:
         return True
 
     async def call(self, method: str, request: Any, timeout: float) -> Any:
-        had_token = self.access is not None and (self.access.is_needed or method in PERSONAL_METHODS)
+        had_token = self.access is not None and (self.access.is_needed or is_personal(method, request))
         try:
             return await self._call(method, request, timeout)
         except NoAnswer as error:
@@ -217,7 +227,7 @@ class Gateway:
         if connection.channel is None:
             raise NoAnswer(f"{self.address}: the connection was closed", grpc.StatusCode.UNAVAILABLE)
         described = SERVICE.methods_by_name[method]
-        answer = message(described.output_type.name)
+        answer, metadata = message(described.output_type.name), self._metadata(method, request)
         ask = (connection.channel.unary_stream if method in _DOWNLOADS else connection.channel.unary_unary)(
             f"/{SERVICE.full_name}/{method}",
             request_serializer=lambda one: one.SerializeToString(),
@@ -226,9 +236,9 @@ class Gateway:
         try:
             if method in _DOWNLOADS:
                 limit = timeout + DOWNLOAD_LIMIT_S
-                found = await _download(connection, ask(request, timeout=limit, metadata=self._metadata(method)), timeout, begun)
+                found = await _download(connection, ask(request, timeout=limit, metadata=metadata), timeout, begun)
             else:
-                found = await ask(request, timeout=timeout, metadata=self._metadata(method))
+                found = await ask(request, timeout=timeout, metadata=metadata)
         except TimeoutError:
             raise await self._failure(connection, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
         except grpc.RpcError as error:
@@ -317,7 +327,7 @@ class Stream:
             request_serializer=lambda one: one.SerializeToString(),
             response_deserializer=message(SERVICE.methods_by_name[self._method].output_type.name).FromString,
         )
-        self._call = ask(self._request, metadata=self._gateway._metadata(self._method))
+        self._call = ask(self._request, metadata=self._gateway._metadata(self._method, self._request))
         connections, loop = self._gateway._connections, asyncio.get_running_loop()
 
         def ended(_: Any) -> None:

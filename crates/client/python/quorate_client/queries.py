@@ -1,4 +1,4 @@
-"""Lets one gateway run a call of a contract and discard its writes. Nothing proves the answer."""
+"""Lets one gateway, or f + 1 members that must agree, run a call of a contract and discard its writes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Any
 
 import grpc
 
-from .errors import QuorateError
+from .agreed import agree, lowest_height
+from .errors import NOT_FOUND, ClientError, QuorateError
 from .failures import BehindError
 from .gateway import Gateway, NoAnswer
 from .outcome import _FAIL_CODES, _quoted
@@ -22,6 +23,8 @@ from .wire import message
 _BLOCK_WAIT_S = 2.0
 # How long it may take to begin its answer. Other queries may be ahead of this one.
 _TIMEOUT_S = 8.0
+# The reason of a call that its contract refuses.
+_REFUSED = 5
 
 
 @dataclass(frozen=True)
@@ -30,6 +33,9 @@ class QueryAnswer(Reported):
 
     The answer is true in a condition if the call would commit. Otherwise `reason` is one of
     `FAIL_REASONS`, and `output` is the text of the failure.
+
+    An agreed answer has an empty `unproven`, and comes from that block or a later one. Members sign no
+    `fuel`, so it is 0.
     """
 
     node: str
@@ -79,3 +85,13 @@ async def query(reading: Reading, name: str, payload: bytes, at_least: int) -> Q
         return QueryAnswer(gateway.address, answer.height, FAIL_REASONS.get(answer.reason), answer.output, answer.fuel)
 
     return await reading._first_valid(ask, _BLOCK_WAIT_S)
+
+
+async def agreed_query(reading: Reading, name: str, payload: bytes, sender: bytes, at_least: int | None) -> QueryAnswer:
+    height = await lowest_height(reading, at_least)
+    found = await agree(reading, height, call={"contract": name, "payload": payload, "sender": sender})
+    if found.answer.no_contract:
+        raise ClientError(f"the ledger has no contract {name!r}")._coded(NOT_FOUND)
+    # A correct member has given the reason, so an unknown one comes from newer rules.
+    reason = FAIL_REASONS.get(found.answer.reason, FAIL_REASONS[_REFUSED]) if found.answer.reason else None
+    return QueryAnswer(found.node, height, reason, found.answer.output, 0, unproven=[])

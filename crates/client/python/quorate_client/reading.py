@@ -17,7 +17,7 @@ from weakref import WeakSet
 
 import grpc
 
-from . import block_proofs, snapshots
+from . import agreed, block_proofs, snapshots
 from .blocks import Block, Blocks, Changes, Entry
 from .checks import as_bytes, check_number, key_bytes, topic_bytes
 from .clocks import CLOCK_LIMIT_S, CLOCK_TOLERANCE_S, is_enough, reported_ledger_time, straggler_wait
@@ -40,7 +40,7 @@ from .topics import Entries
 from .transaction import SignedTransaction
 from .trust import Header, ProofError, Trust
 from .unproven import Statuses
-from .values import Guarantee, LocalValue, ProvenValue, stored
+from .values import Guarantee, ListGuarantee, LocalValue, ProvenValue, stored
 from .wire import handover_from, message, state_from
 
 # How long a gateway may delay a read while it waits for a block that is recent enough for that
@@ -106,7 +106,7 @@ class Reading(metaclass=HidesInternals):
             self._follower.start()
 
     def _signers(self) -> list[Gateway]:
-        """The gateways to ask for marks."""
+        """The gateways to ask for marks and signed answers."""
         return self.gateways + (self._follower.others if self._follower else [])
 
     async def close(self) -> None:
@@ -291,21 +291,30 @@ class Reading(metaclass=HidesInternals):
             return (await self.get_local(key)).value
         raise InputError(f"the guarantee must be 'current', 'proven' or 'local', not {guarantee!r}")
 
-    async def keys(self, prefix: str | bytes = b"") -> Listing[bytes]:
+    async def keys(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
         """All keys with this prefix, in order. See `items` for what the list guarantees."""
+        if agreed.wants_agreement(guarantee, "local"):
+            return await agreed.keys(self, as_bytes(prefix, "the prefix"))
         return await snapshots.keys(self, as_bytes(prefix, "the prefix"), await self._current_height())
 
-    async def items(self, prefix: str | bytes = b"") -> Items:
+    async def items(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Items:
         """All keys with this prefix and their values, in the order of the keys.
 
         The list includes every write that was acknowledged before this call, and is the state after
         the block at its `height`. If the client cannot make it so, the list's `is_snapshot` is false,
         and the client issues an `IncompleteWarning`. One gateway sends the list, and nothing proves it.
+
+        guarantee: With `agreed`, f + 1 members must sign each page alike, so the list is true and complete.
+        Its pages come from the block at its `height` or from later ones.
         """
+        if agreed.wants_agreement(guarantee, "local"):
+            return await agreed.items(self, "keys", prefix=as_bytes(prefix, "the prefix"))
         return await snapshots.items(self, "kv_list", as_bytes(prefix, "the prefix"), await self._current_height())
 
-    async def topics(self, prefix: str | bytes = b"") -> Listing[bytes]:
+    async def topics(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
         """The names of all topics with this prefix, in order. See `items` for what the list guarantees."""
+        if agreed.wants_agreement(guarantee, "local"):
+            return await agreed.topics(self, as_bytes(prefix, "the prefix"))
         return await snapshots.topics(self, as_bytes(prefix, "the prefix"), await self._current_height())
 
     async def entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> list[Entry]:

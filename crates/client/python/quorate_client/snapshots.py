@@ -44,7 +44,7 @@ class Listing(_Moment, list[_Item]):
     """A list that says which moment it shows.
 
     If `is_snapshot` is true, it is the state after the block at `height`. Otherwise it mixes the states
-    of several blocks up to that one.
+    of several blocks up to that one. For an agreed list, `height` is only the lowest possible block.
     """
 
 

@@ -11,7 +11,9 @@ from conftest import Net, running_net
 from relay import Relay
 from test_lies import connect, gateways
 
-from quorate_client import Client, ClientError, Put
+from quorate_client import Client, ClientError, Key, ProofError, Put
+from quorate_client.agreed import Agreement, signed_bytes
+from quorate_client.wire import message
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +36,25 @@ def works(client: Client, value: bytes) -> None:
             written = client.execute([held.guard, Put("doc", value)]).committed()
         assert list(written.verified.signers) == [0]
         assert client.value("doc") == value
+        assert client.items("doc", guarantee="agreed") == {b"doc": value}
         assert next(changes)[1].value == value
+
+
+def test_only_the_primary_counts_for_an_agreed_answer_even_before_the_first_block(net: Net) -> None:
+    with connect(net, timeout=60) as client:
+        assert client.keys("nothing", guarantee="agreed") == []
+        trust, agreement = client.trust, Agreement(b"question", 7)
+
+    def signed(member: int, epoch: int = 0, height: int = 7) -> object:
+        answer = message("SignedAnswer")(answer=b"answer", member=member, epoch=epoch, height=height)
+        key = Key.read(net.directory / f"node{member}/transport.pem")
+        answer.signature = key.sign(signed_bytes(trust.ledger, b"question", answer))
+        return answer
+
+    for invalid in (signed(1), signed(0, epoch=1), signed(0, height=6)):
+        with pytest.raises(ProofError):
+            agreement.add(trust, invalid)
+    assert [agreement.add(trust, signed(0, height=height)) for height in (8, 7, 9)] == [[False], [True], [True]]
 
 
 def test_a_client_that_knows_only_the_standby_writes_but_has_too_few_gateways(net: Net) -> None:
