@@ -1,7 +1,8 @@
 // A primary and a standby, as real replicas. The tests share one ledger, and run in order.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { ClientError, fromUtf8, op } from "../src/node.js";
+import { Agreement, signedBytes } from "../src/ledger/agreed.js";
+import { ClientError, ProofError, fromUtf8, op, readKey } from "../src/node.js";
 import { take } from "./support/relayed.js";
 import { Testnet, until } from "./support/testnet.js";
 
@@ -22,8 +23,25 @@ async function works(value) {
     [0],
   );
   assert.equal(fromUtf8((await ledger.get("doc")).value), value);
+  const { items } = await ledger.page("keys", { prefix: "doc", values: true, guarantee: "agreed" });
+  assert.equal(fromUtf8(items[0].value), value);
   assert.equal(fromUtf8((await take(watch, 1))[0].value), value);
 }
+
+test("only the primary counts for an agreed answer, even before the first block", async () => {
+  assert.deepEqual([...(await ledger.keys("nothing", { guarantee: "agreed" }).toArray())], []);
+  const [question, answer] = [Uint8Array.of(1), Uint8Array.of(2)];
+  const agreement = new Agreement(question, 7n);
+  async function add(member, epoch, height) {
+    const [key, signed] = [await readKey(net.path(`node${member}/transport.pem`)), { answer, member, epoch, height }];
+    const signature = await key.sign(signedBytes(ledger.trust.ledger, question, signed));
+    return agreement.add(ledger.trust, { ...signed, signature });
+  }
+  await assert.rejects(add(1, 0n, 7n), ProofError);
+  await assert.rejects(add(0, 1n, 7n), ProofError);
+  await assert.rejects(add(0, 0n, 6n), ProofError);
+  assert.deepEqual([await add(0, 0n, 8n), await add(0, 0n, 7n), await add(0, 0n, 9n)], [[false], [true], [true]]);
+});
 
 test("a client that knows only the standby writes, but has too few gateways for a current read", async () => {
   await inStep();

@@ -1,8 +1,9 @@
-// Lets a gateway run a call and discard its writes (W7). Nothing here is proven.
+// Lets one gateway, or f + 1 members that must agree, run a call and discard its writes (W7).
 import { ClientError, ProofError, QuorateError } from "../errors.js";
 import { quoted } from "../format/bytes.js";
 import { Result, describeFailure } from "../format/results.js";
 import { withJson } from "../json-form.js";
+import { agree, lowestHeight } from "../ledger/agreed.js";
 import { caughtLie, conclusion, hasStatus, isAgreed } from "../ledger/failures.js";
 import { race } from "../ledger/hedging.js";
 import { Turns } from "../wire/waiting.js";
@@ -12,12 +13,12 @@ import { decodeJson } from "./payloads.js";
 /** @import { Core } from "../ledger/core.js" */
 /** @import { Gateway } from "../ledger/gateway.js" */
 /**
- * What one gateway says that a call would do.
+ * What a call would do. It is one gateway's word, unless `unproven` is empty.
  * @typedef {object} QueryAnswer
  * @property {Uint8Array} output
  * @property {any} value The output as JSON, or `undefined` if it is no JSON.
- * @property {bigint} fuel
- * @property {bigint} height The block whose state the call has seen.
+ * @property {bigint} fuel 0 in an agreed answer, since members do not sign it.
+ * @property {bigint} height The block whose state the call has seen. An agreed answer may be from a later one.
  * @property {string} gateway
  * @property {string[]} unproven
  */
@@ -26,18 +27,23 @@ import { decodeJson } from "./payloads.js";
 const MAX_IN_FLIGHT = 32;
 /** The call would commit, is malformed, exceeds a limit, or is refused. */
 const REASONS = [0, 1, 4, 5];
+const REFUSED = 5;
 
-/** A gateway says that the call would fail. */
+const missingContract = (/** @type {string} */ name) =>
+  new ClientError(`the ledger has no contract ${quoted(name)}`, { code: "Q0506" });
+
+/** A gateway says, or the members agree, that the call would fail. */
 export class QueryFailedError extends QuorateError {
   name = "QueryFailedError";
 
   /** @param {string} contract @param {number} reason @param {QueryAnswer} answer */
   constructor(contract, reason, answer) {
     const result = new Result("failed", answer.output, reason);
-    super(`${answer.gateway} says that the call would fail: ${describeFailure(result, contract)}`);
+    const source = answer.unproven.length > 0 ? `${answer.gateway} says` : "the members agree";
+    super(`${source} that the call would fail: ${describeFailure(result, contract)}`);
     this.code = String(result.code);
     this.answer = withJson(answer);
-    this.unproven = ["*"];
+    this.unproven = [...answer.unproven];
   }
 }
 
@@ -69,8 +75,29 @@ export class Queries {
       const { gateways, faults } = this.#core;
       const missing = result.failures.filter((failure) => hasStatus(failure, "NOT_FOUND"));
       throw isAgreed(missing.length, gateways.length, faults) && !caughtLie(result.failures)
-        ? new ClientError(`the ledger has no contract ${quoted(name)}`, { code: "Q0506" })
+        ? missingContract(name)
         : conclusion(result.failures, gateways.length, faults);
+    } finally {
+      this.#turns.leave();
+    }
+  }
+
+  /**
+   * @param {string} contract @param {Uint8Array} payload @param {bigint} since @param {AbortSignal} signal
+   * @returns {Promise<QueryAnswer>}
+   */
+  async agreed(contract, payload, since, signal) {
+    await this.#turns.enter(signal);
+    try {
+      const call = { contract, payload, sender: this.#access.key?.publicKey };
+      const height = await lowestHeight(this.#core, signal, since);
+      const { answer, gateway } = await agree(this.#core, { call }, height, signal, this.#access);
+      const { noContract, reason, output } = answer;
+      if (noContract) throw missingContract(contract);
+      const found = { value: decodeJson(output), output, fuel: 0n, height, gateway: gateway.address, unproven: [] };
+      // A correct member has given the reason, so an unknown one comes from newer rules.
+      if (reason !== 0) throw new QueryFailedError(contract, REASONS.includes(reason) ? reason : REFUSED, found);
+      return found;
     } finally {
       this.#turns.leave();
     }

@@ -93,7 +93,7 @@ export class Core {
     this.listed = parts.gateways;
     /** Those for reads and writes. */
     this.gateways = [...parts.gateways];
-    /** Those to ask for marks. */
+    /** Those to ask for marks and signed answers. */
     this.signers = this.gateways;
     this.timeoutMs = parts.timeoutMs;
     this.onFalseAnswer = parts.onFalseAnswer;

@@ -26,6 +26,7 @@ import { askLocal, checkEcho } from "./state.js";
  * @property {T[]} items It can be empty although more follow, after many keys have expired.
  * @property {Uint8Array | null} next The `after` of the next page; null after the last one.
  * @property {bigint} height The page is from the state after this block.
+ * @property {boolean} [mayBeNewer] Whether an agreed page may be from a later block than `height`.
  * @property {number} gateway The index of the gateway that sent it.
  * @property {string[]} unproven
  */
@@ -111,8 +112,12 @@ export function fromHolder(core, ask, signal, previous) {
   return core.firstValid(ask, signal, { hedgeMs, prefer: previous && core.listed[previous.gateway] });
 }
 
-/** @template {keyof Items} Kind @param {Kind} kind @param {Scan} scan @param {ReadLocalResponse} page */
-function checked(kind, scan, page) {
+/**
+ * @template {keyof Items} Kind
+ * @param {Kind} kind @param {Scan} scan
+ * @param {Pick<ReadLocalResponse, "entries" | "topics" | "more" | "next" | "height">} page
+ */
+export function checked(kind, scan, page) {
   const names = kind === "topics" ? page.topics.map((one) => one.topic) : page.entries.map((one) => one.key);
   // Some queries take an empty `after` for the start of the list, and so repeat the empty name.
   const skipped = scan.after?.length === 0 && names[0]?.length === 0 ? 1 : 0;
@@ -153,7 +158,7 @@ export async function collected(items) {
  * @typedef {object} Pages
  * @property {(scan: Scan, signal: AbortSignal, from: { atLeast: bigint, previous?: Page<Item> }) => Promise<Page<Item>>} read
  * @property {string[]} unproven
- * @property {bigint} [since] Accepts any state from this block on, in place of a current one.
+ * @property {(signal: AbortSignal) => Promise<bigint>} [lowest] The lowest block to accept. By default the read index.
  */
 
 /**
@@ -172,7 +177,7 @@ export function reportedPages(core, kind) {
  * @template T
  */
 export class Listing {
-  /** The height of the newest state that a page came from. */
+  /** The height of the newest state that a page came from. In an agreed list, pages may be newer. */
   height = 0n;
   /** Whether all pages so far are from one state. A gateway holds it for 30 s between two pages. */
   isSnapshot = true;
@@ -207,7 +212,7 @@ export class Listing {
    * @param {(item: Item) => T} pick
    */
   async *#items(core, pages, scan, options, pick) {
-    const atLeast = pages.since ?? (await core.within(options, (signal) => core.readIndex.height(signal)));
+    const atLeast = await core.within(options, pages.lowest ?? ((signal) => core.readIndex.height(signal)));
     /** @type {Page<Item> | undefined} */
     let previous;
     // Empty pages share one timeout, or a gateway could send them for ever.
@@ -215,7 +220,8 @@ export class Listing {
       do {
         const asked = { ...scan, after: previous?.next ?? scan.after };
         const page = await pages.read(asked, signal, { atLeast, previous });
-        this.isSnapshot = !previous || (this.isSnapshot && page.height === previous.height);
+        const isSameState = page.height === previous?.height && !page.mayBeNewer && !previous.mayBeNewer;
+        this.isSnapshot = !previous || (this.isSnapshot && isSameState);
         if (!previous || page.height > this.height) this.height = page.height;
         previous = page;
       } while (previous.next && previous.items.length === 0);

@@ -3,9 +3,10 @@ import { asU64 } from "../format/bytes.js";
 import { asPublicKey } from "../format/key-text.js";
 import { leaseBytes, topicBytes } from "../format/operations.js";
 import { CALL, READ, checkOptions } from "../format/options.js";
+import { agreedPages, wantsAgreement } from "./agreed.js";
 import { readBlock } from "./blocks.js";
 import { MAX_HEADERS, readHeaders } from "./headers.js";
-import { Listing, MAX_ITEMS, asLimit, asScan, readPage, reportedPages } from "./lists.js";
+import { Listing, MAX_ITEMS, asLimit, asScan, reportedPages } from "./lists.js";
 import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
 import { asRoleName, provenApplications, provenRightsOf, provenRole, provenRoles } from "./roles.js";
 import { provenLease, provenNames, provenRights, provenTopic } from "./values.js";
@@ -18,12 +19,19 @@ import { provenLease, provenNames, provenRights, provenTopic } from "./values.js
 /** @import { Freshness } from "./state.js" */
 /** @typedef {Parameters<typeof asPublicKey>[0]} PublicKeyLike */
 /**
+ * A `local` list or query is one gateway's word. An `agreed` one is true and current: f + 1 members have signed it.
+ * @typedef {{ guarantee?: "local" | "agreed" }} ListGuarantee
+ */
+/**
  * A listing yields all items, and asks for `pageSize` at a time. `limit` is another name for that, and does NOT end the
  * list: for the first few items, call `page` or leave the loop.
- * @typedef {CallOptions & Pick<PageOptions, "after" | "limit"> & { pageSize?: number }} ListOptions
+ * @typedef {CallOptions & Pick<PageOptions, "after" | "limit"> & { pageSize?: number } & ListGuarantee} ListOptions
  */
 
 const LIST = ["after", "limit", ...CALL];
+
+/** @template {keyof Items} Kind @param {Core} core @param {Kind} kind @param {ListGuarantee} options */
+const pagesOf = (core, kind, options) => (wantsAgreement(options, "local") ? agreedPages : reportedPages)(core, kind);
 
 export class LedgerReader {
   /** @param {Core} core */
@@ -199,26 +207,27 @@ export class LedgerReader {
   }
 
   /**
-   * One page of a list, as one gateway reports it.
+   * One page of a list, by default as one gateway reports it.
    * @template {keyof Items} Kind
    * @param {Kind} kind
-   * @param {CallOptions & PageOptions} [options]
+   * @param {CallOptions & PageOptions & ListGuarantee} [options]
    */
   async page(kind, options = {}) {
-    checkOptions(options, ["prefix", "values", ...LIST]);
-    return this.core.result(options, (signal) => readPage(this.core, kind, asScan(kind, options), signal));
+    checkOptions(options, ["prefix", "values", "guarantee", ...LIST]);
+    const [scan, { read, lowest }] = [asScan(kind, options), pagesOf(this.core, kind, options)];
+    return this.core.result(options, async (signal) => read(scan, signal, { atLeast: (await lowest?.(signal)) ?? 0n }));
   }
 
   /**
-   * The keys with a prefix, in order, as reported.
+   * The keys with a prefix, in order; by default as reported.
    * @param {BytesLike} [prefix]
    * @param {ListOptions} [options]
    */
   keys(prefix = "", options = {}) {
-    checkOptions(options, ["pageSize", ...LIST]);
+    checkOptions(options, ["pageSize", "guarantee", ...LIST]);
     return new Listing(
       this.core,
-      reportedPages(this.core, "keys"),
+      pagesOf(this.core, "keys", options),
       asScan("keys", { ...options, prefix }),
       options,
       (item) => item.key,
@@ -231,25 +240,26 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   items(prefix = "", options = {}) {
-    checkOptions(options, ["pageSize", ...LIST]);
+    checkOptions(options, ["pageSize", "guarantee", ...LIST]);
     const scan = asScan("keys", { ...options, prefix, values: true });
-    return new Listing(this.core, reportedPages(this.core, "keys"), scan, options, (item) => ({
+    const pages = pagesOf(this.core, "keys", options);
+    return new Listing(this.core, pages, scan, options, (item) => ({
       ...item,
       value: item.value ?? new Uint8Array(),
-      unproven: ["*"],
+      unproven: [...pages.unproven],
     }));
   }
 
   /**
-   * The names of the topics with a prefix, as reported.
+   * The names of the topics with a prefix; by default as reported.
    * @param {BytesLike} [prefix]
    * @param {ListOptions} [options]
    */
   topics(prefix = "", options = {}) {
-    checkOptions(options, ["pageSize", ...LIST]);
+    checkOptions(options, ["pageSize", "guarantee", ...LIST]);
     return new Listing(
       this.core,
-      reportedPages(this.core, "topics"),
+      pagesOf(this.core, "topics", options),
       asScan("topics", { ...options, prefix }),
       options,
       (item) => item.name,

@@ -21,6 +21,7 @@ export const METHODS = /** @type {const} */ ({
   GetGenesis: ["GetGenesisRequest", "Genesis"],
   QueryContract: ["QueryContractRequest", "ContractAnswer"],
   GetContractCalls: ["GetContractCallsRequest", "ContractCalls"],
+  ReadSigned: ["ReadSignedRequest", "SignedAnswer"],
 });
 
 /**
@@ -147,6 +148,13 @@ export const MESSAGES = {
   QueryContractRequest: { name: "1 string", payload: "2 bytes", atLeast: "3 uint64", },
   ContractAnswer: { height: "1 uint64", blockTimeMs: "2 uint64", reason: "3 uint32", output: "4 bytes",
     fuel: "5 uint64", },
+  ReadSignedRequest: { question: "1 bytes", atLeast: "2 uint64", },
+  Question: { nonce: "1 bytes", keys: "2 KvScan?", topics: "3 TopicPage?", leases: "4 KvScan?", app: "5 AppScan?",
+    topicEntries: "6 TopicRead?", call: "7 Call?", },
+  Call: { contract: "1 string", payload: "2 bytes", sender: "3 bytes", },
+  SignedAnswer: { answer: "1 bytes", member: "2 uint32", epoch: "3 uint64", height: "4 uint64", signature: "5 bytes", },
+  Answer: { entries: "1 KvEntry[]", topics: "2 TopicInfo[]", topicEntries: "3 TopicEntry[]", more: "4 bool",
+    next: "5 bytes", noContract: "6 bool", reason: "7 uint32", output: "8 bytes", },
   GetContractCallsRequest: { name: "1 string", },
   ContractCalls: { committed: "1 uint64", failed: "2 uint64", fuel: "3 uint64", recent: "4 ContractCall[]", },
   ContractCall: { txid: "1 bytes", height: "2 uint64", index: "3 uint32", committed: "4 bool", fuel: "5 uint64", },

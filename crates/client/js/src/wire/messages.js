@@ -119,6 +119,13 @@
  * @typedef {{ text: string, }} Genesis
  * @typedef {{ name: string, payload: Uint8Array, atLeast: bigint, }} QueryContractRequest
  * @typedef {{ height: bigint, blockTimeMs: bigint, reason: number, output: Uint8Array, fuel: bigint, }} ContractAnswer
+ * @typedef {{ question: Uint8Array, atLeast: bigint, }} ReadSignedRequest
+ * @typedef {{ nonce: Uint8Array, keys: KvScan | null, topics: TopicPage | null, leases: KvScan | null,
+ *   app: AppScan | null, topicEntries: TopicRead | null, call: Call | null, }} Question
+ * @typedef {{ contract: string, payload: Uint8Array, sender: Uint8Array, }} Call
+ * @typedef {{ answer: Uint8Array, member: number, epoch: bigint, height: bigint, signature: Uint8Array, }} SignedAnswer
+ * @typedef {{ entries: KvEntry[], topics: TopicInfo[], topicEntries: TopicEntry[], more: boolean, next: Uint8Array,
+ *   noContract: boolean, reason: number, output: Uint8Array, }} Answer
  * @typedef {{ name: string, }} GetContractCallsRequest
  * @typedef {{ committed: bigint, failed: bigint, fuel: bigint, recent: ContractCall[], }} ContractCalls
  * @typedef {{ txid: Uint8Array, height: bigint, index: number, committed: boolean, fuel: bigint, }} ContractCall
@@ -142,7 +149,8 @@
  *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
  *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
  *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis,
- *   QueryContractRequest: QueryContractRequest, ContractAnswer: ContractAnswer,
+ *   QueryContractRequest: QueryContractRequest, ContractAnswer: ContractAnswer, ReadSignedRequest: ReadSignedRequest,
+ *   Question: Question, Call: Call, SignedAnswer: SignedAnswer, Answer: Answer,
  *   GetContractCallsRequest: GetContractCallsRequest, ContractCalls: ContractCalls, ContractCall: ContractCall,
  *   }} Messages
  */

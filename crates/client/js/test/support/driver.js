@@ -2,7 +2,17 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { QuorateError, SignedTransaction, connect, fromHex, fromUtf8, hex, op, readKey } from "../../src/node.js";
+import {
+  QueryFailedError,
+  QuorateError,
+  SignedTransaction,
+  connect,
+  fromHex,
+  fromUtf8,
+  hex,
+  op,
+  readKey,
+} from "../../src/node.js";
 
 const both = (whole, gist = () => null) => ({ whole, gist: gist(whole) });
 const each = (whole, gist) => both(whole, () => whole.map(gist));
@@ -10,6 +20,8 @@ const decided = (whole) =>
   ["refused", "unknown"].includes(whole.kind)
     ? { error: whole.code, text: whole.why }
     : both(whole, () => whole.code ?? whole.kind);
+const AGREED = { guarantee: "agreed" };
+const pair = (one) => [one.key, one.value].map((bytes) => new TextDecoder().decode(bytes));
 const written = (one) => [fromUtf8(one.value), hex(one.sender)];
 
 async function first(stream, count = Infinity) {
@@ -23,13 +35,29 @@ async function listed(list, gist) {
   return both({ items, unproven: list.unproven, ended: list.ended }, () => items.map(gist));
 }
 
+async function agreed(list, gist) {
+  const found = await listed(list, gist);
+  return { ...found, whole: { ...found.whole, height: Number(list.height), isSnapshot: list.isSnapshot } };
+}
+
 const calls = {
   put: async (ledger, key, value) => decided(await ledger.attempt([op.put(key, value)])),
   cas: async (ledger, key, expected, value) => decided(await ledger.attempt([op.cas(key, expected, value)])),
   submit: async (ledger, signed) => decided(await ledger.submit(SignedTransaction.fromBytes(fromHex(signed)))),
   outcome: async (ledger, txid) => decided(await ledger.outcome(txid)),
   get: async (ledger, key, guarantee) => both(await ledger.get(key, { guarantee }), (one) => fromUtf8(one.value)),
-  list: (ledger, prefix) => listed(ledger.items(prefix), (one) => [fromUtf8(one.key), fromUtf8(one.value)]),
+  list: (ledger, prefix) => listed(ledger.items(prefix), pair),
+  agreed_list: (ledger, prefix) => agreed(ledger.items(prefix, AGREED), pair),
+  agreed_keys: (ledger, name) => agreed(ledger.contract(name).keys("", AGREED), pair),
+  agreed_topics: (ledger, prefix) => agreed(ledger.topics(prefix, AGREED), fromUtf8),
+  async agreed_query(ledger, name, payload) {
+    try {
+      return both(await ledger.contract(name).query(payload, AGREED), ({ output }) => [true, hex(output)]);
+    } catch (error) {
+      if (!(error instanceof QueryFailedError)) throw error;
+      return both(error.answer, ({ output }) => [false, hex(output)]);
+    }
+  },
   topics: (ledger) => listed(ledger.topics(), fromUtf8),
   entries: async (ledger, topic, from) =>
     each(await first(ledger.entries(topic, { from })), (one) => [fromUtf8(one.entry), hex(one.sender)]),

@@ -65,6 +65,14 @@ export async function read(ledger: Ledger, signal: AbortSignal): Promise<Change[
   return [];
 }
 
+export async function agreed(ledger: Ledger): Promise<Uint8Array> {
+  for await (const { value } of ledger.items("seat/", { guarantee: "agreed" })) value satisfies Uint8Array;
+  for await (const { value } of ledger.contract("c").keys("", { guarantee: "agreed" })) value satisfies Uint8Array;
+  // @ts-expect-error Nothing proves a list.
+  ledger.topics("", { guarantee: "proven" });
+  return (await ledger.contract("c").query("x", { guarantee: "agreed" })).output;
+}
+
 export async function locked(ledger: Ledger): Promise<bigint> {
   // @ts-expect-error The result is that of the body.
   (await ledger.lock("job", () => "text")) satisfies number;
