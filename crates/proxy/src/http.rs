@@ -37,6 +37,8 @@ const MAX_BODY_BYTES: usize = 256 << 20;
 const MAX_AGREEING: usize = 48;
 const MAX_VERIFYING: usize = 2;
 const MAX_WATCHES: usize = 1_024;
+/// How many watches catch up at a time. A gateway has 256 subscriptions for all its clients.
+const MAX_BEHIND: usize = 64;
 
 /// What the routes share. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -51,6 +53,7 @@ struct Shared {
     agreeing: Semaphore,
     verifying: Arc<Semaphore>,
     watches: Arc<Semaphore>,
+    behind: Arc<Semaphore>,
 }
 
 impl Service {
@@ -67,6 +70,7 @@ impl Service {
             agreeing: Semaphore::new(MAX_AGREEING),
             verifying: Arc::new(Semaphore::new(MAX_VERIFYING)),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+            behind: Arc::new(Semaphore::new(MAX_BEHIND)),
         })))
     }
 

@@ -160,7 +160,7 @@ fn every_outcome_has_its_status_and_a_proof_that_verifies() {
     let mut flipped = hex::decode(signed["signed"].as_str().unwrap()).unwrap();
     *flipped.iter_mut().nth_back(40).unwrap() ^= 1;
     let refused = caller.answers(422, "submit", &json!({ "signed": hex::encode(flipped) }));
-    assert_eq!([&refused["code"], &refused["may_still_commit"]], [&json!("Q0401"), &json!(false)]);
+    assert_eq!([&refused["code"], &refused["may_still_commit"]], [&json!("Q0401"), &json!(true)]);
 
     until("the ledger's time passes", || {
         caller.put("tick", "")["time_ms"].as_u64() > expiring["valid_until_ms"].as_u64()
@@ -173,6 +173,8 @@ fn every_outcome_has_its_status_and_a_proof_that_verifies() {
     let [next, no] =
         ["a", "r"].map(|request| caller.call("query", &json!({ "app": "count", "request": request })));
     assert_eq!(json!([next["ok"], next["output"], no["ok"], no["output"]]), json!([true, "2", false, "no"]));
+    let signed = caller.call("sign", &json!({ "app": "none", "request": "a" }));
+    has(&caller.answers(409, "submit", &signed).to_string(), &["no such contract"]);
     caller.answers(404, "query", &json!({ "app": "none", "request": "a" }));
     let (keys, _) = caller.list(json!({ "app": "count" }));
     let read = caller.call("get", &json!({ "app": "count", "key_hex": keys[0]["key_hex"], "proof": true }));
@@ -286,6 +288,16 @@ fn a_narrow_key_on_a_private_ledger_reads_lists_and_writes_its_range() {
     let refused = watches::open(&proxy, "prefix=acme/", None).1;
     assert_eq!(refused.status, 403);
     has(&refused.body, &["lacks the right to read all applications"]);
+
+    // Gateways refuse a removed key for ever.
+    let signed = caller.call("sign", &json!({ "operations": [append], "valid_for_ms": 1_000 }));
+    text(&net, 1, "client remove acme");
+    std::fs::write(net.dir().join("empty.json"), r#"{"operations":[]}"#).unwrap();
+    let other = Proxy::start(&net, "");
+    until("the refusal becomes final", || {
+        net.succeed(&["tx", "submit", "--file", "empty.json"]);
+        other.connect().post("submit", signed.to_string()).status == 409
+    });
 }
 
 #[test]

@@ -49,6 +49,10 @@ fn document() -> Value {
                 json!({ problem::TYPE: { "schema": { "$ref": "#/components/schemas/Problem" } } });
         }
     }
+    // It is an answer too, and generated clients must tolerate the fields of later versions.
+    if let Some(signed) = document["components"]["schemas"]["Signed"].as_object_mut() {
+        signed.remove("additionalProperties");
+    }
     without_null(&mut document);
     document
 }

@@ -26,8 +26,8 @@ pub(super) struct Details {
     /// When to try again, in milliseconds from now.
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_after_ms: Option<u32>,
-    /// Only from `submit`: whether the transaction can still take effect. If so, send the same bytes again,
-    /// and do not sign anew.
+    /// Only from `submit`: whether the transaction may have taken effect, or still can. If so, signing it
+    /// again could apply it twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) may_still_commit: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

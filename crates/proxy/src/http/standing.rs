@@ -47,6 +47,11 @@ impl Service {
         self.0.standing.pulse.borrow().clone().map(drop)
     }
 
+    /// The newest block at the latest pulse, or 0.
+    pub(super) fn height(&self) -> u64 {
+        *self.0.standing.pulse.borrow().as_ref().unwrap_or(&0)
+    }
+
     /// The text for `/metrics`, without its last line. `is_alone` adds the gauges that a store would have.
     pub(crate) fn metrics(&self, is_alone: bool) -> String {
         let (mut registry, (sessions, blocked)) =

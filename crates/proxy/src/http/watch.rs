@@ -27,6 +27,8 @@ use utoipa::{IntoParams, ToSchema};
 
 /// A quiet stream repeats its position this often, so that a client can tell it from a broken one.
 const QUIET_LIMIT: Duration = Duration::from_secs(10);
+/// A watch that lacks more blocks than this is behind.
+const NEAR_BLOCKS: u64 = 16;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -100,9 +102,14 @@ enum Source {
 }
 
 struct Watch {
+    service: Service,
     source: Source,
     /// The client has got all events up to this block.
     height: u64,
+    /// The newest block when the watch began.
+    newest: u64,
+    /// Held while the watch is far behind, and so may need a subscription of its own at a gateway.
+    behind: Option<OwnedSemaphorePermit>,
     /// `None` until the watch has begun.
     may_miss_expiries: Option<bool>,
     _place: OwnedSemaphorePermit,
@@ -145,8 +152,17 @@ pub(super) async fn watch(
     };
     let place = service.0.watches.clone().try_acquire_owned();
     let place = place.map_err(|_| Problem::busy("it serves too many watches"))?;
-    let from = first_block(client, from).await?;
-    let watch = Watch { source: source(from), height: from - 1, may_miss_expiries: None, _place: place };
+    let (from, newest) = first_block(client, from).await?;
+    let (source, service) = (source(from), service.clone());
+    let watch = Watch {
+        service,
+        source,
+        height: from - 1,
+        newest,
+        may_miss_expiries: None,
+        behind: None,
+        _place: place,
+    };
     // The first id lets a client resume even if no event has come.
     let first = stream::iter([Ok::<_, Infallible>(watch.position())]);
     let rest = stream::unfold(Some(watch), async |watch| {
@@ -172,14 +188,20 @@ fn parameters(uri: &Uri) -> Result<Asked, Problem> {
     Ok(asked)
 }
 
-/// Also finds what would end the stream at once, so that the client gets a status for it.
-async fn first_block(client: &Client, from: Option<u64>) -> Result<u64, Problem> {
+/// Returns the first block and the newest. Also finds what would end the stream at once, so that the client gets a status for it.
+async fn first_block(client: &Client, from: Option<u64>) -> Result<(u64, u64), Problem> {
     let newest = client.current_height().await?;
     let from = from.unwrap_or(newest + 1).max(1);
+    if from > newest + 1 {
+        return Err(Problem::input(format!(
+            "the watch would begin at block {from}, but the newest is {newest}"
+        ))
+        .fix("begin at most one block after the newest; an id of another ledger does not count here"));
+    }
     match client.with_timeout(QUIET_LIMIT).block(from.min(newest)).await {
         Err(error @ ClientError::MayNotRead(_)) => Err(error.into()),
         Err(error) if error.is_pruned() && from <= newest => Err(error.into()),
-        _ => Ok(from),
+        _ => Ok((from, newest)),
     }
 }
 
@@ -207,6 +229,11 @@ impl Watch {
 
     /// Reads one block. Returns its changes, if they are worth an event. This is cancel safe.
     async fn step(&mut self) -> Result<Option<Vec<Change>>, ClientError> {
+        if self.newest.max(self.service.height()) <= self.height + NEAR_BLOCKS {
+            self.behind = None;
+        } else if self.behind.is_none() {
+            self.behind = self.service.0.behind.clone().acquire_owned().await.ok();
+        }
         let changes;
         (self.height, changes) = match &mut self.source {
             Source::Keys(keys) if self.may_miss_expiries.is_none() => {

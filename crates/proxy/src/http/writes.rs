@@ -7,12 +7,15 @@ use super::operations::{Flat, Output, limited};
 use super::problem::Problem;
 use axum::extract::State;
 use axum::http::StatusCode;
+use quorate_client::Outcome as Decided;
+use quorate_client::Outcome::{Committed, Expired, Failed, Refused, Rejected, Superseded, Unknown};
 use quorate_client::{
-    ErrorCode, Expiry, Operations, ProvenOutcome, Signature, SignedTransaction, Transaction, transaction_id,
+    Client, ClientError, ErrorCode, Expiry, Operations, ProvenOutcome, Signature, SignedTransaction,
+    Transaction, TransactionId, transaction_id,
 };
 use quorate_types::{governance, operation};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use utoipa::ToSchema;
 
 /// Give `operations`, or else `app` and `request`.
@@ -158,12 +161,11 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
 #[utoipa::path(post, path = "/submit", request_body = Signed, responses(
     (status = 200, description = "The transaction has committed", body = Outcome),
     (status = 409, description = "The transaction had no effect, and never will. `outcome` has the proof"),
-    (status = 422, description = "The transaction is refused. `may_still_commit` says whether that is final"),
+    (status = 422, description = "The transaction is refused. With `may_still_commit`, do not sign it again"),
     (status = 503, description = "The outcome is not known yet: send the same bytes again"),
 ))]
 pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result<Json<Outcome>, Problem> {
-    use quorate_client::Outcome::{Committed, Expired, Failed, Refused, Rejected, Superseded, Unknown};
-    let (client, Signed { signed, txid, .. }) = (&service.0.client, body.parse()?);
+    let Signed { signed, txid, .. } = body.parse()?;
     let signed = decoded(signed.trim()).ok_or_else(|| {
         Problem::input("`signed` is not a transaction")
             .fix("send the field `signed` as `sign` has returned it")
@@ -174,16 +176,42 @@ pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result
             "`txid` belongs to another transaction than `signed`, which is {id}"
         )));
     }
+    // The client goes on sending if its caller leaves, so the request must count as memory until the timeout.
+    let decided = tokio::spawn(async move { (decide(&service.0.client, signed, id).await, body).0 });
+    let outcome = decided.await.map_err(|_| Problem::busy("it is stopping"))??;
+    match &outcome {
+        Committed(done) => Ok(Json(Outcome { receipt: outcome.to_file(), ..Outcome::executed(done) })),
+        _ => Err(not_committed(&outcome, id)),
+    }
+}
+
+async fn decide(
+    client: &Client,
+    signed: SignedTransaction,
+    id: TransactionId,
+) -> Result<Decided, ClientError> {
     // The client may sign a cancellation for an expired transaction, so it must get no forged one.
-    let outcome = match client.static_fault(&signed) {
-        Some(code) => Rejected { id, code },
-        None => client.submit(signed).await?,
-    };
-    let (status, proven) = match &outcome {
-        Committed(done) => {
-            return Ok(Json(Outcome { receipt: outcome.to_file(), ..Outcome::executed(done) }));
-        }
-        Failed(done) => (StatusCode::CONFLICT, Some(Outcome::executed(done))),
+    if let Some(code) = client.static_fault(&signed) {
+        return Ok(Rejected { id, code });
+    }
+    let outcome = client.submit(signed.clone()).await?;
+    // Gateways may refuse for ever, as they do for a revoked key. Then only the expiry makes that final.
+    let is_over =
+        UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() > signed.transaction.valid_until.0.into());
+    if is_over
+        && matches!(outcome, Refused { .. })
+        && let Ok(expiry) = client.expiry(&signed).await
+    {
+        return Ok(Expired(Box::new(expiry)));
+    }
+    Ok(outcome)
+}
+
+fn not_committed(outcome: &Decided, id: TransactionId) -> Problem {
+    const FIND_OUT: &str =
+        "it may have committed earlier: find that out from your data, before you sign again";
+    let (status, proven) = match outcome {
+        Committed(done) | Failed(done) => (StatusCode::CONFLICT, Some(Outcome::executed(done))),
         Expired(expiry) => (StatusCode::CONFLICT, Some(Outcome::expired(expiry))),
         Superseded(other) => {
             let (txid, height, time_ms) =
@@ -197,16 +225,37 @@ pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result
         Unknown { .. } => (StatusCode::SERVICE_UNAVAILABLE, None),
     };
     let code = outcome.code().unwrap_or(ErrorCode::Internal);
-    let mut problem = Problem::new(status, code, format!("the transaction {outcome}"));
-    problem = match &outcome {
-        Expired(_) | Superseded(_) => problem.fix("it had no effect, so you may sign the same request again"),
-        Failed(done) if done.is_busy() => problem.fix("it had no effect: sign the call again after a pause"),
-        Unknown { .. } => problem.fix("send the same bytes again, to this proxy or another"),
-        _ => outcome.denial().into_iter().fold(problem, |problem, denial| problem.fix(denial.fix())),
+    let problem = Problem::new(status, code, format!("the transaction {outcome}"));
+    let mut problem = match (outcome, code, outcome.denial()) {
+        (Expired(_) | Superseded(_), ..) => {
+            problem.fix("it had no effect, so you may sign the same request again")
+        }
+        (Failed(done), ..) if done.is_busy() => {
+            problem.fix("it had no effect: sign the call again after a pause")
+        }
+        (Failed(done), ErrorCode::MalformedOperations, _) if done.outputs_of_kv().is_none() => problem
+            .titled("the ledger has no such contract or application, or it cannot read the request")
+            .fix("check `app` and `request`; to list the contracts: quorate contract list"),
+        (Unknown { .. }, ..) => problem.fix("send the same bytes again, to this proxy or another"),
+        (.., Some(denial)) => problem.titled(denial.to_string()).fix(denial.fix()),
+        (_, ErrorCode::BadSignature, _) => {
+            problem.fix(format!("submit the undamaged bytes; if they are lost, {FIND_OUT}"))
+        }
+        (_, ErrorCode::ForAnotherLedger, _) => {
+            problem.fix(format!("submit it to the proxy of its own ledger; if that was reopened, {FIND_OUT}"))
+        }
+        (Refused { .. }, ErrorCode::Expired | ErrorCode::Pruned | ErrorCode::NumberUsed, _) => {
+            problem.fix(FIND_OUT)
+        }
+        (Refused { .. }, ..) => {
+            problem.fix("submit the same bytes again, until the cause is gone or they have expired")
+        }
+        _ => problem,
     };
-    problem.0.may_still_commit = Some(!outcome.is_final());
+    // The undamaged bytes, or these on their own ledger, may have committed.
+    problem.0.may_still_commit = Some(proven.is_none() && code != ErrorCode::TooLarge);
     problem.0.outcome = proven.map(|proven| Outcome { receipt: outcome.to_file(), ..proven });
-    Err(problem)
+    problem
 }
 
 fn decoded(digits: &str) -> Option<SignedTransaction> {

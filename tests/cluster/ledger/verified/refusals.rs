@@ -164,3 +164,22 @@ fn with_users_only_a_password_signs_and_a_new_one_ends_a_watch() {
     within(Duration::from_secs(10), begun.elapsed(), "the end of the watch");
     assert_eq!(caller.post("sign", "").status, 401);
 }
+
+#[test]
+fn submissions_count_as_memory_even_if_their_clients_leave() {
+    let place = Place::beside_others(484);
+    let net = place.testnet(&ONE_REPLICA);
+    let proxy = Proxy::start(&net, "");
+    let signed = proxy.connect().post("sign", PUT).body;
+    let padded = signed.clone() + &" ".repeat((2 << 20) - signed.len());
+    net.succeed(&["testnet", "kill", "0"]);
+    let head = "POST /verified/v1/submit HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json";
+    let request = format!("{head}\r\nContent-Length: {}\r\n\r\n{padded}", padded.len());
+    // 128 of them fill the proxy. It may drop some before it has read them.
+    until("the proxy is full", || {
+        (0..32).for_each(|_| drop(proxy.connect().stream.get_mut().write_all(request.as_bytes())));
+        proxy.connect().post("get", &padded).body.contains("too many bytes of other requests")
+    });
+    net.succeed(&["testnet", "start", "0"]);
+    until("the proxy has room again", || proxy.connect().post("submit", &padded).status == 200);
+}

@@ -77,6 +77,20 @@ fn a_resumed_watch_has_no_gap_and_no_repeat() {
 }
 
 #[test]
+fn more_watches_than_may_catch_up_at_a_time_all_do() {
+    let place = Place::beside_others(483);
+    let net = place.testnet(&ONE_REPLICA);
+    let proxy = Proxy::start(&net, "");
+    let mut caller = proxy.connect();
+    (0..40).for_each(|_| drop(caller.put("other", "")));
+    caller.put("last", "");
+    let watches = Vec::from_iter((0..100).map(|number| open(&proxy, "prefix=last", Some(number % 20)).0));
+    for mut watch in watches.into_iter().rev() {
+        assert_eq!(next(&mut watch).1["changes"][0]["key"], "last");
+    }
+}
+
+#[test]
 fn awkward_keys_come_back_unchanged_and_each_kind_of_change_is_told() {
     let place = Place::beside_others(475);
     let net = place.testnet(&ONE_REPLICA);
@@ -119,7 +133,14 @@ fn awkward_keys_come_back_unchanged_and_each_kind_of_change_is_told() {
         [&call["request"], &call["output"], &call["txid"]],
         [&json!("a"), &json!("1"), &called["txid"]]
     );
-    for query in ["", "prefix=%ff", "prefix=a&topic=b", "prefix=a&from=1", "prefix=a&from_block=-1"] {
+    for query in [
+        "",
+        "prefix=%ff",
+        "prefix=a&topic=b",
+        "prefix=a&from=1",
+        "prefix=a&from_block=-1",
+        "topic=a&from_block=1000000",
+    ] {
         assert_eq!(open(&proxy, query, None).1.status, 400, "{query}");
     }
 }
