@@ -56,6 +56,8 @@ def running(home: Path, *options: str, settings: str = "") -> Iterator[Ledger]:
         config.write_text(f"{config.read_text()}\n{settings}\n")
     try:
         ledger.run("testnet", "up", "--detach")
+        # On a busy machine, `testnet up` may leave the first rules in force, which have no contracts.
+        ledger.run("rules", "raise", "--key", str(ledger.key("operator")))
         yield ledger
     finally:
         ledger.run("testnet", "down")
