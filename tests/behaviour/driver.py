@@ -21,6 +21,9 @@ COMMANDS: dict[str, list[str | Path]] = {
     "javascript": ["node", ROOT / "crates/client/js/test/support/driver.js"],
     "command": [sys.executable, ROOT / "tests/behaviour/drivers/command.py", PROGRAM],
 }
+# The proxy offers only a few of the calls.
+DRIVERS = COMMANDS.copy()
+DRIVERS["proxy"] = [sys.executable, ROOT / "tests/behaviour/drivers/proxy.py", PROGRAM]
 SDKS = ["rust", "python", "javascript"]
 
 
@@ -45,7 +48,7 @@ class Driver:
         self.name, self._ids, self._writing = name, itertools.count(), threading.Lock()
         self._waiting: dict[int, Future[Answer]] = {}
         env, pipe = {**os.environ, "HOME": str(home)}, subprocess.PIPE
-        self._process = subprocess.Popen(COMMANDS[name], stdin=pipe, stdout=pipe, env=env, text=True, process_group=0)
+        self._process = subprocess.Popen(DRIVERS[name], stdin=pipe, stdout=pipe, env=env, text=True, process_group=0)
         threading.Thread(target=self._read, daemon=True).start()
 
     def _read(self) -> None:

@@ -12,6 +12,7 @@ from quorate_client.wire import SERVICE, message
 from ledger import Ledger
 
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0), ("grpc.so_reuseport", 0)]
+OWN_ANSWERS = ("GetMark", "GetStatus", "GetWaits", "ReadSigned")
 DETAILS = "grpc-status-details-bin"
 
 
@@ -22,10 +23,16 @@ class Passing:
     gateway: int
     method: str
     answer: Any
+    # Empty if the method takes a stream of requests.
+    request: bytes = b""
 
 
 class OutageError(Exception):
     """Raise it in `Gateways.alter` to lose an answer."""
+
+
+class OldNodeError(Exception):
+    """Raise it in `Gateways.alter` to answer like a node that lacks the method."""
 
 
 class Gateways:
@@ -39,6 +46,8 @@ class Gateways:
         # Turns the text and the details of a node's error into those that the client gets.
         self.reword: Callable[[str, bytes], tuple[str, bytes]] = lambda text, details: (text, details)
         self.down: set[int] = set()
+        # The methods that the first node answers at every gateway.
+        self.only_first = {method.name for method in SERVICE.methods if alike and method.name not in OWN_ANSWERS}
         self.requests: list[str] = []
         self.addresses: list[str] = []
         self._channels = [grpc.insecure_channel(node, OPTIONS) for node in ledger.nodes]
@@ -46,13 +55,12 @@ class Gateways:
         for index, server in enumerate(self._servers):
             handlers = {}
             for method in SERVICE.methods:
-                node = 0 if alike and method.name not in ("GetMark", "GetStatus", "GetWaits") else index
-                handlers[method.name] = grpc.stream_stream_rpc_method_handler(partial(self._relay, index, node, method))
+                handlers[method.name] = grpc.stream_stream_rpc_method_handler(partial(self._relay, index, method))
             server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(SERVICE.full_name, handlers)])
             self.addresses.append(f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}")
             server.start()
 
-    def _relay(self, index: int, node: int, method: Any, requests: Iterator[bytes], context: Any) -> Iterator[bytes]:
+    def _relay(self, index: int, method: Any, requests: Iterator[bytes], context: Any) -> Iterator[bytes]:
         def counted() -> Iterator[bytes]:
             try:
                 for request in requests:
@@ -64,6 +72,7 @@ class Gateways:
             except grpc.RpcError:
                 return
 
+        node, request = 0 if method.name in self.only_first else index, b""
         alter, channel, path = self.alter, self._channels[node], f"/{SERVICE.full_name}/{method.name}"
         token = [pair for pair in context.invocation_metadata() if pair[0] == "authorization"]
         try:
@@ -73,20 +82,22 @@ class Gateways:
                 call = channel.stream_stream(path)(counted(), metadata=token)
                 context.send_initial_metadata(())
             elif method.server_streaming:
-                call = channel.unary_stream(path)(next(counted(), b""), metadata=token)
+                call = channel.unary_stream(path)(request := next(counted(), b""), metadata=token)
             else:
-                call = [channel.unary_unary(path)(next(counted(), b""), metadata=token)]
+                call = [channel.unary_unary(path)(request := next(counted(), b""), metadata=token)]
             if method.server_streaming and not context.add_callback(call.cancel):
                 call.cancel()
             for data in call:
                 if index in self.down:
                     raise OutageError
-                passing = Passing(index, method.name, message(method.output_type.name).FromString(data))
+                passing = Passing(index, method.name, message(method.output_type.name).FromString(data), request)
                 if alter:
                     alter(passing)
                 yield passing.answer.SerializeToString()
         except OutageError:
             context.abort(grpc.StatusCode.UNAVAILABLE, "the cable is cut")
+        except OldNodeError:
+            context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
         except grpc.RpcError as error:
             if isinstance(error, grpc.Call):
                 text, details = self.reword(error.details(), dict(error.trailing_metadata() or ()).get(DETAILS, b""))

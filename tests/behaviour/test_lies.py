@@ -15,7 +15,7 @@ from quorate_client import Acquire, Append, Cas, Key, Put
 from quorate_client.keys import public_key_to_text
 from quorate_client.wire import SERVICE
 
-from driver import COMMANDS
+from driver import COMMANDS, DRIVERS
 from forging import fit
 from gateway import OPTIONS, Gateways
 from ledger import PATIENCE_S, ROOT, digits, running, until
@@ -38,7 +38,10 @@ ONLY = {
     "leases": "command",
     "transaction": "command",
     "why": "command",
+    "agreed_topics": "python javascript command",
+    "agreed_entries": "proxy",
 }
+OF_PROXY = "committed failed superseded current watch agreed_list agreed_keys agreed_entries agreed_query"
 
 
 @pytest.fixture(scope="module")
@@ -85,7 +88,11 @@ def calls(ledger, other):
             for words in [
                 *((call, first.txid.hex()) for call in ("outcome", "transaction")),
                 *((call, first.height) for call in ("block", "headers")),
-                *((call, "counter") for call in ("query", "recent_calls", "contract_keys")),
+                *((call, "counter") for call in ("query", "recent_calls", "contract_keys", "agreed_keys")),
+                ("agreed_list", "ship/"),
+                ("agreed_topics", "lo"),
+                ("agreed_entries", "log"),
+                ("agreed_query", "counter", "x"),
                 ("list", "ship/"),
                 ("entries", "log", 0),
                 ("history", "ship/1", first.height),
@@ -111,6 +118,8 @@ class Trial:
             self.lanes.put(Gateways(ledger, alike=True))
 
     def offered(self, client):
+        if client == "proxy":
+            return OF_PROXY.split()
         return [call for call in self.calls if client in ONLY.get(call, client)]
 
     def run(self, client, call, alter, timeout=PATIENCE_S):
@@ -198,8 +207,17 @@ def test_a_lie_about_each_field_of_each_answer(trial, client):
     walk(trial, client, lambda _, lie: (lie.method, lie.field))
 
 
+def test_a_lie_about_each_answer_in_each_call_of_the_proxy(trial):
+    """The proxy checks answers with the Rust client, which has met a lie about each field."""
+
+    def group(call, lie):
+        return lie.field if lie.method == "ReadSigned" else (lie.method, lie.method in GREETING or call)
+
+    walk(trial, "proxy", group)
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("client", COMMANDS)
+@pytest.mark.parametrize("client", DRIVERS)
 def test_all_lies_and_each_field_in_each_call(trial, client):
     walk(trial, client, lambda _, lie: str(lie), lambda call, lie: lie.method in GREETING or (call, lie.field))
 
@@ -215,7 +233,10 @@ NEEDED_BY = {
     "GetOutcome": ("javascript", "outcome", "Q0602"),
     "GetMark": ("rust", "current", "Q0510"),
     "SubmitStream": ("rust", "superseded", "Q0504"),
+    "ReadSigned": ("rust", "agreed_list", "Q0602"),
 }
+# An honest member can be in another epoch, so its answer does not count, but is no lie.
+IGNORED = {"SignedAnswer.epoch": "Q0510"}
 
 
 def test_each_field_is_proven_or_listed(trial):
@@ -231,6 +252,7 @@ def test_each_field_is_proven_or_listed(trial):
 
     def is_refused(lie):
         client, call, error = NEEDED_BY[lie.method]
+        error = IGNORED.get(lie.field, error)
         result = trial.tell(client, call, [lie], timeout=20 if error == "Q0602" else 4)
         return result and result.error == error
 
@@ -261,12 +283,13 @@ FORGED = {
         "contracts",
         "contract_keys",
     ],
+    "SignedAnswer.answer": ["agreed_list", "agreed_keys", "agreed_topics", "agreed_entries", "agreed_query"],
     "Genesis.text": ["by id"],
     "Handover.next_members": ["proven"],
 }
 
 
-@pytest.mark.parametrize("client", COMMANDS)
+@pytest.mark.parametrize("client", DRIVERS)
 def test_a_caught_lie_is_called_a_lie_and_one_liar_stops_no_call(trial, client):
     def attempt(field, call):
         caught = trial.tell(client, call, forgeries(field, COVERS[1]), timeout=10)
@@ -284,7 +307,7 @@ def test_a_caught_lie_is_called_a_lie_and_one_liar_stops_no_call(trial, client):
             pytest.fail("\n".join(faults), pytrace=False)
 
 
-@pytest.mark.parametrize("client", COMMANDS)
+@pytest.mark.parametrize("client", DRIVERS)
 def test_lowered_marks_make_no_read_current(trial, client):
     """On an idle ledger, a client that believed them would still give the true result."""
     assert trial.tell(client, "current", forgeries("Mark.executed", "")).error

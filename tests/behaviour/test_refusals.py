@@ -66,7 +66,12 @@ def test_a_pruned_block_comes_with_the_first_kept_one(call, ledger, pruned, kept
 def test_a_missing_right_is_named(call, ledger, wording):
     with Gateways(ledger) as gateways:
         gateways.reword = WORDINGS[wording]
-        for words in (("get", "secret", "proven"), ("list", "secret"), ("entries", "secret", 0)):
+        for words in (
+            ("get", "secret", "proven"),
+            ("list", "secret"),
+            ("agreed_list", "secret"),
+            ("entries", "secret", 0),
+        ):
             answer = call(ledger, *words, via=gateways.addresses, key="narrow")
             assert answer.error == "Q0304" and re.search("read .*secret", answer.text), (words, answer)
 

@@ -27,6 +27,18 @@ def outcome(said: Any) -> Any:
     return said["outcome"]
 
 
+def raw(said: Any) -> bytes:
+    return said.encode() if isinstance(said, str) else bytes.fromhex(said["hex"])
+
+
+def pairs(said: Any) -> Any:
+    return [[raw(one[name]).decode(errors="replace") for name in ("key", "value")] for one in said["entries"]]
+
+
+def topics(said: Any) -> Any:
+    return [one["topic"] for one in said["topics"]]
+
+
 CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "put": ("kv put {0} {1}", outcome),
     "cas": ("kv cas {0} {2} --expect {1}", outcome),
@@ -34,8 +46,12 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "outcome": ("tx status {0}", outcome),
     "transaction": ("tx show {0}", None),
     "get": ("kv get {0} --consistency {1}", lambda said: said["value"]),
-    "list": ("kv list {0}", lambda said: [[one["key"], one["value"]] for one in said["entries"]]),
-    "topics": ("topic list", lambda said: [one["topic"] for one in said["topics"]]),
+    "list": ("kv list {0}", pairs),
+    "topics": ("topic list", topics),
+    "agreed_list": ("kv list {0} --consistency agreed", pairs),
+    "agreed_keys": ("app keys --app {0} --consistency agreed", pairs),
+    "agreed_topics": ("topic list {0} --consistency agreed", topics),
+    "agreed_query": ("contract query {0} {1} --consistency agreed", lambda said: [True, raw(said["output"]).hex()]),
     "entries": ("topic read {0} --from-index {1} --consistency current", authored("entries", "entry")),
     "count": (
         "topic read {0} --consistency current",
@@ -61,13 +77,17 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
 }
 
 
+def program(request: dict[str, Any]) -> list[str]:
+    """The program with the options for the request's client."""
+    words = [sys.argv[1], "-o", "json", "--genesis", request["genesis"], "--key", request["key"]]
+    return [*words, "-e", request["endpoints"], "--follow-members", "never", "--timeout", f"{request['timeout_ms']}ms"]
+
+
 def call(request: dict[str, Any]) -> dict[str, Any]:
     name, args = request["call"], request["args"]
     words, gist = CALLS[name]
     args = ["latest"] if (name, args) == ("block", [0]) else args
-    command = [sys.argv[1], "-o", "json", "--genesis", request["genesis"], "--key", request["key"]]
-    command += ["-e", request["endpoints"], "--follow-members", "never", "--timeout", f"{request['timeout_ms']}ms"]
-    command += [word.format(*args, hold=HOLD) for word in words.split()]
+    command = program(request) + [word.format(*args, hold=HOLD) for word in words.split()]
     with tempfile.TemporaryFile("w+") as lines:
         lines.writelines(f"{entry}\n" for entry in range(args[1] if name == "write" else 0))
         lines.seek(0)
@@ -99,7 +119,7 @@ def call(request: dict[str, Any]) -> dict[str, Any]:
     return {"error": said["code"], "text": err, "first_kept": said.get("first_kept")}
 
 
-def serve(request: dict[str, Any]) -> None:
+def serve(call: Callable[[Any], dict[str, Any]], request: dict[str, Any]) -> None:
     try:
         answer = call(request)
     except Exception as error:
@@ -108,6 +128,10 @@ def serve(request: dict[str, Any]) -> None:
         print(json.dumps({"id": request["id"], **answer}), flush=True)
 
 
-if __name__ == "__main__":
+def serve_all(call: Callable[[Any], dict[str, Any]]) -> None:
     for line in sys.stdin:
-        threading.Thread(target=serve, args=[json.loads(line)], daemon=True).start()
+        threading.Thread(target=serve, args=[call, json.loads(line)], daemon=True).start()
+
+
+if __name__ == "__main__":
+    serve_all(call)

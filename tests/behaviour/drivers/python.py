@@ -35,6 +35,10 @@ def text(value: bytes | None) -> str | None:
     return None if value is None else value.decode(errors="replace")
 
 
+def pairs(items: dict[bytes, bytes]) -> list[list[str | None]]:
+    return [list(map(text, item)) for item in items.items()]
+
+
 def both(whole: Any, gist: Callable[[Any], Any] = lambda _: None) -> Answer:
     return {"whole": plain(whole), "gist": gist(whole)}
 
@@ -59,7 +63,16 @@ def call(client: Client, words: list[Any]) -> Answer:
         case ["get", key, guarantee]:
             return both(getattr(client, f"get_{guarantee}")(key), lambda read: text(read.value))
         case ["list", prefix]:
-            return both(client.items(prefix), lambda items: [list(map(text, item)) for item in items.items()])
+            return both(client.items(prefix), pairs)
+        case ["agreed_list", prefix]:
+            return both(client.items(prefix, guarantee="agreed"), pairs)
+        case ["agreed_keys", name]:
+            return both(client.contract(name).keys(guarantee="agreed"), pairs)
+        case ["agreed_topics", prefix]:
+            return each(client.topics(prefix, guarantee="agreed"), text)
+        case ["agreed_query", name, payload]:
+            answer = client.contract(name).query(payload, guarantee="agreed")
+            return both(answer, lambda _: [bool(answer), answer.output.hex()])
         case ["topics"]:
             return each(client.topics(), text)
         case ["entries", topic, start]:
