@@ -157,10 +157,15 @@ fn every_outcome_has_its_status_and_a_proof_that_verifies() {
         [&json!("failed"), &json!(false)]
     );
 
-    let mut flipped = hex::decode(signed["signed"].as_str().unwrap()).unwrap();
-    *flipped.iter_mut().nth_back(40).unwrap() ^= 1;
-    let refused = caller.answers(422, "submit", &json!({ "signed": hex::encode(flipped) }));
+    // A forgery that has expired must not make the proxy cancel its number.
+    let genuine = caller.call("sign", &json!({ "app": "count", "request": "d", "valid_for_ms": 600_000 }));
+    let mut forged = hex::decode(genuine["signed"].as_str().unwrap()).unwrap();
+    let valid_until = genuine["valid_until_ms"].as_u64().unwrap();
+    let at = forged.windows(8).position(|bytes| bytes == valid_until.to_be_bytes()).unwrap();
+    forged[at..at + 8].copy_from_slice(&(failed["outcome"]["time_ms"].as_u64().unwrap() + 1).to_be_bytes());
+    let refused = caller.answers(422, "submit", &json!({ "signed": hex::encode(forged) }));
     assert_eq!([&refused["code"], &refused["may_still_commit"]], [&json!("Q0401"), &json!(true)]);
+    caller.call("submit", &genuine);
 
     until("the ledger's time passes", || {
         caller.put("tick", "")["time_ms"].as_u64() > expiring["valid_until_ms"].as_u64()
@@ -228,7 +233,7 @@ fn lists_are_whole_across_pages_and_a_change_of_members() {
         );
         net.succeed(&[&["--timeout", "60s"], &Vec::from_iter(change.split(' '))[..]].concat());
     }
-    assert_eq!(caller.list(json!({ "topic": "log" })).0.len(), 7);
+    assert_eq!(caller.list(json!({ "topic": "log", "after": "" })).0.len(), 7);
 
     let hold = json!({ "op": "acquire", "name": "job", "holder": "07".repeat(16), "lasts_ms": 600_000 });
     caller.write(&json!({ "operations": [hold] }));

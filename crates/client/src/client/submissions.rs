@@ -174,6 +174,10 @@ impl Client {
         deadline: Instant,
     ) -> Result<Outcome, ClientError> {
         let transaction = &signed.transaction;
+        // A forged transaction must not make this client sign.
+        if let Some(code) = self.static_fault(signed) {
+            return Ok(Outcome::Rejected { id: transaction_id(transaction), code });
+        }
         match tokio::time::timeout_at(deadline, self.expiry(signed)).await {
             Ok(Ok(expiry)) => return Ok(Outcome::Expired(Box::new(expiry))),
             Ok(Err(ClientError::TooOld(_))) if self.signs_for(&transaction.sender) => {}

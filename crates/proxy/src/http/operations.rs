@@ -104,6 +104,8 @@ impl Flat {
             }
         };
         match own.first_left() {
+            Some("lasts_ms") => Err(Problem::input(format!("`{}` takes no `lasts_ms`", own.op))
+                .fix("to give a key a lifetime, add the operation `expire` after the one that writes it")),
             Some(field) => Err(Problem::input(format!("`{}` takes no `{field}`", own.op))),
             None => Ok(operation),
         }

@@ -202,7 +202,7 @@ pub(super) async fn list(State(service): State<Service>, body: Text) -> Result<J
         }
         (Some(topic), None, None) => {
             let next = |after: Vec<u8>| String::from_utf8(after).ok()?.parse::<u64>().ok()?.checked_add(1);
-            let from = after.map_or(Some(0), next);
+            let from = after.filter(|after| !after.is_empty()).map_or(Some(0), next);
             let from =
                 from.ok_or_else(|| Problem::input("for a topic, `after` is an index, such as \"41\""))?;
             What::TopicEntries(TopicRead { topic, from, limit })

@@ -19,6 +19,8 @@ use utoipa::ToSchema;
 
 /// A proof grows with the transaction, its output, and the epochs of the ledger.
 const MAX_BYTES: usize = 16 << 20;
+const WHAT_TO_SEND: &str = "send the `receipt` of `submit` or the `proof` of `get` in the field `proof`; or save \
+    it with `jq -r .receipt`, and send that file";
 
 /// The body may also be the file itself.
 #[derive(Deserialize, ToSchema)]
@@ -93,9 +95,13 @@ pub(super) async fn verify(
     let (trust, turn) = (service.0.client.trust(), service.0.verifying.clone().acquire_owned().await);
     let checked = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        match body.parse::<Kind>()?.schema {
+        let wrong = |problem: Problem| problem.fix(WHAT_TO_SEND);
+        match body.parse::<Kind>().map_err(wrong)?.schema {
             Some(_) => proven(&trust, &body.text),
-            None => proven(&trust, body.parse::<VerifyRequest>()?.proof.trim_start_matches('\u{feff}')),
+            None => proven(
+                &trust,
+                body.parse::<VerifyRequest>().map_err(wrong)?.proof.trim_start_matches('\u{feff}'),
+            ),
         }
     });
     checked.await.map_err(|_| Problem::busy("it is stopping"))?.map(Json)
@@ -110,8 +116,7 @@ fn refused(code: ErrorCode, why: impl Display) -> Problem {
 }
 
 fn unreadable(why: impl Display) -> Problem {
-    refused(ErrorCode::ProofUnreadable, why)
-        .fix("send the `receipt` of `submit` or the `proof` of `get`, unchanged")
+    refused(ErrorCode::ProofUnreadable, why).fix(WHAT_TO_SEND)
 }
 
 fn invalid(why: impl Display) -> Problem {

@@ -10,8 +10,8 @@ use axum::http::StatusCode;
 use quorate_client::Outcome as Decided;
 use quorate_client::Outcome::{Committed, Expired, Failed, Refused, Rejected, Superseded, Unknown};
 use quorate_client::{
-    Client, ClientError, ErrorCode, Expiry, Operations, ProvenOutcome, Signature, SignedTransaction,
-    Transaction, TransactionId, transaction_id,
+    Client, ClientError, ErrorCode, Expiry, OperationOutput, Operations, ProvenOutcome, Signature,
+    SignedTransaction, Transaction, TransactionId, transaction_id,
 };
 use quorate_types::{governance, operation};
 use serde::{Deserialize, Serialize};
@@ -165,7 +165,8 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
     (status = 503, description = "The outcome is not known yet: send the same bytes again"),
 ))]
 pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result<Json<Outcome>, Problem> {
-    let Signed { signed, txid, .. } = body.parse()?;
+    let wrong = |problem: Problem| problem.fix("call `sign` first, and send its answer");
+    let Signed { signed, txid, .. } = body.parse().map_err(wrong)?;
     let signed = decoded(signed.trim()).ok_or_else(|| {
         Problem::input("`signed` is not a transaction")
             .fix("send the field `signed` as `sign` has returned it")
@@ -177,7 +178,7 @@ pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result
         )));
     }
     // The client goes on sending if its caller leaves, so the request must count as memory until the timeout.
-    let decided = tokio::spawn(async move { (decide(&service.0.client, signed, id).await, body).0 });
+    let decided = tokio::spawn(async move { (decide(&service.0.client, signed).await, body).0 });
     let outcome = decided.await.map_err(|_| Problem::busy("it is stopping"))??;
     match &outcome {
         Committed(done) => Ok(Json(Outcome { receipt: outcome.to_file(), ..Outcome::executed(done) })),
@@ -185,16 +186,12 @@ pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result
     }
 }
 
-async fn decide(
-    client: &Client,
-    signed: SignedTransaction,
-    id: TransactionId,
-) -> Result<Decided, ClientError> {
-    // The client may sign a cancellation for an expired transaction, so it must get no forged one.
-    if let Some(code) = client.static_fault(&signed) {
-        return Ok(Rejected { id, code });
-    }
+async fn decide(client: &Client, signed: SignedTransaction) -> Result<Decided, ClientError> {
     let outcome = client.submit(signed.clone()).await?;
+    // Checking the signature of every transaction would take a fifth of the proxy's time.
+    if let Some(code) = (!outcome.is_final()).then(|| client.static_fault(&signed)).flatten() {
+        return Ok(Rejected { id: transaction_id(&signed.transaction), code });
+    }
     // Gateways may refuse for ever, as they do for a revoked key. Then only the expiry makes that final.
     let is_over =
         UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() > signed.transaction.valid_until.0.into());
@@ -236,6 +233,9 @@ fn not_committed(outcome: &Decided, id: TransactionId) -> Problem {
         (Failed(done), ErrorCode::MalformedOperations, _) if done.outputs_of_kv().is_none() => problem
             .titled("the ledger has no such contract or application, or it cannot read the request")
             .fix("check `app` and `request`; to list the contracts: quorate contract list"),
+        (Failed(done), ErrorCode::CasMismatch, _) if done.outputs() == [OperationOutput::Value(None)] => {
+            problem.fix("the key is absent; to set it in that case, leave out `expect`")
+        }
         (Unknown { .. }, ..) => problem.fix("send the same bytes again, to this proxy or another"),
         (.., Some(denial)) => problem.titled(denial.to_string()).fix(denial.fix()),
         (_, ErrorCode::BadSignature, _) => {
