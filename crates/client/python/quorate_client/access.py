@@ -15,13 +15,15 @@ from .wire import message
 _TOKEN_LIFETIME_S = 180.0
 # The API methods that need no access token, even on a private ledger.
 PUBLIC_METHODS = ("GetStatus", "GetHandovers", "GetMark", "GetMembers", "SubmitAndWait")
+# The methods that need a token on every ledger, because they act as its key.
+PERSONAL_METHODS = ("QueryContract",)
 
 
 def is_personal(method: str, request: Any) -> bool:
     """Whether a request needs a token on every ledger, because it acts as the token's key."""
     if method == "ReadSigned":
         return bool(message("Question").FromString(request.question).HasField("call"))
-    return method == "QueryContract"
+    return method in PERSONAL_METHODS
 
 
 class Access:
