@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate_client import Client, Key, SignedTransaction
+from quorate_client import Client, SignedTransaction, read_key
 
 ROOT = Path(__file__).parents[2]
 PROGRAM = Path(os.environ.get("QUORATE", ROOT / "target/debug/quorate"))
@@ -39,7 +39,7 @@ class Ledger:
         return self.run("key", "new", "--out", str(self.key(name)))
 
     def public(self, name: str) -> str:
-        return Key.read(self.key(name)).public.hex()
+        return read_key(self.key(name)).public.hex()
 
     def client(self, key: str = "client") -> Client:
         """A client that prepares a scenario, or looks at its effects."""
@@ -48,16 +48,22 @@ class Ledger:
 
 
 @contextlib.contextmanager
-def running(home: Path, *options: str, settings: str = "") -> Iterator[Ledger]:
-    """`options` go to `testnet new`, and `settings` to the configuration of each node."""
+def running(
+    home: Path, *options: str, settings: str = "", prepare: Callable[[Ledger], str] | None = None
+) -> Iterator[Ledger]:
+    """`options` go to `testnet new`, and `settings` to the configuration of each node.
+
+    `prepare` may change the files, and returns the name of an operator's key.
+    """
     Ledger(home).run("testnet", "new", "net", "--base-port", "0", *options)
     ledger = Ledger(home / "net")
     for config in ledger.folder.glob("node*/quorate.toml"):
         config.write_text(f"{config.read_text()}\n{settings}\n")
+    operator = prepare(ledger) if prepare else "operator"
     try:
         ledger.run("testnet", "up", "--detach")
         # On a busy machine, `testnet up` may leave the first rules in force, which have no contracts.
-        ledger.run("rules", "raise", "--key", str(ledger.key("operator")))
+        ledger.run("rules", "raise", "--key", str(ledger.key(operator)))
         yield ledger
     finally:
         ledger.run("testnet", "down")

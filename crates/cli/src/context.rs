@@ -10,7 +10,7 @@ use crate::options::{Follow, Global, KeyUse, NodeFile};
 use crate::output::Output;
 use crate::text_files;
 use quorate_client::relay::Relay;
-use quorate_client::{Builder, Client, ClientError, Ed25519Signer, SessionError, TrustRoot};
+use quorate_client::{Builder, Client, ClientError, SessionError, SigningKey, TrustRoot};
 use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
 use quorate_node::{FileConfig, Keys, NodeError};
@@ -151,7 +151,7 @@ impl Context {
     }
 
     /// Reads the signing key from `--key`, falling back to the client key of the local testnet.
-    pub(crate) fn own_key(&self) -> Result<Ed25519Signer> {
+    pub(crate) fn own_key(&self) -> Result<SigningKey> {
         let path = self.key_path().ok_or_else(|| {
             Failure::new(ErrorCode::BadKey)
                 .what("there is no key to sign with")
@@ -220,7 +220,7 @@ impl Context {
             }
         };
         if let Some(key) = self.needed_key(is_private)? {
-            builder = self.with_session(builder.key(key));
+            builder = self.with_session(builder.signer(key));
         }
         Ok(builder)
     }
@@ -322,7 +322,7 @@ impl Context {
 
     /// Reads the user's key if the command needs one. A read-only command can run without a key
     /// unless the ledger is private. `is_private` is `None` if the genesis is not known yet.
-    fn needed_key(&self, is_private: Option<bool>) -> Result<Option<Ed25519Signer>> {
+    fn needed_key(&self, is_private: Option<bool>) -> Result<Option<SigningKey>> {
         let Some(path) = self.key_path().filter(|_| self.global.key_use != KeyUse::Nothing) else {
             return Ok(None);
         };
@@ -366,7 +366,7 @@ impl Context {
         let mut builder = self.with_tls(builder).map_err(|failure| failure.sentence())?;
         // The first client has reported any problem with the key.
         if let Ok(Some(key)) = self.needed_key(Some(true)) {
-            builder = builder.key(key);
+            builder = builder.signer(key);
         }
         builder.connect().await.map_err(|error| match error {
             ClientError::Unreachable(why) => {
@@ -377,9 +377,10 @@ impl Context {
     }
 
     /// Reads a key file, and decrypts it if a passphrase file is given.
-    pub(crate) fn read_key(&self, path: &Path) -> Result<Ed25519Signer> {
+    pub(crate) fn read_key(&self, path: &Path) -> Result<SigningKey> {
         let passphrase = self.passphrase()?;
-        Ok(Ed25519Signer::read_file(path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?)
+        let key = SigningKey::read_file(path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?;
+        Ok(key.with_timeout(self.global.timeout))
     }
 
     /// Loads the configuration of a node whose keys the command reads. `--passphrase-file` may be

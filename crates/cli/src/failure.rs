@@ -235,6 +235,12 @@ impl Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
+        if let Some(cause) = error.sign_error() {
+            return Self::new(error.code())
+                .what("there is no signature, so nothing was sent")
+                .why(cause.to_string())
+                .only_fix(cause.fault.fix());
+        }
         if let ClientError::MayNotRead(_) | ClientError::Unreachable(_) = &error
             && let Some(cause) = error.because(Reason::MissingRight)
         {
@@ -292,8 +298,22 @@ impl From<quorate_client::Error> for Failure {
     }
 }
 
+impl From<quorate_client::SignError> for Failure {
+    fn from(error: quorate_client::SignError) -> Self {
+        ClientError::from(error).into()
+    }
+}
+
 impl From<KeyError> for Failure {
     fn from(error: KeyError) -> Self {
+        if let KeyError::Io(name, cause) = &error
+            && cause.get_ref().is_some_and(|cause| cause.is::<quorate_custody::ReferenceError>())
+        {
+            return Self::new(ErrorCode::BadKey)
+                .what(format!("{name} is a malformed reference to the key of an agent"))
+                .why(cause.to_string())
+                .only_fix("correct the file, or write it anew: quorate key new --agent SOCKET --out FILE");
+        }
         let code = match error {
             KeyError::Exists(_) => ErrorCode::AlreadyInitialised,
             KeyError::Permissions(..) => ErrorCode::Permissions,

@@ -2,16 +2,13 @@
 
 use crate::failure::{Failure, Result};
 use crate::text_files;
-use quorate_crypto::public_key_from_text;
+use quorate_crypto::{public_key_from_pem, public_key_from_text};
 use quorate_types::{ErrorCode, PublicKey};
 use std::path::Path;
-use x509_parser::pem::parse_x509_pem;
 use zeroize::Zeroizing;
 
 /// The maximum size of a file that holds a single key.
 const MAX_KEY_FILE_BYTES: u64 = 64 * 1024;
-/// The bytes that precede an Ed25519 public key in the X.509 format that OpenSSL writes.
-const SPKI_BEGINS: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
 /// Reads a file with the output of `quorate key show`, or with a public key that OpenSSL wrote.
 /// Returns `None` if the file holds a private key.
@@ -31,11 +28,7 @@ pub(crate) fn read_public(path: &Path) -> Result<Option<PublicKey>> {
 
 /// Parses the public key in `text`, which may be in Quorate's format or in OpenSSL's.
 fn public_key_in(text: &str) -> Option<PublicKey> {
-    let of_openssl = || {
-        let (_, pem) = parse_x509_pem(text.as_bytes()).ok()?;
-        Some(PublicKey(pem.contents.strip_prefix(&SPKI_BEGINS)?.try_into().ok()?))
-    };
-    public_key_from_text(text.trim()).ok().or_else(of_openssl)
+    public_key_from_text(text.trim()).ok().or_else(|| public_key_from_pem(text))
 }
 
 #[cfg(test)]

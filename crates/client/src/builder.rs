@@ -8,10 +8,12 @@ use crate::gateways::{
 use crate::read::{Freshness, read_keys};
 use crate::relay::Relay;
 use crate::session::{Session, SessionError, Warn};
+use crate::signing::QueuedKey;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{EndpointError, Tls, TlsFiles, certificates, identity, v1};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_crypto::Ed25519Signer;
+use quorate_custody::SigningKey;
 use quorate_proof::{TrustRoot, genesis_file};
 use quorate_types::{Epoch, LedgerId, RegistryMode, StateKey};
 use std::fmt;
@@ -37,7 +39,7 @@ pub struct Builder {
     tls_files: TlsFiles,
     trust: Option<TrustRoot>,
     trusted_hash: Option<LedgerId>,
-    key: Option<Ed25519Signer>,
+    key: Option<SigningKey>,
     sessions: Option<PathBuf>,
     session_warning: Option<SessionWarning>,
     omits_copies: bool,
@@ -201,17 +203,25 @@ impl Builder {
 
     /// Sets the key that signs transactions. A client without a key can only read.
     #[must_use]
-    pub fn key(mut self, key: Ed25519Signer) -> Self {
-        self.key = Some(key);
+    pub fn key(self, key: Ed25519Signer) -> Self {
+        self.signer(key)
+    }
+
+    /// Like [`Builder::key`], for a key that may be outside the process: see [`SigningKey::external`]. Each
+    /// signature may take up to the client's [timeout](Builder::timeout).
+    #[must_use]
+    pub fn signer(mut self, key: impl Into<SigningKey>) -> Self {
+        self.key = Some(key.into());
         self
     }
 
-    /// Reads the client's transaction signing key from the file at `path`.
+    /// Reads the client's transaction signing key from the file at `path`. The file may be a
+    /// [reference](crate::Reference) to the key of an agent.
     ///
     /// # Errors
-    /// If the file holds no key, or is readable by anyone but its owner.
+    /// If the file holds no key, or holds a secret that is readable by anyone but its owner.
     pub fn key_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        Ok(self.key(Ed25519Signer::read_file(path.as_ref(), None)?))
+        Ok(self.signer(SigningKey::read_file(path.as_ref(), None)?))
     }
 
     /// Reads the client's transaction signing key from the encrypted file at `path`.
@@ -220,7 +230,7 @@ impl Builder {
     /// If the file holds no key or is readable by anyone but its owner, or if `passphrase` is
     /// wrong.
     pub fn encrypted_key_file(self, path: impl AsRef<Path>, passphrase: &str) -> Result<Self, ClientError> {
-        Ok(self.key(Ed25519Signer::read_file(path.as_ref(), Some(passphrase))?))
+        Ok(self.signer(SigningKey::read_file(path.as_ref(), Some(passphrase))?))
     }
 
     /// Stores the session in a file in `directory`, so that the next process continues the same
@@ -283,7 +293,8 @@ impl Builder {
         let (gateways, trust) = (relay.given()?, relay.trust.clone());
         let handshake = Handshake::with(&gateways, &trust.root()).await?;
         relay.credentials.set_clock_ahead(handshake.clock.ahead_ms);
-        let ledger = trust.root().ledger();
+        relay.credentials.prepare().await?;
+        let (ledger, key) = (trust.root().ledger(), self.queued_key());
         for index in handshake.answered {
             // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only if the
             // gateway proves who that epoch's members are.
@@ -320,7 +331,7 @@ impl Builder {
         }
         Ok(Client::new(
             pool,
-            self.key,
+            key,
             session,
             self.timeout.unwrap_or(DEFAULT_TIMEOUT),
             self.valid_for.unwrap_or(DEFAULT_VALIDITY),
@@ -345,10 +356,7 @@ impl Builder {
             return Err(ClientError::NoEndpoint);
         }
         let private = trust.genesis().registry == RegistryMode::Private;
-        let credentials = self
-            .key
-            .as_ref()
-            .map_or_else(Credentials::default, |key| Credentials::new(key, trust.ledger(), private));
+        let credentials = Credentials::new(self.queued_key().as_ref(), trust.ledger(), private);
         Ok(Relay {
             endpoints,
             certificates,
@@ -383,6 +391,12 @@ impl Builder {
         node.ask(READY_TIMEOUT, ask).await
     }
 
+    fn queued_key(&self) -> Option<QueuedKey> {
+        let key = self.key.clone()?;
+        let timeout = self.timeout.unwrap_or(key.timeout());
+        Some(QueuedKey::new(key.with_timeout(timeout)))
+    }
+
     fn certificates(&self) -> Arc<Certificates> {
         Certificates::new(self.tls.clone(), self.tls_files.clone())
     }
@@ -394,8 +408,8 @@ impl Builder {
             return Ok(trust.clone());
         }
         let hash = self.trusted_hash.ok_or(ClientError::NoTrustRoot)?;
-        let credentials =
-            self.key.as_ref().map_or_else(Credentials::default, |key| Credentials::new(key, hash, true));
+        let credentials = Credentials::new(self.queued_key().as_ref(), hash, true);
+        credentials.prepare().await?;
         let gateways: Vec<Gateway> = self
             .endpoints
             .iter()

@@ -9,6 +9,7 @@ mod raises;
 mod reads;
 mod reports;
 mod session_pool;
+mod signing;
 mod state;
 mod submissions;
 
@@ -21,20 +22,17 @@ pub use contract::{Contract, QueryAnswer};
 pub use download::{Leaves, StateDownload};
 pub use session_pool::SessionPool;
 
-use crate::checks::{check_application, check_operations};
-use crate::error::{ClientError, TRANSACTION};
-use crate::gateways::Pool;
+use crate::error::ClientError;
+use crate::gateways::{Credentials, Pool};
 use crate::lease::Lines;
 use crate::link::NO_ANSWER;
 use crate::read::{Followers, ReadBatcher};
 use crate::session::Session;
+use crate::signing::QueuedKey;
 use crate::submit::Submitter;
-use quorate_crypto::{Ed25519Signer, Signer, transaction_id};
+use quorate_crypto::Ed25519Signer;
+use quorate_custody::SigningKey;
 use quorate_proof::TrustRoot;
-use quorate_types::{
-    LedgerTime, Number, Operations, PublicKey, SessionId, Signature, SignedTransaction, Transaction,
-    operation,
-};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -54,8 +52,11 @@ fn deadline_after(timeout: Duration) -> Instant {
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(crate) pool: Arc<Pool>,
-    key: Option<Ed25519Signer>,
+    key: Option<QueuedKey>,
+    /// The tokens of `key`, which make it the sender of a query.
+    own_tokens: Credentials,
     session: Arc<Session>,
+    spare_numbers: Arc<signing::SpareNumbers>,
     submitter: Arc<Submitter>,
     /// Caches which transaction numbers the ledger accepts in this session.
     window_answer: Arc<tokio::sync::Mutex<Option<blocked::Answer>>>,
@@ -75,15 +76,17 @@ pub struct Client {
 impl Client {
     pub(crate) fn new(
         pool: Pool,
-        key: Option<Ed25519Signer>,
+        key: Option<QueuedKey>,
         session: Session,
         timeout: Duration,
         valid_for: Duration,
     ) -> Self {
         let pool = Arc::new(pool);
         Self {
+            own_tokens: Credentials::new(key.as_ref(), pool.root().ledger(), true),
             key,
             session: Arc::new(session),
+            spare_numbers: Arc::default(),
             submitter: Arc::new(Submitter::start(&pool)),
             window_answer: Arc::default(),
             current_reads: Arc::new(ReadBatcher::new(pool.clone())),
@@ -133,9 +136,18 @@ impl Client {
     /// transaction numbers from `session`.
     #[must_use]
     pub fn signing_as(&self, key: Ed25519Signer, session: Session) -> Self {
+        self.signing_with(key, session)
+    }
+
+    /// Like [`Client::signing_as`], for a key that may be outside the process.
+    #[must_use]
+    pub fn signing_with(&self, key: impl Into<SigningKey>, session: Session) -> Self {
+        let key = Some(QueuedKey::new(key));
         Self {
-            key: Some(key),
+            own_tokens: Credentials::new(key.as_ref(), self.trust().ledger(), true),
+            key,
             session: Arc::new(session),
+            spare_numbers: Arc::default(),
             window_answer: Arc::default(),
             lock_lines: Arc::default(),
             ..self.clone()
@@ -186,112 +198,4 @@ impl Client {
     pub(crate) fn now_ms(&self) -> u64 {
         self.pool.clock.trusted_ms()
     }
-
-    /// Signs `operations` as a transaction for the `kv` application, using the session's next
-    /// number. If the session is kept in a file, this method also saves the transaction next to
-    /// that file.
-    ///
-    /// A transaction that is never sent blocks its session 1,024 numbers later. If this client has submitted a
-    /// later one, it then begins a new session. To sign for other senders, use a [`SessionPool`].
-    ///
-    /// # Errors
-    /// If the client has no signing key, the session file cannot be written, or the transaction or
-    /// one of its operations exceeds a limit of the ledger. The error names the limit.
-    pub fn sign(&self, operations: &Operations) -> Result<SignedTransaction, ClientError> {
-        self.sign_payload(operation::APP, self.payload_of(operations)?)
-    }
-
-    /// Validates `operations`, and encodes them as a transaction payload.
-    pub(crate) fn payload_of(&self, operations: &Operations) -> Result<Vec<u8>, ClientError> {
-        check_operations(operations, self.trust().genesis().parameters.max_transaction_bytes as usize)?;
-        Ok(operations.to_payload())
-    }
-
-    /// How many bytes of operations fit into one transaction.
-    pub(crate) fn payload_room(&self) -> usize {
-        self.room_after(operation::APP, Operations::default().to_payload())
-    }
-
-    /// How many more bytes fit into a transaction for `app` that has `payload`.
-    fn room_after(&self, app: &str, payload: Vec<u8>) -> usize {
-        let sender = PublicKey([0; 32]);
-        let empty = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), sender);
-        let most = self.trust().genesis().parameters.max_transaction_bytes as usize;
-        most.saturating_sub(empty.signed_len() + Signature::LEN)
-    }
-
-    /// The time from which a new transaction is valid.
-    pub(crate) fn signing_time(&self) -> LedgerTime {
-        LedgerTime(self.pool.clock.signing_ms())
-    }
-
-    /// Like [`Client::sign`], but signs an arbitrary `payload` for the application `app`.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Client::sign`].
-    pub fn sign_payload(&self, app: &str, payload: Vec<u8>) -> Result<SignedTransaction, ClientError> {
-        let (mut draft, key) = self.draft(app, payload)?;
-        (draft.session, draft.number) = self.session.take()?;
-        if self.submitter.has_skipped(draft.nonce(), self.trust().genesis().parameters.session_window) {
-            tracing::info!("an unused number blocks the session: the client begins a new session");
-            self.session.renew(draft.session)?;
-            (draft.session, draft.number) = self.session.take()?;
-        }
-        let signed = sign(draft, key);
-        self.submitter.take(signed.transaction.nonce());
-        if self.session.pending().is_some() {
-            self.session.keep(transaction_id(&signed.transaction), &signed)?;
-        }
-        Ok(signed)
-    }
-
-    /// A transaction that lacks only its session and number, and the key that is to sign it. All checks come
-    /// before a number is taken: an unused number eventually blocks its session.
-    fn draft(&self, app: &str, payload: Vec<u8>) -> Result<(Transaction, &Ed25519Signer), ClientError> {
-        let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
-        check_application(app)?;
-        let most = self.trust().genesis().parameters.max_transaction_bytes;
-        let draft = self.transaction(app, payload, (SessionId::ZERO, Number::ZERO), key.public_key());
-        if !draft.within_limits(most) {
-            let size = draft.signed_len() + 64;
-            return Err(ClientError::TooLarge { what: TRANSACTION, size, most: most as usize });
-        }
-        Ok((draft, key))
-    }
-
-    /// Signs a transaction without operations. Its only effect is to use up `number`.
-    fn sign_empty(&self, session: SessionId, number: Number) -> Result<SignedTransaction, ClientError> {
-        let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
-        let payload = Operations::default().to_payload();
-        Ok(sign(self.transaction(operation::APP, payload, (session, number), key.public_key()), key))
-    }
-
-    fn transaction(
-        &self,
-        app: &str,
-        payload: Vec<u8>,
-        (session, number): (SessionId, Number),
-        sender: PublicKey,
-    ) -> Transaction {
-        let valid_for = u64::try_from(self.valid_for.as_millis()).unwrap_or(u64::MAX);
-        Transaction {
-            ledger: self.trust().ledger(),
-            sender,
-            session,
-            number,
-            valid_until: LedgerTime(self.pool.clock.signing_ms().saturating_add(valid_for)),
-            app: app.to_owned(),
-            payload,
-        }
-    }
-
-    /// Whether this client has the signing key of `sender`.
-    fn signs_for(&self, sender: &PublicKey) -> bool {
-        self.key.as_ref().is_some_and(|key| key.public_key() == *sender)
-    }
-}
-
-fn sign(transaction: Transaction, key: &Ed25519Signer) -> SignedTransaction {
-    let signature = key.sign(&transaction.signed_bytes());
-    SignedTransaction { transaction, signature }
 }

@@ -12,6 +12,7 @@ use crate::submit::{Denial, NotCommitted};
 use crate::writer::WriteError;
 use quorate_api::{Cause, EndpointError, Reason};
 use quorate_crypto::KeyError;
+use quorate_custody::{SignError, SignFault};
 use quorate_proof::{ExpiryError, TrustFileError, genesis_file::GenesisFileError};
 use quorate_types::ErrorCode;
 use quorate_types::text_file::TextFileError;
@@ -185,6 +186,13 @@ impl fmt::Debug for ClientError {
     }
 }
 
+/// A variant of its own would break programs that match all variants.
+impl From<SignError> for ClientError {
+    fn from(error: SignError) -> Self {
+        Self::Io("nothing was sent".to_owned(), std::io::Error::other(error))
+    }
+}
+
 impl From<TrustFileError> for ClientError {
     fn from(error: TrustFileError) -> Self {
         match error {
@@ -242,6 +250,13 @@ impl ClientError {
         }
     }
 
+    /// Why a signer outside the process has given no signature. Such an error is a [`ClientError::Io`], and
+    /// means that nothing was sent.
+    pub fn sign_error(&self) -> Option<&SignError> {
+        let Self::Io(_, error) = self else { return None };
+        error.get_ref()?.downcast_ref()
+    }
+
     /// Why gateways have refused the call, as they claim. Empty if none has answered.
     pub fn causes(&self) -> Vec<Cause> {
         match self {
@@ -297,6 +312,13 @@ impl ClientError {
 
     /// The error code that explains this error.
     pub fn code(&self) -> ErrorCode {
+        if let Some(SignError { fault, .. }) = self.sign_error() {
+            return if matches!(fault, SignFault::TooLong { .. }) {
+                ErrorCode::TooLarge
+            } else {
+                ErrorCode::BadKey
+            };
+        }
         match self {
             Self::Io(_, error) if error.kind() == ErrorKind::InvalidInput => ErrorCode::LimitExceeded,
             Self::Io(..) | Self::Session(SessionError::Io(..)) => ErrorCode::Io,

@@ -15,7 +15,7 @@ mod trust;
 
 pub(crate) use crate::link::reason;
 pub(crate) use addresses::{Addresses, keeps_tls};
-pub(crate) use auth::{Api, Credentials, token_header};
+pub(crate) use auth::{Api, Credentials, Header};
 pub(crate) use clock::{Clock, wall_ms};
 pub(crate) use connector::Certificates;
 pub(crate) use follower::{Follower, Known};

@@ -83,6 +83,7 @@ mod link;
 mod read;
 pub mod relay;
 mod session;
+mod signing;
 mod submit;
 mod unproven;
 mod writer;
@@ -115,6 +116,7 @@ pub use quorate_crypto::{
     Ed25519Signer, KeyError, MerklePath, Signer, SparsePath, public_key_from_text, public_key_to_text,
     transaction_id,
 };
+pub use quorate_custody::{ExternalSigner, Reference, SignError, SignFault, SigningKey};
 pub use quorate_proof::genesis_file::{self, GenesisFileError};
 pub use quorate_proof::{
     CertificateError, Expiry, ExpiryError, HandoverError, KeyProof, KeyRights, ProvenLeaf, ProvenState,

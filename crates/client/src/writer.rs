@@ -42,8 +42,7 @@ impl Client {
     /// # Panics
     /// If called outside a Tokio runtime.
     pub fn writer(&self) -> Writer {
-        let most_bytes = self.trust().genesis().parameters.max_transaction_bytes as usize;
-        Writer::start(Patient::new(self.clone()), most_bytes, self.payload_room())
+        Writer::start(Patient::new(self.clone()), self.max_transaction_bytes(), self.payload_room())
     }
 }
 

@@ -6,11 +6,11 @@
 
 use crate::signer::Signer;
 use bech32::{Bech32m, Hrp};
-use ed25519_dalek::pkcs8::KeypairBytes;
+use ed25519_dalek::pkcs8::{KeypairBytes, PublicKeyBytes};
 use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
 use pkcs8::pkcs5::pbes2::Parameters;
 use pkcs8::pkcs5::scrypt::Params;
-use pkcs8::{EncodePrivateKey, LineEnding, PrivateKeyInfoRef};
+use pkcs8::{EncodePrivateKey, EncodePublicKey, LineEnding, PrivateKeyInfoRef};
 use quorate_types::text_file::{self, TextFileError};
 use quorate_types::{PublicKey, Signature};
 use std::io::Write;
@@ -260,6 +260,19 @@ pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
     // Each key must have exactly one text form. This comparison refuses texts with another prefix,
     // and texts whose padding bits are not zero.
     if public_key_to_text(&key) == text.to_ascii_lowercase() { Ok(key) } else { Err(refused()) }
+}
+
+/// A public key in PEM, as OpenSSL writes it.
+///
+/// # Panics
+/// Never: any 32 bytes have this form.
+pub fn public_key_to_pem(key: &PublicKey) -> String {
+    PublicKeyBytes(key.0).to_public_key_pem(LineEnding::LF).expect("a key of 32 bytes must have an encoding")
+}
+
+/// Reads the first public key in PEM. `None` if there is none, or it is not one of Ed25519.
+pub fn public_key_from_pem(text: &str) -> Option<PublicKey> {
+    pem::read_public(text).map(|key| PublicKey(key.0))
 }
 
 /// Checks that `key` is not weak, since a signature under a weak key proves nothing. Also checks

@@ -35,7 +35,8 @@ pub use digest::{
 pub use ed25519::{Ed25519Verifier, MemberVerifier};
 pub use hashed::{HashedBatch, HashedTransaction};
 pub use keys::{
-    Ed25519Signer, KeyError, check_public_key, public_key_from_text, public_key_to_text, read_passphrase,
+    Ed25519Signer, KeyError, check_public_key, public_key_from_pem, public_key_from_text, public_key_to_pem,
+    public_key_to_text, read_passphrase,
 };
 pub use merkle::{MerklePath, MerkleTree, merkle_root};
 pub use signer::Signer;

@@ -135,6 +135,14 @@ impl Store {
         cache: Option<Cache>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
+            let sizes = [
+                client.max_transaction_bytes(),
+                client.trust().genesis().parameters.max_transaction_bytes as usize,
+            ];
+            let [most, needed] = sizes.map(|size| size - quorate_types::Signature::LEN);
+            if most < needed {
+                return Err(StartError::SignerTooSmall { most, needed });
+            }
             gateways::check(&client, &options.scope).await?;
             Self::launch(client, options, cache).await
         })

@@ -227,14 +227,14 @@ impl Ledger for Memory {
         MemoryFeed { memory: self.clone(), next: from, gateway: 0 }
     }
 
-    fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String> {
+    async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String> {
         assert!(payload.len() <= self.facts.max_payload, "a bundle of {} bytes", payload.len());
         let id = self.next_id();
         Ok((id, (id, payload)))
     }
 
-    fn sign_again(&self, (_, payload): &Self::Signed) -> Result<(TransactionId, Self::Signed), String> {
-        self.sign_bundle(payload.clone())
+    async fn sign_again(&self, (_, payload): &Self::Signed) -> Result<(TransactionId, Self::Signed), String> {
+        self.sign_bundle(payload.clone()).await
     }
 
     async fn standing(&self, _: &KeyRange) -> Result<Verdict, String> {

@@ -7,6 +7,7 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -100,6 +101,16 @@ def call(client: Client, words: list[Any]) -> Answer:
                 for entry in range(count):
                     writer.append(topic, str(entry))
             return {}
+        case ["puts", prefix, count]:
+
+            def put(number: int) -> str:
+                try:
+                    return str(client.put(f"{prefix}{number}", "").committed() and "committed")
+                except QuorateError as error:
+                    return error.code
+
+            with ThreadPoolExecutor(64) as pool:
+                return {"gist": list(pool.map(put, range(count)))}
         case ["lock", name, lasts_ms, file]:
             with client.lock(name, lasts=lasts_ms / 1000) as held:
                 Path(file).touch()

@@ -1,6 +1,7 @@
 //! Makes the suite's calls with the Rust client. `../README.md` has the protocol.
 
 use futures_util::future::try_join_all;
+use futures_util::stream::{self, StreamExt};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
     Client, Error, ErrorCode, Freshness, Guarantee, LedgerId, Outcome, PastWrite, Reason, Signature,
@@ -227,6 +228,13 @@ async fn call(request: Request) -> Result<Value, Error> {
             let writer = client.writer();
             (0..number(1)).for_each(|entry| drop(writer.append(word(0), entry.to_string())));
             proven((), writer.flush().await.map(|()| "flushed")?)
+        }
+        "puts" => {
+            let put = async |at| match kv.put(format!("{}{at}", word(0)), "").await {
+                Ok(outcome) => decided(outcome)["gist"].clone(),
+                Err(error) => json!(error.code().text().code),
+            };
+            json!({ "gist": stream::iter(0..number(1)).map(put).buffered(64).collect::<Vec<_>>().await })
         }
         "lock" => {
             let mut guard = client.lock(word(0), Duration::from_millis(number(1)), "").await?;

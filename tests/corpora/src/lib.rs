@@ -16,8 +16,10 @@
 //! | `proxy` | requests of etcd, Consul and Kubernetes | no panic, the proxy still follows the ledger afterwards |
 //! | `bundle` | a payload of `coord` | as for an encoding; a replay gives the same leaves, whose sums are right; the work is paid for |
 //! | `contract` | a WebAssembly module | the engine runs whatever the check accepts; the fuel that a call reports is what it needs |
+//! | `agent` | an SSH agent's answer, or a key file that refers to an agent | as for an encoding |
 //! | `core` | a sequence of inputs of one member | no panic, no contradicting statements |
 
+mod agent;
 mod bundle;
 mod contract;
 mod core;
@@ -41,6 +43,7 @@ mod texts;
 #[cfg(feature = "transport")]
 mod transport;
 
+pub use agent::agent;
 pub use bundle::bundle;
 pub use contract::contract;
 pub use core::core;
@@ -76,6 +79,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("bundle", bundle),
     ("contract", contract),
     ("core", core),
+    ("agent", agent),
     #[cfg(feature = "transport")]
     ("preface", preface),
     #[cfg(feature = "transport")]

@@ -91,6 +91,7 @@ targets! {
     bundle: 6_000,
     contract: 20_000,
     core: 150,
+    agent: 20_000,
 }
 
 #[cfg(feature = "transport")]

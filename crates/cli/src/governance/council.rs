@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use quorate_client::{Access, AccessSettings, Client, OperatorKey, ProvenOutcome};
-use quorate_crypto::{Signer, public_key_to_text};
+use quorate_crypto::public_key_to_text;
 use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
 use serde_json::{Value, json};

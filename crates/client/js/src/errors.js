@@ -32,6 +32,12 @@ export class InputError extends ClientError {
   name = "InputError";
 }
 
+/** A signer outside the process has given no valid signature. The client has not sent the request. */
+export class SignerError extends ClientError {
+  static CODE = "Q0301";
+  name = "SignerError";
+}
+
 /** A read needs a more recent block than any gateway has. An idle ledger makes no blocks. */
 export class TooOldError extends ClientError {
   static CODE = "Q0510";

@@ -5,6 +5,7 @@ import { grpc } from "./node/http2.js";
 import { fileSessions } from "./node/sessions.js";
 
 export * from "./index.js";
+export { AgentKey } from "./node/agent.js";
 export { readKey } from "./node/keys.js";
 export { fileSessions, grpc };
 

@@ -11,6 +11,7 @@ export {
   QuorateError,
   ReadDeniedError,
   RemovedError,
+  SignerError,
   TooOldError,
 } from "./errors.js";
 export { countedApprovals } from "./format/approvals.js";

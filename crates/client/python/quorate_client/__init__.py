@@ -4,6 +4,7 @@ This package was written from docs/reference/formats.md, not from the Rust code.
 whether that document is correct and complete.
 """
 
+from .agent import AgentKey, read_key
 from .aio import AsyncClient
 from .blocks import Block, Blocks, Change, Changes, Entry
 from .calls import Call, Calls
@@ -48,13 +49,14 @@ from .errors import (
     QuorateError,
     ReadDeniedError,
     RemovedError,
+    SignerError,
     TooOldError,
 )
 from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
 from .grants import Grant, KeyRange, Permission
 from .history import KeyHistory, PastWrite, TopicHistory
-from .keys import Key, KeyFileError, public_key_from_text, public_key_to_text
+from .keys import Key, KeyFileError, Signer, public_key_from_text, public_key_to_text
 from .layout import LayoutError
 from .lease import Held, LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError
 from .modules import ContractRecord, Module
@@ -123,6 +125,7 @@ __all__ = [
     "AddClient",
     "AddGrant",
     "AddOperator",
+    "AgentKey",
     "Append",
     "Appended",
     "AsyncClient",
@@ -233,6 +236,8 @@ __all__ = [
     "SetViewTimeouts",
     "Settings",
     "SignedTransaction",
+    "Signer",
+    "SignerError",
     "StatePath",
     "StreamIterator",
     "Superseded",
@@ -254,5 +259,6 @@ __all__ = [
     "allow",
     "public_key_from_text",
     "public_key_to_text",
+    "read_key",
     "revoke",
 ]

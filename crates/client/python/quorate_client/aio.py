@@ -33,7 +33,7 @@ from .checks import (
 )
 from .contracts import AsyncContract
 from .endpoint import connect
-from .errors import BAD_KEY, NO_APPLICATION, NO_ENDPOINT, TOO_LARGE, ClientError, InputError, TooOldError
+from .errors import BAD_KEY, NO_APPLICATION, NO_ENDPOINT, TOO_LARGE, ClientError, InputError, SignerError, TooOldError
 from .failures import is_agreed, is_silence, mistakes
 from .following import Follower
 from .gateway import REQUEST_TIMEOUT_S, Gateway, NoAnswer
@@ -41,12 +41,13 @@ from .genesis import Genesis
 from .handshake import mistake
 from .history import KeyHistory, TopicHistory
 from .joining import Joiner, is_interrupt
-from .keys import Key, verify_client
+from .keys import Signer, verify_client
 from .lease import Held, lock
 from .outcome import FINAL, OVER_BUDGET, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
 from .receipt import Receipt
 from .registry import Registry
 from .session import Session, SessionWindow, StoredSession
+from .signing import Signing
 from .transaction import (
     Append,
     Cas,
@@ -135,9 +136,9 @@ class _Submission:
 class AsyncClient(Registry):
     """A client that talks to several gateways and trusts none of them. Create a client with `connect`."""
 
-    def __init__(self, gateways: list[Gateway], trust: Trust, key: Key | None, session: Session) -> None:
+    def __init__(self, gateways: list[Gateway], trust: Trust, key: Signer | None, session: Session) -> None:
         super().__init__(gateways, trust)
-        self._key, self.session = key, session
+        self._key, self.session = key if key is None or isinstance(key, Signing) else Signing(key), session
         self._in_flight, self._window = asyncio.Semaphore(_MAX_IN_FLIGHT), SessionWindow(trust.genesis.session_window)
         self.valid_for = 60.0
         # The `time.monotonic()` at which this client last saw one of its transactions executed.
@@ -157,7 +158,7 @@ class AsyncClient(Registry):
         cls,
         genesis: Genesis | str | Path,
         *,
-        key: Key | str | Path | None = None,
+        key: Signer | str | Path | None = None,
         endpoints: Sequence[str] = (),
         sessions: str | Path | None = None,
         timeout: float = 10.0,
@@ -169,7 +170,7 @@ class AsyncClient(Registry):
         """Connects to the gateways. Succeeds if at least one gateway of this ledger answers.
 
         genesis: The genesis that answers are checked against, or its file.
-        key: The key that signs transactions, or its file. Without it, the client can only read.
+        key: What signs transactions, or a key file. Without it, the client can only read.
         endpoints: Gateways, HOST:PORT or https://HOST:PORT, as a list or one string with commas;
             by default those in the genesis.
         sessions: A directory in which to store the session, so that later processes can continue it.
@@ -187,7 +188,7 @@ class AsyncClient(Registry):
         if follow_members is not None and not isinstance(follow_members, bool):
             raise InputError(f"follow_members must be True, False or None, not {follow_members!r}")
         genesis = genesis if isinstance(genesis, Genesis) else Genesis.read(genesis)
-        key = key if key is None or isinstance(key, Key) else Key.read(key)
+        key = None if key is None else Signing(key)
         if timeout != float("inf"):
             milliseconds(timeout, "the timeout")
         if milliseconds(valid_for, "valid_for") <= 0:
@@ -198,6 +199,8 @@ class AsyncClient(Registry):
             raise ClientError("no endpoint was given, and the genesis names none")._coded(NO_ENDPOINT)
         tls = TlsFiles(tls_trust, tls_identity)
         access = None if key is None else Access(key, genesis.ledger, genesis.private)
+        if access is not None and access.is_needed:
+            await access.header_async()  # So that a signer's failure is told as such.
 
         def gateway_at(endpoint: str) -> Gateway:
             address, opens = connect(endpoint, tls)
@@ -244,7 +247,7 @@ class AsyncClient(Registry):
     def _now_ms(self) -> int:
         return max(int((time.time() + self._clock_ahead) * 1_000), self._ledger_ms)
 
-    def _build(self, key: Key, data: bytes, session: int, number: int, app: str = _KV) -> Transaction:
+    def _build(self, key: Signing, data: bytes, session: int, number: int, app: str = _KV) -> Transaction:
         # Start the transaction's validity period at the ledger's time or the local time, whichever
         # is later. The ledger's time never goes back, so it can be ahead of all clocks if the
         # members' clocks were set back.
@@ -256,7 +259,7 @@ class AsyncClient(Registry):
         until = now_ms + min(int(self.valid_for * 1_000), most)
         return Transaction(self._trust.ledger, key.public, session, number, until, app, data)
 
-    def _own_key(self) -> Key:
+    def _own_key(self) -> Signing:
         if self._key is None:
             raise ClientError("no key was given to sign with; create the client with key=, the path of a key file")._coded(
                 BAD_KEY
@@ -266,6 +269,10 @@ class AsyncClient(Registry):
     def _is_too_large(self, transaction: Transaction) -> bool:
         return len(transaction.signed_bytes()) + _SIGNATURE_BYTES > self._trust.genesis.max_transaction_bytes
 
+    def _most_bytes(self) -> int:
+        """The size of the largest transaction that the ledger takes and the key signs."""
+        return min(self._trust.genesis.max_transaction_bytes, self._own_key().max_bytes + _SIGNATURE_BYTES)
+
     def _empty_size(self) -> int:
         """The size of a transaction without operations. Raises `ClientError` if this client cannot send operations."""
         return len(self._build(self._own_key(), self._payload([]), 0, 0).signed_bytes()) + _SIGNATURE_BYTES
@@ -273,18 +280,34 @@ class AsyncClient(Registry):
     def _room(self, app: str) -> int:
         """The size of the largest payload for `app`. Raises `ClientError` if this client has no key."""
         empty = self._build(self._own_key(), b"", 0, 0, app)
-        return self._trust.genesis.max_transaction_bytes - len(empty.signed_bytes()) - _SIGNATURE_BYTES
+        return self._most_bytes() - len(empty.signed_bytes()) - _SIGNATURE_BYTES
 
     def sign(self, operations: Sequence[Operation]) -> SignedTransaction:
         """Signs a transaction with the session's next number.
 
-        Pass the result to `submit`, now or later.
+        Pass the result to `submit`, now or later. This blocks while a signer outside the process works.
         """
-        return self._sign(_KV, self._payload(operations), None)
+        return self.sign_payload(_KV, self._payload(operations))
 
     def sign_payload(self, app: str, payload: bytes) -> SignedTransaction:
         """Like `sign`, but signs an arbitrary `payload` for the application `app`."""
-        return self._sign(*_checked(app, payload), None)
+        signed = self._draft(*_checked(app, payload), None).sign(self._own_key())
+        self.session.keep(signed)
+        return signed
+
+    async def sign_async(self, operations: Sequence[Operation]) -> SignedTransaction:
+        """Like `sign`, but never blocks the event loop."""
+        await self._look_for_kv()
+        return await self.sign_payload_async(_KV, self._payload(operations))
+
+    async def sign_payload_async(self, app: str, payload: bytes) -> SignedTransaction:
+        """Like `sign_payload`, but never blocks the event loop."""
+        signed = await self._signed(self._draft(*_checked(app, payload), None), self.timeout)
+        self.session.keep(signed)
+        return signed
+
+    async def _signed(self, transaction: Transaction, timeout: float) -> SignedTransaction:
+        return SignedTransaction(transaction, await self._own_key().sign_async(transaction.signed_bytes(), timeout))
 
     def _payload(self, operations: Sequence[Operation]) -> bytes:
         check_operations(operations)
@@ -308,7 +331,7 @@ class AsyncClient(Registry):
         except (ClientError, ProofError, TimeoutError) as error:
             self._kv_doubt = doubt + (str(error) or "too few answer in time")
 
-    def _sign(self, app: str, data: bytes, number: tuple[int, int] | None) -> SignedTransaction:
+    def _draft(self, app: str, data: bytes, number: tuple[int, int] | None) -> Transaction:
         key = self._own_key()
         # Check the size before taking a transaction number. Otherwise an oversized transaction
         # would leave its number unused. That would eventually block the session, because the ledger
@@ -317,10 +340,10 @@ class AsyncClient(Registry):
         most = self._trust.genesis.max_transaction_bytes
         if size > most:
             raise InputError(f"the transaction has more than {most} bytes: it has {size}")._coded(TOO_LARGE)
-        signed = self._build(key, data, *(number or self._take()), app).sign(key)
-        self._window.take(signed.transaction)
-        self.session.keep(signed)
-        return signed
+        key.check_size(size - _SIGNATURE_BYTES)
+        # The window learns of the number first, so that it notices the gap if the signer fails.
+        self._window.take(draft := self._build(key, data, *(number or self._take()), app))
+        return draft
 
     def _take(self) -> tuple[int, int]:
         """Takes a transaction number.
@@ -482,7 +505,10 @@ class AsyncClient(Registry):
                 return refused
         except (ClientError, ProofError):
             return refused
-        empty = self._build(self._key, payload([]), transaction.session, transaction.number).sign(self._key)
+        try:
+            empty = await self._signed(self._build(self._key, payload([]), transaction.session, transaction.number), self.timeout)
+        except SignerError:
+            return refused
         outcome = await self._send(_Submission(empty, empty.transaction.id))
         if isinstance(outcome, Superseded) and outcome.txid == transaction.id:
             committed = outcome.verified.result.kind == "committed"
@@ -639,7 +665,8 @@ class AsyncClient(Registry):
         async with self._in_flight:
             end = time.monotonic() + (self.timeout if timeout is None else timeout)
             while True:
-                signed = self._sign(app, data, await self._number())
+                signed = await self._signed(self._draft(app, data, await self._number()), end - time.monotonic())
+                self.session.keep(signed)
                 on_signed(signed)
                 outcome = await self._submit(signed, end - time.monotonic())
                 if not isinstance(outcome, (Expired, Superseded)) or time.monotonic() >= end:
@@ -655,7 +682,7 @@ class AsyncClient(Registry):
         key = self._own_key()
         check_number(session, "the session")
         check_number(number, "the number")
-        return await self.submit(self._build(key, payload([]), session, number).sign(key))
+        return await self.submit(await self._signed(self._build(key, payload([]), session, number), self.timeout))
 
     async def outcome(self, txid: bytes | str, wait: float = 0.0) -> Outcome:
         """Asks all gateways for the outcome of a transaction that any client submitted earlier."""

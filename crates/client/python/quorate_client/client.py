@@ -23,7 +23,7 @@ from .genesis import Genesis
 from .helptext import documented_like
 from .history import PastWrite
 from .joining import is_interrupt
-from .keys import Key
+from .keys import Signer
 from .lease import Held
 from .modules import ContractRecord
 from .outcome import Outcome
@@ -246,7 +246,7 @@ class Client:
         self,
         genesis: Genesis | str | Path,
         *,
-        key: Key | str | Path | None = None,
+        key: Signer | str | Path | None = None,
         endpoints: Sequence[str] = (),
         sessions: str | Path | None = None,
         timeout: float = 10.0,
@@ -325,13 +325,7 @@ class Client:
 
     def sign(self, operations: Sequence[Operation]) -> SignedTransaction:
         """See `AsyncClient.sign`."""
-
-        async def sign() -> SignedTransaction:
-            await self._client._look_for_kv()
-            return self._client.sign(operations)
-
-        # Sign on the loop's thread, so that two threads never take the same transaction number.
-        return self._loop.run(sign())
+        return self._loop.run(self._client.sign_async(operations))
 
     def submit(self, signed: SignedTransaction, timeout: float | None = None) -> Outcome:
         """See `AsyncClient.submit`."""
@@ -343,11 +337,7 @@ class Client:
 
     def sign_payload(self, app: str, payload: bytes) -> SignedTransaction:
         """See `AsyncClient.sign_payload`."""
-
-        async def sign() -> SignedTransaction:
-            return self._client.sign_payload(app, payload)
-
-        return self._loop.run(sign())
+        return self._loop.run(self._client.sign_payload_async(app, payload))
 
     def execute_payload(self, app: str, payload: bytes, timeout: float | None = None) -> Outcome:
         """See `AsyncClient.execute_payload`."""
@@ -514,7 +504,7 @@ class Client:
         """See `AsyncClient.proposals`."""
         return self._loop.run(self._client.proposals())
 
-    def rights(self, key: Key | bytes) -> KeyRights:
+    def rights(self, key: Signer | bytes) -> KeyRights:
         """See `AsyncClient.rights`."""
         return self._loop.run(self._client.rights(key))
 
@@ -538,7 +528,7 @@ class Client:
         """See `AsyncClient.role`."""
         return self._loop.run(self._client.role(name))
 
-    def rights_of(self, key: Key | bytes) -> ClientRights:
+    def rights_of(self, key: Signer | bytes) -> ClientRights:
         """See `AsyncClient.rights_of`."""
         return self._loop.run(self._client.rights_of(key))
 
@@ -554,7 +544,7 @@ class Client:
         """See `AsyncClient.withdraw`."""
         return self._loop.run(self._client.withdraw(proposal))
 
-    def rotate(self, next_key: Key | str | Path, *, at_once: bool = False) -> Outcome:
+    def rotate(self, next_key: Signer | str | Path, *, at_once: bool = False) -> Outcome:
         """See `AsyncClient.rotate`."""
         return self._loop.run(self._client.rotate(next_key, at_once=at_once))
 

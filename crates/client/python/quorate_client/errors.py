@@ -41,6 +41,12 @@ class InputError(ClientError, ValueError, TypeError):
     code = "Q0415"
 
 
+class SignerError(ClientError):
+    """Raised if a signer outside the process gives no valid signature. The client has not sent the request."""
+
+    code = BAD_KEY
+
+
 class TooOldError(ClientError):
     """Raised if a read needs a more recent block than any gateway has.
 

@@ -14,7 +14,7 @@ import grpc
 from .access import PUBLIC_METHODS, Access, is_personal
 from .causes import Cause, cause_of, printable
 from .connections import Connection, Connections
-from .errors import QuorateError
+from .errors import QuorateError, SignerError
 from .trust import ProofError
 from .wire import SERVICE, message
 
@@ -161,10 +161,13 @@ class Gateway:
         self._connections.is_closed = True
         await self.disconnect()
 
-    def _metadata(self, method: str, request: Any) -> tuple[tuple[str, str], ...]:
+    async def _metadata(self, method: str, request: Any) -> tuple[tuple[str, str], ...]:
         if self.access is None or not (self.access.is_needed or is_personal(method, request)) or method in PUBLIC_METHODS:
             return ()
-        return (("authorization", self.access.header()),)
+        try:
+            return (("authorization", await self.access.header_async()),)
+        except SignerError as error:
+            raise NoAnswer(f"{self.address}: no access token: {error}", grpc.StatusCode.UNAVAILABLE) from error
 
     def sends_token_next(self, error: NoAnswer, had_token: bool) -> bool:
         """Whether the caller should repeat a refused request with an access token. If this method
@@ -224,10 +227,11 @@ class Gateway:
                     attempt.exception()  # Otherwise asyncio would log it.
 
     async def _attempt(self, connection: Connection, method: str, request: Any, timeout: float, begun: asyncio.Event) -> Any:
+        metadata = await self._metadata(method, request)
         if connection.channel is None:
             raise NoAnswer(f"{self.address}: the connection was closed", grpc.StatusCode.UNAVAILABLE)
         described = SERVICE.methods_by_name[method]
-        answer, metadata = message(described.output_type.name), self._metadata(method, request)
+        answer = message(described.output_type.name)
         ask = (connection.channel.unary_stream if method in _DOWNLOADS else connection.channel.unary_unary)(
             f"/{SERVICE.full_name}/{method}",
             request_serializer=lambda one: one.SerializeToString(),
@@ -299,8 +303,9 @@ class Stream:
     async def read(self) -> Any:
         """The next answer, or `grpc.aio.EOF`. Raises `NoAnswer` if the gateway is unavailable."""
         if self._connection is None:
+            metadata = await self._gateway._metadata(self._method, self._request)
             self._connection = await self._gateway._connection(for_streams=True)
-            self._start(self._connection)
+            self._start(self._connection, metadata)
         try:
             if not self.has_begun:
                 await self._call.initial_metadata()
@@ -321,13 +326,13 @@ class Stream:
         if self._call is not None:
             self._call.cancel()
 
-    def _start(self, connection: Connection) -> None:
+    def _start(self, connection: Connection, metadata: tuple[tuple[str, str], ...]) -> None:
         ask = connection.channel.unary_stream(
             f"/{SERVICE.full_name}/{self._method}",
             request_serializer=lambda one: one.SerializeToString(),
             response_deserializer=message(SERVICE.methods_by_name[self._method].output_type.name).FromString,
         )
-        self._call = ask(self._request, metadata=self._gateway._metadata(self._method, self._request))
+        self._call = ask(self._request, metadata=metadata)
         connections, loop = self._gateway._connections, asyncio.get_running_loop()
 
         def ended(_: Any) -> None:

@@ -42,7 +42,7 @@ class Joiner:
     def __init__(self, client: AsyncClient, stop_on_failure: bool, schedule: Callable[[Callable[[], None]], object]) -> None:
         """`schedule` has the client's event loop call a function soon."""
         self._client, self._stop_on_failure, self._schedule = client, stop_on_failure, schedule
-        self._most_bytes = client.trust.genesis.max_transaction_bytes
+        self._most_bytes = client._most_bytes()
         self._room = self._most_bytes - client._empty_size()
         self._queue = WriteQueue(self._room, stop_on_failure)
         self.failures = Failures()

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from functools import reduce
 from operator import xor
 from pathlib import Path
+from typing import Protocol, runtime_checkable
 
 from nacl.exceptions import BadSignatureError
 from nacl.signing import SigningKey, VerifyKey
@@ -126,6 +127,8 @@ def _seed(text: str, name: str | Path) -> bytes:
     """Returns the seed of the first private key in the PEM `text`, or raises `KeyFileError`."""
     blocks = (block.partition("-----") for block in text.split("-----BEGIN ")[1:])
     found = next(((label, rest) for label, _, rest in blocks if label.endswith(_LABEL)), None)
+    if found is None and re.search(r"^\s*agent:", text, re.MULTILINE):
+        raise KeyFileError(f"{name} holds no secret, but refers to the key of an agent: call `read_key` in place of `Key.read`")
     if found is None:
         raise KeyFileError(f"{name} is not a PKCS#8 PEM file of an Ed25519 private key")
     label, rest = found
@@ -146,6 +149,28 @@ def _seed(text: str, name: str | Path) -> bytes:
     return match[2]
 
 
+def key_file_text(path: str | Path) -> str:
+    try:
+        return read_text(path)
+    except TextFileError as error:
+        raise KeyFileError(f"{path}: {error}") from error
+
+
+@runtime_checkable
+class Signer(Protocol):
+    """Anything that signs with an Ed25519 key, such as a `Key`, or your own class around a key service.
+
+    It may also have `max_bytes`, the length of the longest message that it signs, and a `name` for errors.
+    """
+
+    @property
+    def public(self) -> bytes:
+        """The 32 bytes of the public key."""
+
+    def sign(self, message: bytes, /) -> bytes:
+        """Signs the whole message by plain Ed25519. This may block or raise. Up to four threads call it at once."""
+
+
 class Key:
     """A private key that signs transactions."""
 
@@ -164,11 +189,11 @@ class Key:
         Also accepts the file after an editor or mail program has changed its encoding or line
         endings.
         """
-        try:
-            text = read_text(path)
-        except TextFileError as error:
-            raise KeyFileError(f"{path}: {error}") from error
-        return cls(_seed(text, path))
+        return cls._from_pem(key_file_text(path), path)
+
+    @classmethod
+    def _from_pem(cls, text: str, name: str | Path) -> Key:
+        return cls(_seed(text, name))
 
     @property
     def public(self) -> bytes:

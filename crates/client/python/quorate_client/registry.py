@@ -12,7 +12,7 @@ from . import role_proofs, snapshots
 from .changes import MODES, AccessProposal, KeyRecord, KeyRights, LedgerChange, Mode, encode_changes, role_bytes
 from .checks import as_bytes, transaction_id
 from .errors import ClientError, InputError
-from .keys import Key
+from .keys import Signer
 from .layout import tag, u8
 from .lists import read_access
 from .modules import ContractRecord
@@ -20,6 +20,7 @@ from .names import name_leaves
 from .outcome import Outcome
 from .reading import Reading
 from .roles import ClientRights, Role
+from .signing import Signing
 from .snapshots import Listing
 from .state import REGISTRY_LEAF
 from .trust import ProofError
@@ -85,8 +86,8 @@ def _client(wire: Any) -> RegisteredClient:
     return RegisteredClient(wire.key, wire.name, KeyRecord.from_leaf(wire.record) if wire.record else None)
 
 
-def _public(key: Key | bytes) -> bytes:
-    public = key.public if isinstance(key, Key) else as_bytes(key, "the key")
+def _public(key: Signer | bytes) -> bytes:
+    public = key.public if isinstance(key, Signer) else as_bytes(key, "the key")
     if len(public) != 32:
         raise InputError("a public key has 32 bytes: Key.public, or public_key_from_text")
     return public
@@ -145,7 +146,7 @@ class Registry(Reading):
             return f"the client {record.name!r} is frozen until an operator unfreezes it"
         return f"the client {record.name!r} has replaced this key: connect with its newest key"
 
-    async def rights(self, key: Key | bytes) -> KeyRights:
+    async def rights(self, key: Signer | bytes) -> KeyRights:
         """Returns the rights of a public key, verified by a proof.
 
         This also works for the key of a removed client. If this client has the addresses of a
@@ -184,7 +185,7 @@ class Registry(Reading):
         role_bytes(name)
         return (await role_proofs.named_roles(self, [name], await self._known_height()))[0]
 
-    async def rights_of(self, key: Key | bytes) -> ClientRights:
+    async def rights_of(self, key: Signer | bytes) -> ClientRights:
         """The roles, the budget and the usage of the client that has `key`, with proofs.
 
         Whether the key may send transactions at all is another question, which `rights` answers.
@@ -211,24 +212,24 @@ class Registry(Reading):
         """Withdraws a proposal. The client must sign with the proposer's key."""
         return await self.execute_payload(_APP, u8(_WITHDRAW) + transaction_id(proposal))
 
-    async def rotate(self, next_key: Key | str | Path, *, at_once: bool = False) -> Outcome:
-        """Replaces this client's registered key with `next_key`, which is a private key or the path
-        of its file.
+    async def rotate(self, next_key: Signer | str | Path, *, at_once: bool = False) -> Outcome:
+        """Replaces this client's registered key with `next_key`, which is a signer or the path
+        of a key file.
 
         The old key can send transactions for one more hour. With `at_once`, the old key becomes
         invalid immediately. This client keeps signing with the old key. To sign with the new key,
         connect a new client.
         """
-        following = next_key if isinstance(next_key, Key) else Key.read(next_key)
+        following = Signing(next_key)
         old = self._own_key().public
         if following.public == old:
             raise InputError("the next key must differ from the present key")
-        proof = following.sign(tag("quorate/rotation/v1") + self._trust.ledger + old + following.public)
+        proof = await following.sign_async(tag("quorate/rotation/v1") + self._trust.ledger + old + following.public, self.timeout)
         return await self.execute_payload(_APP, u8(_ROTATE) + following.public + proof + u8(at_once))
 
     # The methods below are stubs, which the subclass `AsyncClient` overrides.
 
-    def _own_key(self) -> Key:
+    def _own_key(self) -> Signing:
         raise NotImplementedError
 
     async def execute_payload(self, app: str, payload: bytes, timeout: float | None = None) -> Outcome:

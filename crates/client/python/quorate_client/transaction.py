@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Literal, Union
 
 from .errors import InputError
-from .keys import Key
+from .keys import Signer
 from .layout import LayoutError, Reader, digest, long, short, tag, u8, u32, u64
 
 _TAG = tag("quorate/tx/v1")
@@ -383,7 +383,7 @@ class Transaction:
         """The transaction id: the hash of the signed bytes, without the signature."""
         return digest(self.signed_bytes())
 
-    def sign(self, key: Key) -> SignedTransaction:
+    def sign(self, key: Signer) -> SignedTransaction:
         return SignedTransaction(self, key.sign(self.signed_bytes()))
 
     @classmethod

@@ -13,6 +13,7 @@ use super::Client;
 use crate::checks::{check_change, invalid};
 use crate::error::ClientError;
 use crate::gateways::Api;
+use crate::signing::QueuedKey;
 use crate::submit::Outcome;
 use futures_util::future::join_all;
 pub use lists::{AccessProposal, AccessSettings, ChangeProposal, ClientKey, OperatorKey};
@@ -20,6 +21,7 @@ pub use members::{Evidence, Membership};
 pub use proven::Newest;
 use quorate_api::v1;
 use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_custody::SigningKey;
 use quorate_proof::{KeyProof, KeyRights};
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{
@@ -179,17 +181,33 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Client::execute`].
     pub async fn rotate(&self, next: &Ed25519Signer, at_once: bool) -> Result<Outcome, ClientError> {
+        self.rotate_to(next, at_once).await
+    }
+
+    /// Like [`Access::rotate`], for a next key that may be outside the process.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::execute`].
+    pub async fn rotate_to(
+        &self,
+        next: impl Into<SigningKey>,
+        at_once: bool,
+    ) -> Result<Outcome, ClientError> {
+        let next = QueuedKey::new(next);
         let old = self.client.key.as_ref().ok_or(ClientError::NoKey)?.public_key();
         let new = next.public_key();
         if old == new {
             return Err(invalid("the next key", "it must differ from the present key".to_owned()));
         }
-        let proof = next.sign(&access::rotation_bytes(&self.client.trust().ledger(), &old, &new));
+        let bytes = access::rotation_bytes(&self.client.trust().ledger(), &old, &new);
+        let proof = next.lend(move |next| next.sign(&bytes)).await?;
         self.submit(AccessRequest::Rotate { new, proof, at_once }.to_payload()).await
     }
 
     async fn submit(&self, payload: Vec<u8>) -> Result<Outcome, ClientError> {
-        self.client.submit(self.client.sign_payload(quorate_types::governance::APP, payload)?).await
+        self.client
+            .submit(self.client.sign_payload_async(quorate_types::governance::APP, payload).await?)
+            .await
     }
 
     /// Waits until every responsive gateway has executed the block at `height`. Those gateways then

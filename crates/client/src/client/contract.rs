@@ -3,19 +3,17 @@
 use super::{Client, deadline_after};
 use crate::checks::{at_most, check_contract, invalid};
 use crate::error::{ClientError, Error};
-use crate::gateways::{Api, token_header, wall_ms};
+use crate::gateways::{Api, Header};
 use crate::read::{AgreedAnswer, AgreedListing, AppKeys, Calls};
 use crate::submit::Outcome;
 use quorate_api::v1;
 use quorate_api::v1::question::{Call, What};
 use quorate_api::v1::read_list_request::AppScan;
-use quorate_crypto::Signer;
 use quorate_types::contracts::{self, ContractChange};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{FailReason, StateKey};
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::metadata::{Ascii, MetadataValue};
 
 /// The first and the longest pause before a busy call is signed again. No debt lasts longer than a second.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -27,10 +25,10 @@ impl Client {
         Contract { client: self, name }
     }
 
-    /// A new access token of this client's key, which makes it the sender of a query.
-    pub(crate) fn own_token(&self) -> Result<MetadataValue<Ascii>, ClientError> {
-        let now = wall_ms().saturating_add_signed(self.clock_ahead_ms());
-        Ok(token_header(self.key.as_ref().ok_or(ClientError::NoKey)?, &self.trust().ledger(), now))
+    /// An access token of this client's key, which makes it the sender of a query.
+    pub(crate) async fn own_token(&self) -> Result<Header, ClientError> {
+        self.own_tokens.set_clock_ahead(self.clock_ahead_ms());
+        Ok(self.own_tokens.0.as_ref().ok_or(ClientError::NoKey)?.header().await?)
     }
 }
 
@@ -119,7 +117,7 @@ impl Contract<'_> {
     ) -> Result<QueryAnswer, ClientError> {
         let (client, pool, payload) = (self.client, &self.client.pool, payload.as_ref());
         self.check(payload)?;
-        let token = client.own_token()?;
+        let token = client.own_token().await?;
         let ask = |mut api: Api| {
             let asked = v1::QueryContractRequest {
                 name: self.name.to_owned(),

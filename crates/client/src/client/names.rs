@@ -5,7 +5,6 @@ use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
 use crate::read::{Freshness, read_keys};
 use futures_util::future::try_join_all;
-use quorate_crypto::Signer;
 use quorate_types::PublicKey;
 use quorate_types::names::{LEAVES, leaves_of, name_in};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +15,7 @@ const KEYS_AT_ONCE: usize = 128;
 impl Client {
     /// The public key that signs this client's transactions; `None` if the client can only read.
     pub fn public_key(&self) -> Option<PublicKey> {
-        self.key.as_ref().map(Signer::public_key)
+        self.key.as_ref().map(|key| key.public_key())
     }
 
     /// Looks up the name of the client, operator or member that owns each of `keys`. The result

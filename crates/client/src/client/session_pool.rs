@@ -5,15 +5,16 @@
 
 mod lane;
 
-use super::{Client, sign};
+use super::Client;
+use super::signing::sign;
 use crate::checks::invalid;
 use crate::error::{ClientError, Error};
 use crate::read::Freshness;
 use futures_util::future::join_all;
 use lane::Lane;
-use quorate_crypto::Signer;
 use quorate_types::{
-    LedgerTime, Number, Operations, SessionId, SessionLeaf, SignedTransaction, StateKey, operation,
+    LedgerTime, Number, Operations, SessionId, SessionLeaf, SignedTransaction, StateKey, Transaction,
+    operation,
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -67,19 +68,19 @@ impl SessionPool {
     /// # Errors
     /// [`Error::SessionsBlocked`] while 256 sessions are blocked. Also if `valid_for` is below a second or
     /// above the ledger's limit, and in the same cases as [`Client::sign`].
-    pub fn sign(
+    pub async fn sign(
         &self,
         operations: &Operations,
         valid_for: Option<Duration>,
     ) -> Result<SignedTransaction, Error> {
-        self.sign_payload(operation::APP, self.shared.client.payload_of(operations)?, valid_for)
+        self.sign_payload(operation::APP, self.shared.client.payload_of(operations)?, valid_for).await
     }
 
     /// Like [`SessionPool::sign`], but signs an arbitrary `payload` for the application `app`.
     ///
     /// # Errors
     /// Fails in the same cases as [`SessionPool::sign`].
-    pub fn sign_payload(
+    pub async fn sign_payload(
         &self,
         app: &str,
         payload: Vec<u8>,
@@ -87,9 +88,25 @@ impl SessionPool {
     ) -> Result<SignedTransaction, Error> {
         let client = &self.shared.client;
         let (mut draft, key) = client.draft(app, payload)?;
-        let (trust, now) = (client.trust(), client.signing_time().0);
+        let valid_for = self.shared.validity_ms(valid_for)?;
+        let turn = key.turn().await.map_err(ClientError::from)?;
+        self.number(&mut draft, valid_for)?;
+        let (session, number) = (draft.session, draft.number);
+        let signed = sign(draft, turn).await.inspect_err(|_| {
+            self.shared
+                .lanes()
+                .iter_mut()
+                .filter(|lane| lane.session == session)
+                .for_each(|lane| lane.give_back(number));
+        });
+        Ok(signed.map_err(ClientError::from)?)
+    }
+
+    /// Gives `draft` its session, its number and its validity.
+    fn number(&self, draft: &mut Transaction, valid_for_ms: u64) -> Result<(), Error> {
+        let (trust, now) = (self.shared.client.trust(), self.shared.client.signing_time().0);
         let parameters = &trust.genesis().parameters;
-        draft.valid_until = LedgerTime(now.saturating_add(self.shared.validity_ms(valid_for)?));
+        draft.valid_until = LedgerTime(now.saturating_add(valid_for_ms));
         let mut lanes = self.shared.lanes();
         let mut at = lanes.iter().position(|lane| lane.has_room(draft.valid_until.0));
         if at.is_none() && lanes.len() < MAX_SESSIONS {
@@ -101,8 +118,7 @@ impl SessionPool {
         if lane.is_due(now) {
             self.shared.is_due.notify_one();
         }
-        drop(lanes);
-        Ok(sign(draft, key))
+        Ok(())
     }
 
     /// How many sessions the pool has, and how many of them are blocked.
@@ -192,6 +208,7 @@ mod tests {
     use super::*;
     use crate::gateways::{Clock, Pool, Trust};
     use crate::session::Session;
+    use futures_util::FutureExt;
     use quorate_crypto::Ed25519Signer;
     use quorate_proof::TrustRoot;
     use std::collections::BTreeSet;
@@ -203,8 +220,16 @@ mod tests {
         let pool =
             Pool::new(Vec::new(), 0, Trust::new(TrustRoot::from_genesis(genesis).unwrap()), Clock::default());
         let (key, time) = (Ed25519Signer::from_seed(&[9; 32]), Duration::from_secs(1));
-        let sessions = Client::new(pool, Some(key), Session::random(), time, time).session_pool();
-        let sign = || sessions.sign(&Operations::default(), None).map(|signed| signed.transaction.nonce());
+        let sessions =
+            Client::new(pool, Some(crate::signing::QueuedKey::new(key)), Session::random(), time, time)
+                .session_pool();
+        let sign = || {
+            sessions
+                .sign(&Operations::default(), None)
+                .now_or_never()
+                .unwrap()
+                .map(|signed| signed.transaction.nonce())
+        };
         let nonces = BTreeSet::from_iter(std::iter::from_fn(|| sign().ok()).take(600));
         assert!(nonces.len() == 512 && nonces.iter().all(|nonce| nonce.number.get() < 2));
         assert!(matches!(sign(), Err(Error::SessionsBlocked(256))) && sessions.sessions() == (256, 256));

@@ -74,7 +74,7 @@ impl Client {
     ) -> Result<(Arc<SignedTransaction>, Result<Outcome, ClientError>), ClientError> {
         let deadline = deadline_after(self.timeout);
         loop {
-            let signed = Arc::new(self.sign_payload(app, payload.to_vec())?);
+            let signed = Arc::new(self.sign_payload_async(app, payload.to_vec()).await?);
             let outcome = self.submit_until(signed.clone(), deadline, true).await;
             let never_executed = outcome.as_ref().is_ok_and(|outcome| {
                 matches!(outcome, Outcome::Expired(_) | Outcome::Superseded(_)) || outcome.is_unsent()
@@ -183,7 +183,10 @@ impl Client {
             Ok(Err(ClientError::TooOld(_))) if self.signs_for(&transaction.sender) => {}
             _ => return Ok(refused),
         }
-        let empty = self.sign_empty(transaction.session, transaction.number)?;
+        // A signer's error would say that nothing was sent, but `signed` was.
+        let Ok(empty) = self.sign_empty(transaction.session, transaction.number).await else {
+            return Ok(refused);
+        };
         match self.send(transaction_id(&empty.transaction), Arc::new(empty), deadline, false).await? {
             Outcome::Superseded(proven) if proven.verified.id == transaction_id(transaction) => {
                 Ok(Outcome::executed(*proven))
@@ -220,7 +223,7 @@ impl Client {
     /// # Errors
     /// If the client has no key, or the task that submits its transactions has ended.
     pub async fn cancel(&self, session: SessionId, number: Number) -> Result<Outcome, ClientError> {
-        self.submit(self.sign_empty(session, number)?).await
+        self.submit(self.sign_empty(session, number).await?).await
     }
 
     /// Asks for the outcome of a transaction that was submitted earlier, possibly by another

@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::client::Grpc;
-use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 /// The interval between keep-alive pings. The client also closes a connection if a ping goes
@@ -128,8 +127,8 @@ impl Gateway {
     }
 
     /// The API for messages that stay encoded.
-    pub(crate) fn raw_api(&self) -> Grpc<InterceptedService<Metered, Credentials>> {
-        Grpc::new(InterceptedService::new(self.metered(&self.channel, None), self.credentials.clone()))
+    pub(crate) fn raw_api(&self) -> Grpc<Metered> {
+        Grpc::new(self.metered(&self.channel, None))
     }
 
     fn metered(&self, channel: &Channel, meter: Option<&Meter>) -> Metered {
@@ -138,11 +137,12 @@ impl Gateway {
             meter: meter.cloned(),
             url: self.url.clone(),
             refusal: self.refusal.clone(),
+            credentials: self.credentials.clone(),
         }
     }
 
     fn api_on(&self, channel: &Channel, meter: Option<&Meter>) -> Api {
-        LedgerClient::with_interceptor(self.metered(channel, meter), self.credentials.clone())
+        LedgerClient::new(self.metered(channel, meter))
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }

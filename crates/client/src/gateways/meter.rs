@@ -3,6 +3,7 @@
 //! Other clients decide how large a block, a page or a value is, so no fixed deadline suits every
 //! link. The client instead waits for as long as the answer keeps arriving.
 
+use super::auth::Credentials;
 use super::first_bytes::Refusal;
 use crate::link::{explained, reason};
 use http_body_util::BodyExt;
@@ -12,7 +13,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
+use tonic::codegen::http::header::AUTHORIZATION;
+use tonic::codegen::http::{HeaderValue, Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::Channel;
 
@@ -75,14 +77,15 @@ impl Meter {
     }
 }
 
-/// A connection that adds the bytes of its answers to a meter, if it has one. Its errors say why
-/// the connection failed.
+/// A connection that adds the bytes of its answers to a meter, if it has one, and an access token to
+/// the requests that need one. Its errors say why the connection failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Metered {
     pub(super) channel: Channel,
     pub(super) meter: Option<Meter>,
     pub(super) url: String,
     pub(super) refusal: Refusal,
+    pub(super) credentials: Credentials,
 }
 
 /// Turns the error of a connection to `url` into a status whose message names the cause.
@@ -105,9 +108,22 @@ impl Service<Request<Body>> for Metered {
         self.channel.poll_ready(context).map_err(|error| failure(&self.url, &self.refusal, error))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (response, url, refusal) = (self.channel.call(request), self.url.clone(), self.refusal.clone());
-        let response = async move { response.await.map_err(|error| failure(&url, &refusal, error)) };
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        // A query has the token of its sender, who may share the connections of another key.
+        let has_own = request.headers().contains_key(AUTHORIZATION);
+        let token = self.credentials.token_for(request.uri().path()).filter(|_| !has_own);
+        // Only the channel that was polled is ready.
+        let (spare, url, refusal) = (self.channel.clone(), self.url.clone(), self.refusal.clone());
+        let mut ready = std::mem::replace(&mut self.channel, spare);
+        let response = async move {
+            if let Some(token) = token {
+                let token =
+                    token.await.map_err(|error| Status::unavailable(format!("no access token: {error}")))?;
+                let token = HeaderValue::from_bytes(token.as_bytes()).expect("hex digits and dots");
+                request.headers_mut().insert(AUTHORIZATION, token);
+            }
+            ready.call(request).await.map_err(|error| failure(&url, &refusal, error))
+        };
         let Some(meter) = self.meter.clone() else { return Box::pin(response) };
         let counted = |body: Body| {
             Body::new(body.map_frame(move |frame| {

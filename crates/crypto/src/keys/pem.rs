@@ -2,9 +2,11 @@
 //! the file.
 
 use super::{ENCRYPTED_LABEL, KeyError};
-use ed25519_dalek::pkcs8::KeypairBytes;
+use ed25519_dalek::pkcs8::{KeypairBytes, PublicKeyBytes};
 use pkcs8::der::{ErrorKind, Tag};
-use pkcs8::{DecodePrivateKey, EncryptedPrivateKeyInfoRef, Error, PrivateKeyInfoRef, SecretDocument};
+use pkcs8::{
+    DecodePrivateKey, DecodePublicKey, EncryptedPrivateKeyInfoRef, Error, PrivateKeyInfoRef, SecretDocument,
+};
 use zeroize::Zeroizing;
 
 const LABEL: &str = "PRIVATE KEY";
@@ -13,7 +15,7 @@ const LINE: usize = 64;
 
 /// Reads the first private key in `text`.
 pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<KeypairBytes, KeyError> {
-    let (label, digits) = find(text).ok_or_else(|| KeyError::NotAKeyFile(name.to_owned()))?;
+    let (label, digits) = find(text, LABEL).ok_or_else(|| KeyError::NotAKeyFile(name.to_owned()))?;
     if label != LABEL && label != ENCRYPTED_LABEL {
         return Err(KeyError::OtherFormat(name.to_owned(), label.to_owned()));
     }
@@ -68,13 +70,19 @@ fn decrypt(
     KeypairBytes::from_pkcs8_der(plain.as_bytes()).map_err(|_| KeyError::OtherAlgorithm(name.to_owned()))
 }
 
-/// Finds the first private key in `text`. Returns the key's PEM label, and the body between the
+/// Reads the first public key in `text`, if it is one of Ed25519.
+pub(super) fn read_public(text: &str) -> Option<PublicKeyBytes> {
+    let (label, digits) = find(text, "PUBLIC KEY")?;
+    PublicKeyBytes::from_public_key_pem(&strict(label, digits?)).ok()
+}
+
+/// Finds the first key in `text` whose label ends with `kind`. Returns the key's PEM label, and the body between the
 /// BEGIN and END lines. The body is `None` if the END line is missing.
-fn find(text: &str) -> Option<(&str, Option<&str>)> {
+fn find<'t>(text: &'t str, kind: &str) -> Option<(&'t str, Option<&'t str>)> {
     text.split("-----BEGIN ").skip(1).find_map(|block| {
         let (label, rest) = block.split_once("-----")?;
         let digits = rest.split_once("-----END ").map(|(digits, _)| digits);
-        label.ends_with(LABEL).then_some((label, digits))
+        label.ends_with(kind).then_some((label, digits))
     })
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn status(error: Error) -> Status {
         Error::Busy => Status::resource_exhausted("etcdserver: too many requests"),
         Error::ReadOnly => Status::permission_denied(format!("quorate: {error}")),
         Error::OverBudget => Status::resource_exhausted(format!("quorate: {error}")),
-        Error::Throttled => Status::unavailable(format!("quorate: {error}")),
+        Error::Throttled | Error::Unsigned => Status::unavailable(format!("quorate: {error}")),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::writes::Outcome;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate_client::{ClientError, Error, ErrorCode, Reason};
+use quorate_client::{ClientError, Error, ErrorCode, Reason, SignError};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -105,6 +105,14 @@ impl Problem {
 impl From<ClientError> for Problem {
     fn from(error: ClientError) -> Self {
         let (code, detail) = (error.code(), error.to_string());
+        if let Some(SignError { fault, .. }) = error.sign_error() {
+            let status = if code == ErrorCode::TooLarge {
+                StatusCode::PAYLOAD_TOO_LARGE
+            } else {
+                StatusCode::SERVICE_UNAVAILABLE
+            };
+            return Self::new(status, code, detail).titled("the proxy cannot sign").fix(fault.fix());
+        }
         match code {
             ErrorCode::TooLarge => Self::new(StatusCode::PAYLOAD_TOO_LARGE, code, detail),
             ErrorCode::LimitExceeded => Self::new(StatusCode::BAD_REQUEST, code, detail)

@@ -130,7 +130,7 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
                 let read =
                     |(at, flat): (usize, Flat)| flat.read().map_err(|problem| problem.at_operation(at));
                 let operations = operations.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
-                sessions.sign(&Operations(operations), valid_for)?
+                sessions.sign(&Operations(operations), valid_for).await?
             }
             (_, Some(governance::APP), _) => {
                 return Err(Problem::input(
@@ -139,7 +139,7 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
                 .fix("use the command line, with an operator's key"));
             }
             (true, Some(app), Some(request)) if !["", operation::APP].contains(&app) => {
-                sessions.sign_payload(app, request, valid_for)?
+                sessions.sign_payload(app, request, valid_for).await?
             }
             _ => {
                 return Err(Problem::input(

@@ -168,7 +168,7 @@ impl Shared {
 /// Signs and submits bundles for as long as the store runs.
 pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
     let (places, lost) = (Arc::new(Semaphore::new(MAX_FLIGHTS)), Arc::new(Semaphore::new(MAX_LOST)));
-    let (mut tasks, mut last_left) = (JoinSet::new(), Instant::now());
+    let (mut tasks, mut last_left, mut logged) = (JoinSet::new(), Instant::now(), None);
     let other_places = u32::try_from(MAX_FLIGHTS - 1).expect("they are few");
     loop {
         let place = places.clone().acquire_owned().await.expect("nobody closes the semaphore");
@@ -183,10 +183,19 @@ pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
         let Some((payload, replies)) = shared.queue.next_bundle(&shared.facts) else { continue };
         last_left = Instant::now();
         shared.metrics.bundle_bytes.inc_by(payload.len() as u64);
-        let (id, bundle) = match ledger.sign_bundle(payload) {
+        let (id, bundle) = match ledger.sign_bundle(payload).await {
             Ok(signed) => signed,
-            Err(why) => return format!("the proxy cannot sign: {why}"),
+            Err(why) => {
+                if logged.as_ref() != Some(&why) {
+                    tracing::warn!("the proxy cannot sign: {}", logged.insert(why));
+                }
+                // For the proxy's health, this is a bundle that does not commit.
+                shared.flights.pulse.signed();
+                replies.into_iter().for_each(|reply| drop(reply.send(Err(Error::Unsigned))));
+                continue;
+            }
         };
+        logged = None;
         shared.metrics.bundles.inc();
         shared.metrics.requests.inc_by(replies.len() as u64);
         let (landed, has_landed) = oneshot::channel();

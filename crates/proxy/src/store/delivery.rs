@@ -39,7 +39,9 @@ pub(super) async fn deliver<L: Ledger>(
                     if !flights.is_awaited(old) {
                         return fail(Error::Timeout);
                     }
-                    let Ok((id, again)) = ledger.sign_again(&bundle) else { return };
+                    let Ok((id, again)) = ledger.sign_again(&bundle).await else {
+                        return fail(Error::Unsigned);
+                    };
                     (*lock(&current), bundle) = (id, again);
                     if flights.rename(old, id) {
                         continue;

@@ -27,6 +27,9 @@ pub enum Error {
     /// The proxy has no key.
     #[error("the proxy has no key, so it can only read; start it with --key")]
     ReadOnly,
+    /// The proxy's signer has failed. The request has no effect.
+    #[error("the proxy's signer has failed, so the request has no effect; the proxy's log says why")]
+    Unsigned,
     /// The queue of writes is full. The request was not sent.
     #[error("too many writes are waiting in the proxy; try again later")]
     Busy,
@@ -85,6 +88,15 @@ pub enum StartError {
     /// The ledger is private, and the gateways refuse the key its blocks. The text is a gateway's.
     #[error("the proxy follows whole blocks, so its key must be allowed to read everything: {0}")]
     MayNotRead(String),
+    /// The key signs fewer bytes than the largest bundle has.
+    #[error("the proxy's key signs at most {most} bytes, but a bundle of writes can have {needed}")]
+    #[non_exhaustive]
+    SignerTooSmall {
+        /// The key's limit.
+        most: usize,
+        /// The size of the largest bundle.
+        needed: usize,
+    },
     /// The gateways do not answer.
     #[error("the proxy cannot read the ledger: {0}")]
     Ledger(String),

@@ -95,13 +95,16 @@ impl Ledger for Client {
         self.blocks(from)
     }
 
-    fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, SignedTransaction), String> {
-        let signed = self.sign_payload(APP, payload).map_err(|error| error.to_string())?;
+    async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, SignedTransaction), String> {
+        let signed = self.sign_payload_async(APP, payload).await.map_err(|error| error.to_string())?;
         Ok((transaction_id(&signed.transaction), signed))
     }
 
-    fn sign_again(&self, bundle: &SignedTransaction) -> Result<(TransactionId, SignedTransaction), String> {
-        self.sign_bundle(bundle.transaction.payload.clone())
+    async fn sign_again(
+        &self,
+        bundle: &SignedTransaction,
+    ) -> Result<(TransactionId, SignedTransaction), String> {
+        self.sign_bundle(bundle.transaction.payload.clone()).await
     }
 
     async fn standing(&self, scope: &KeyRange) -> Result<Verdict, String> {

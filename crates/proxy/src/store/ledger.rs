@@ -106,10 +106,16 @@ pub(crate) trait Ledger: Clone + Send + Sync + 'static {
 
     fn follow(&self, from: u64) -> Self::Feed;
 
-    fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String>;
+    fn sign_bundle(
+        &self,
+        payload: Vec<u8>,
+    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), String>> + Send;
 
     /// Signs the payload of a void bundle anew.
-    fn sign_again(&self, bundle: &Self::Signed) -> Result<(TransactionId, Self::Signed), String>;
+    fn sign_again(
+        &self,
+        bundle: &Self::Signed,
+    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), String>> + Send;
 
     /// Whether the key may write all of `scope` now, and what is left of its budget.
     fn standing(&self, scope: &KeyRange) -> impl Future<Output = Result<Verdict, String>> + Send;

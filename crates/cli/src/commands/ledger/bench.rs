@@ -178,13 +178,13 @@ fn loads(context: &Context, client: &Client, options: &Bench, app: &str) -> Resu
         })?;
         vec![context.read_key(&path)?]
     } else {
-        (0..options.keys).map(|_| Ed25519Signer::generate()).collect()
+        (0..options.keys).map(|_| Ed25519Signer::generate().into()).collect()
     };
     // Let several clients share a session. The ledger limits how many sessions each sender can
     // have, and keeps an idle session for a day. If each client had its own session, a few
     // benchmark runs in one day would reach the limit.
     let sessions = keys.len().max(options.clients.div_ceil(CLIENTS_PER_SESSION));
-    let signing = |index: usize| client.signing_as(keys[index % keys.len()].clone(), Session::random());
+    let signing = |index: usize| client.signing_with(keys[index % keys.len()].clone(), Session::random());
     let signing: Vec<Client> = (0..sessions).map(signing).collect();
     let load = |index: usize| Load {
         client: signing[index % signing.len()].clone(),

@@ -18,7 +18,7 @@ use crate::names::word;
 use crate::options::duration;
 use crate::schema::{Document, RIGHTS};
 use clap::{Args, Subcommand, ValueEnum};
-use quorate_crypto::{Signer, public_key_to_text};
+use quorate_crypto::public_key_to_text;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, RegistryMode};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -350,7 +350,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
         )
         .fix("create the next key: quorate key new --out FILE"));
     }
-    let done = submit_call(context, client.access().rotate(&next, at_once)).await?;
+    let done = submit_call(context, client.access().rotate_to(&next, at_once)).await?;
     let height = done.verified.height;
     settle(context, &client, height.get()).await;
     let document = json!({

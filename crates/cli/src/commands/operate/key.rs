@@ -1,5 +1,7 @@
 //! `quorate key`: creates and shows key files, and signs HTTP tokens.
 
+mod agent;
+
 use crate::clock::{millis, wall_ms};
 use crate::context::Context;
 use crate::escape::shell_word;
@@ -19,7 +21,11 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Key {
-    /// Create a key
+    /// Create a key, or a file that refers to the key of an SSH agent
+    #[command(
+        after_help = "Examples:\n  quorate key new --out client.pem\n  quorate key new --agent /run/hsm.sock \
+                            --label ann --out ann.pem"
+    )]
     New {
         /// File to write the key to. With --role replica, give a directory instead
         #[arg(long)]
@@ -31,6 +37,8 @@ pub(crate) enum Key {
         /// Name of the member in member.toml; by default the name of the directory
         #[arg(long)]
         name: Option<String>,
+        #[command(flatten)]
+        agent: agent::Options,
     },
     /// Print the public key of a key file
     Show {
@@ -98,8 +106,12 @@ impl MemberFile {
 /// Writes a new key file. With a `passphrase`, the key is encrypted.
 fn write_key(key: &Ed25519Signer, path: &Path, passphrase: Option<&str>) -> Result<(), KeyError> {
     let pem = passphrase.map_or_else(|| key.to_pem(), |passphrase| key.to_encrypted_pem(passphrase));
+    create(path, &pem, safe_files::SECRET)
+}
+
+fn create(path: &Path, text: &str, mode: u32) -> Result<(), KeyError> {
     let name = path.display().to_string();
-    safe_files::create(path, pem.as_bytes(), safe_files::SECRET).map_err(|error| match error.kind() {
+    safe_files::create(path, text.as_bytes(), mode).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => KeyError::Exists(name),
         _ => KeyError::Io(name, error),
     })
@@ -116,13 +128,24 @@ fn new_key(context: &Context, path: &Path) -> Result<Ed25519Signer> {
 
 pub(crate) fn run(context: &Context, command: &Key) -> Result {
     match command {
-        Key::New { out, role, name } if role == "replica" => new_replica(context, out, name.as_deref()),
-        Key::New { out, role, name } => {
+        Key::New { role, agent, .. } if role == "replica" && agent.is_given() => {
+            Err(Failure::new(quorate_types::ErrorCode::Usage)
+                .what("the keys of a replica cannot be behind an agent")
+                .why("a node signs only with keys in files")
+                .only_fix("leave out --agent, and encrypt the files with --passphrase-file"))
+        }
+        Key::New { out, role, name, .. } if role == "replica" => new_replica(context, out, name.as_deref()),
+        Key::New { out, role, name, agent } => {
             if name.is_some() {
                 context.output.note("warning: --name has no effect: only the keys of a replica have a name");
             }
-            let key = new_key(context, out)?;
-            let public = public_key_to_text(&key.public_key());
+            let key = match agent.reference(context)? {
+                Some(reference) => {
+                    create(out, &reference.to_string(), safe_files::PUBLIC).map(|()| reference.key)?
+                }
+                None => new_key(context, out)?.public_key(),
+            };
+            let public = public_key_to_text(&key);
             let document = json!({
                 "schema": "quorate.key.new.v1", "role": role, "files": [out.display().to_string()], "public": public,
             });
@@ -155,7 +178,8 @@ fn token(context: &Context, valid_for: Duration) -> Result {
             .fix("choose a shorter time, and create new tokens when needed"));
     }
     let until = wall_ms() + lasts;
-    let header = format!("authorization: {}", AccessToken::issue(&key, &ledger, until).to_header());
+    let header =
+        format!("authorization: {}", key.signing(|key| AccessToken::issue(key, &ledger, until))?.to_header());
     let document = json!({
         "schema": "quorate.key.token.v1", "header": header, "until": crate::output::time(until),
     });

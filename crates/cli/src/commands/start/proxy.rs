@@ -212,6 +212,11 @@ fn not_started(error: StartError) -> Failure {
         StartError::MayNotRead(_) => failure(ErrorCode::MayNotRead)
             .only_fix("pass a registered key that may read everything: --key FILE")
             .fix("or ask an operator: quorate role allow ROLE read --all-apps"),
+        StartError::SignerTooSmall { needed, .. } => failure(ErrorCode::BadKey)
+            .only_fix(format!(
+                "if the signer can take that much, write `max-bytes: {needed}` into the key file"
+            ))
+            .fix("or serve only --http, which works with any limit"),
         _ => failure(ErrorCode::NoQuorum),
     }
 }

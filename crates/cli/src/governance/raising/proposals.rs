@@ -9,7 +9,7 @@ use crate::output::time;
 use quorate_client::Client;
 use quorate_client::governance::{ChangeError, Held, PATIENT_TRIES, Raised, Raises, Step};
 use quorate_client::raises::{RaisePlan, RaiseProposal};
-use quorate_crypto::Ed25519Signer;
+use quorate_custody::SigningKey;
 use quorate_types::{ErrorCode, TransactionId, raise};
 
 /// Reads through `client`, and through those members that it lacks.
@@ -27,7 +27,7 @@ pub(crate) async fn approve(
     context: &Context,
     raises: &mut Raises,
     proposal: RaiseProposal,
-    key: &Ed25519Signer,
+    key: &SigningKey,
 ) -> Result<Option<RaiseProposal>> {
     Ok(raises.approve(proposal, key).await?.inspect(|held| warn(context, held)).map(|held| held.proposal))
 }
@@ -37,7 +37,7 @@ pub(crate) async fn withdraw(
     context: &Context,
     mut raises: Raises,
     id: TransactionId,
-    key: &Ed25519Signer,
+    key: &SigningKey,
 ) -> Result {
     let proposal = raises.get(id).expect("the proposal is among these").clone();
     let held = raises.withdraw(proposal, key).await.map_err(|error| match error {

@@ -12,6 +12,8 @@ import { ED25519, subtle, unshared, withEd25519 } from "./webcrypto.js";
  * @typedef {object} Signer
  * @property {Uint8Array} publicKey
  * @property {(message: Uint8Array) => Uint8Array | Promise<Uint8Array>} sign
+ * @property {number} [maxBytes] The length of the longest message that it signs.
+ * @property {string} [name] What errors call it.
  */
 
 const LABEL = "PRIVATE KEY";
@@ -82,6 +84,7 @@ const unusable = (why) => new KeyFileError(`the key file cannot be used: ${why}`
 
 /** @param {string} text */
 function whyNoKey(text) {
+  if (/^\s*agent:/m.test(text)) return "it refers to the key of an agent, which only readKey in Node.js can reach";
   const kind = kindOfFile(text);
   if (kind) return `it is ${kind}, not a private key`;
   const mayBePath = /^[^\n]{1,300}\.(key|pem)$/.test(text);
@@ -90,18 +93,21 @@ function whyNoKey(text) {
     : "it has no private key in PKCS#8 PEM, as `quorate key new` writes";
 }
 
-/**
- * Finds the first private key in a PEM file.
- * @param {import("./text-file.js").FileContents} contents
- * @returns {{isEncrypted: boolean, document: Uint8Array}}
- */
-export function findKeyDocument(contents) {
-  let text;
+/** @param {import("./text-file.js").FileContents} contents */
+export function keyFileText(contents) {
   try {
-    text = textFrom(contents);
+    return textFrom(contents);
   } catch (error) {
     throw error instanceof LayoutError ? unusable(error.message) : error;
   }
+}
+
+/**
+ * Finds the first private key in a PEM file.
+ * @param {string} text
+ * @returns {{isEncrypted: boolean, document: Uint8Array}}
+ */
+export function findKeyDocument(text) {
   const begin = /-----BEGIN ([A-Z0-9 ]{0,20}PRIVATE KEY)-----/.exec(text);
   if (!begin) throw unusable(whyNoKey(text));
   const isEncrypted = begin[1] === `ENCRYPTED ${LABEL}`;
@@ -140,7 +146,7 @@ export async function keyFromDocument(document) {
  * @param {import("./text-file.js").FileContents} pem
  */
 export async function loadKey(pem) {
-  const { isEncrypted, document } = findKeyDocument(pem);
+  const { isEncrypted, document } = findKeyDocument(keyFileText(pem));
   if (!isEncrypted) return keyFromDocument(document);
   throw unusable(
     "it is encrypted. Decrypt a copy with `openssl pkey -in FILE -out COPY`, or in Node.js call readKey(path, { passphrase })",

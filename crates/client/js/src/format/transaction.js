@@ -1,12 +1,13 @@
 // Transactions, as their senders sign them.
 
-import { InputError, LayoutError } from "../errors.js";
+import { LayoutError } from "../errors.js";
 import { asId, withJson } from "../json-form.js";
-import { asBytes, concat, isBytes, utf8 } from "./bytes.js";
+import { asBytes, concat, utf8 } from "./bytes.js";
 import { Reader, long, short, tag, u64 } from "./layout.js";
 import { exactly, present } from "./message.js";
 import { sha256 } from "./sha256.js";
 import { verifyClient } from "./signatures.js";
+import { signChecked } from "./signers.js";
 
 /**
  * @typedef {object} TransactionFields
@@ -67,10 +68,7 @@ export class Transaction {
 
   /** @param {import("./keys.js").Signer} key */
   async sign(key) {
-    const signature = await key.sign(this.signedBytes());
-    if (!isBytes(signature) || signature.length !== 64)
-      throw new InputError("`sign` must return 64 bytes in a Uint8Array");
-    return new SignedTransaction(this, signature);
+    return new SignedTransaction(this, await signChecked(key, this.signedBytes()));
   }
 }
 

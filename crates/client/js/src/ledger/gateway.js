@@ -1,5 +1,5 @@
 // The calls to one gateway, and the record of its failures and false answers.
-import { InputError, LayoutError } from "../errors.js";
+import { SignerError, InputError, LayoutError } from "../errors.js";
 import { quoted } from "../format/bytes.js";
 import { METHODS } from "../wire/fields.js";
 import { NoAnswerError } from "../wire/grpc.js";
@@ -97,7 +97,12 @@ export class Gateway {
     if (!Object.hasOwn(METHODS, method)) throw new InputError(`there is no method ${quoted(method)}`);
     const message = encodeMessage(METHODS[method][0], /** @type {any} */ (request));
     for (let mayRepeat = true; ; mayRepeat = false) {
-      const headers = await access.headers(method, signal);
+      const headers = await access.headers(method, signal).catch((error) => {
+        // Once a signer has worked, its failure is an outage, which streams and locks must outlast.
+        throw error instanceof SignerError && access.hasWorked
+          ? this.error("UNAVAILABLE", `no access token: ${error.message}`)
+          : error;
+      });
       const scope = new Scope(signal);
       const onProgress = () =>
         void scope.limit(patienceMs, () => new NoAnswerError("DEADLINE_EXCEEDED", "it is silent"));

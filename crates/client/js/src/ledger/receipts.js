@@ -15,7 +15,7 @@ import { executed, notFound, superseded } from "./outcome.js";
 
 const SIGNATURE_BYTES = 64;
 const REPEAT_MS = 100;
-/** The transactions that this program has signed with a `Key`, whose signatures need no check. */
+/** The transactions that this program has signed, whose signatures need no check. */
 export const OWN = /** @type {WeakSet<SignedTransaction>} */ (new WeakSet());
 
 /** @param {Transaction} transaction */

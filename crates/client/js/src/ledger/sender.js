@@ -1,14 +1,15 @@
 // Signs transactions with one key, and sees them through to their outcome.
-import { ClientError, InputError, LayoutError } from "../errors.js";
+import { ClientError, InputError, LayoutError, SignerError } from "../errors.js";
 import { asBytes, equal, quoted, utf8 } from "../format/bytes.js";
-import { Key } from "../format/keys.js";
 import { sessionKey } from "../format/leaves.js";
 import { encodeOperations } from "../format/operations.js";
+import { checkSize, isInMemory, nameOf } from "../format/signers.js";
 import { MAX_APP_BYTES, SignedTransaction, Transaction } from "../format/transaction.js";
 import { Expiry } from "../proof/expiry.js";
 import { Turns, abortable } from "../wire/waiting.js";
 import { isTooOld } from "./failures.js";
 import { PATIENCE_MS } from "./gateway.js";
+import { TimeUp } from "./hedging.js";
 import { Numbers } from "./numbers.js";
 import { executed, expired, isFinal, superseded, unknown } from "./outcome.js";
 import { OWN, sizeOf } from "./receipts.js";
@@ -28,6 +29,7 @@ import { provenRights } from "./values.js";
 /** @typedef {{ sessions?: Sessions, validForMs: number }} Settings */
 
 const MAX_IN_FLIGHT = 1_024;
+const SIGNATURE_BYTES = 64;
 const [EXPIRED, NOT_REGISTERED] = ["Q0405", "Q0402"];
 const EMPTY = { app: "kv", payload: encodeOperations([]) };
 
@@ -63,7 +65,15 @@ export class Sender {
    */
   room(app) {
     const empty = this.#build({ app, payload: new Uint8Array() }, { session: 0n, number: 0n });
-    return this.#core.trust.genesis.params.maxTxBytes - sizeOf(empty);
+    return this.mostBytes - sizeOf(empty);
+  }
+
+  /** The size of the largest transaction that the ledger takes and the key signs. */
+  get mostBytes() {
+    return Math.min(
+      this.#core.trust.genesis.params.maxTxBytes,
+      (this.#signer.key.maxBytes ?? Infinity) + SIGNATURE_BYTES,
+    );
   }
 
   /** @param {readonly Operation[]} operations */
@@ -95,6 +105,7 @@ export class Sender {
     }
     const [payload, room] = [asBytes(given, "the payload"), this.room(app)];
     if (payload.length <= room) return { app, payload };
+    checkSize(this.#signer.key, this.mostBytes - SIGNATURE_BYTES - room + payload.length);
     throw new InputError(
       `the transaction is too large: its payload has ${payload.length} bytes, and may have ${room}`,
       { code: "Q0404" },
@@ -207,7 +218,7 @@ export class Sender {
   /** @param {Request} request @param {SessionNumber} taken */
   async #signed(request, taken) {
     const signed = await this.#build(request, taken).sign(this.#signer.key);
-    if (this.#signer.key instanceof Key) OWN.add(signed);
+    OWN.add(signed);
     return signed;
   }
 
@@ -217,12 +228,15 @@ export class Sender {
    * @param {AbortSignal} signal
    */
   async #signNext(request, signal) {
-    const { numbers } = this.#signer;
+    const { key, numbers } = this.#signer;
     if (request.needsKv) await this.#checkKv(signal);
     await abortable(this.#core.clock.synchronized(), signal);
     const taken = await numbers.take(signal);
     try {
-      const signed = await abortable(this.#signed(request, taken), signal);
+      const signed = await abortable(this.#signed(request, taken), signal).catch((error) => {
+        const isLate = error instanceof TimeUp && !isInMemory(key);
+        throw isLate ? new SignerError(`${nameOf(key)} has not answered before the call's timeout`) : error;
+      });
       await numbers.store.keep(signed.id, signed.toBytes());
       return signed;
     } catch (error) {

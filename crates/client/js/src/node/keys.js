@@ -2,10 +2,13 @@
 
 import { createPrivateKey } from "node:crypto";
 import { createReadStream } from "node:fs";
+import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
 import { KeyFileError } from "../errors.js";
-import { findKeyDocument, keyFromDocument } from "../format/keys.js";
+import { findKeyDocument, keyFileText, keyFromDocument } from "../format/keys.js";
 import { MAX_TEXT_BYTES } from "../format/text-file.js";
+import { parseReference } from "./agent.js";
 
 /**
  * @param {Uint8Array} document
@@ -28,6 +31,7 @@ function decrypt(document, passphrase) {
 
 /**
  * Reads a PKCS#8 PEM file, as `quorate key new` and OpenSSL write it. An encrypted one needs its `passphrase`.
+ * A file from `quorate key new --agent` gives an `AgentKey`.
  * @param {string | URL} path
  * @param {{passphrase?: string}} [options]
  */
@@ -37,7 +41,10 @@ export async function readKey(path, { passphrase } = {}) {
   }
   const contents = await buffer(createReadStream(path, { end: MAX_TEXT_BYTES }));
   try {
-    const { isEncrypted, document } = findKeyDocument(contents);
+    const text = keyFileText(contents);
+    const reference = parseReference(text, dirname(path instanceof URL ? fileURLToPath(path) : String(path)));
+    if (reference) return reference;
+    const { isEncrypted, document } = findKeyDocument(text);
     return await keyFromDocument(isEncrypted ? decrypt(document, passphrase) : document);
   } catch (error) {
     throw error instanceof KeyFileError ? new KeyFileError(`${path}: ${error.message}`, { cause: error.cause }) : error;

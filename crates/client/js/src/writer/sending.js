@@ -16,7 +16,7 @@ const FURTHER_TIMEOUTS = 5;
  *   they were told of a refusal, the writer does not send it again.
  *
  * @typedef {object} WriterLedger What a writer needs from its client. Tests put a model of the ledger in its place.
- * @property {number} mostBytes The ledger's limit on a transaction.
+ * @property {number} mostBytes The limit of the ledger and the key on a transaction.
  * @property {number} room How many bytes of operations fit into one.
  * @property {(payload: Uint8Array) => Promise<Outcome>} execute If it throws, the payload can never be executed.
  * @property {(signed: SignedTransaction) => Promise<Outcome>} resend
@@ -32,7 +32,7 @@ const FURTHER_TIMEOUTS = 5;
 export function writerLedger(core, sender) {
   const empty = sender.operations([]);
   return {
-    mostBytes: core.trust.genesis.params.maxTxBytes,
+    mostBytes: sender.mostBytes,
     room: sender.room(empty.app) - empty.payload.length,
     execute: (payload) => sender.attempt({ ...empty, payload }, {}),
     resend: (signed) => sender.submit(signed, {}),

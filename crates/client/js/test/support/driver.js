@@ -95,6 +95,19 @@ const calls = {
     await writer.flush();
     return {};
   },
+  async puts(ledger, prefix, count) {
+    const [gist, numbers] = [[], Array(count).keys()];
+    const put = (n) => ledger.attempt([op.put(`${prefix}${n}`, "")]);
+    const work = async () => {
+      for (const n of numbers)
+        gist[n] = await put(n).then(
+          ({ kind }) => kind,
+          ({ code }) => code,
+        );
+    };
+    await Promise.all(Array.from({ length: 64 }, work));
+    return { gist };
+  },
   async watches(ledger, keys, from, file) {
     const streams = keys.map((key) => ledger.watch(key, { from })[Symbol.asyncIterator]());
     const round = () => Promise.all(streams.map(async (one) => fromUtf8((await one.next()).value.value)));

@@ -13,6 +13,8 @@ pub(super) struct Lane {
     low: u64,
     /// For each signed number from `low` on, when its transaction expires.
     open: VecDeque<u64>,
+    /// Numbers that the signer has failed to sign.
+    spare: Vec<u64>,
     /// A time at which the session was in use or did not exist yet. The ledger keeps it for `evict_after_ms`.
     active: u64,
     /// Whether the ledger has executed any of its transactions.
@@ -32,6 +34,7 @@ impl Lane {
             session,
             low: 0,
             open,
+            spare: Vec::new(),
             active: now,
             is_used: false,
             looked,
@@ -47,12 +50,31 @@ impl Lane {
 
     /// Whether the ledger is sure to accept the next number until `valid_until`.
     pub(super) fn has_room(&self, valid_until: u64) -> bool {
-        self.open.len() < self.window as usize && valid_until < self.active + self.evict_after_ms
+        (self.open.len() < self.window as usize || !self.spare.is_empty())
+            && valid_until < self.active + self.evict_after_ms
     }
 
     pub(super) fn take(&mut self, valid_until: u64) -> Number {
-        self.open.push_back(valid_until);
-        Number::new(self.next() - 1)
+        let number = self.spare.pop().unwrap_or_else(|| {
+            self.open.push_back(0);
+            self.next() - 1
+        });
+        self.set(number, valid_until);
+        Number::new(number)
+    }
+
+    /// Lets the next transaction take `number`, which has no signature.
+    pub(super) fn give_back(&mut self, number: Number) {
+        // A slow signer may have let it expire, so that it is being cancelled.
+        if self.set(number.get(), u64::MAX) {
+            self.spare.push(number.get());
+        }
+    }
+
+    /// Notes when the transaction with `number` expires. Returns false if the number is used.
+    fn set(&mut self, number: u64, expires: u64) -> bool {
+        let at = number.checked_sub(self.low).and_then(|at| usize::try_from(at).ok());
+        at.and_then(|at| self.open.get_mut(at)).map(|place| *place = expires).is_some()
     }
 
     /// Whether to read the session's state: half of its window is taken, and there may be news.
@@ -74,6 +96,7 @@ impl Lane {
             self.open.pop_front();
             self.low += 1;
         }
+        self.spare.retain(|number| *number >= self.low);
     }
 
     /// A number that has expired unused. The caller must cancel it with a transaction that is valid `until`.
@@ -128,6 +151,8 @@ mod tests {
         assert!(lane.has_room(NOW));
         assert_eq!(lane.take(NOW), Number::new(8));
         assert!(!lane.has_room(NOW));
+        lane.give_back(Number::new(5));
+        assert!(lane.has_room(NOW) && lane.take(NOW) == Number::new(5) && !lane.has_room(NOW));
         lane.look(NOW);
         assert!(!lane.is_due(NOW + 999) && lane.is_due(NOW + 1_000));
     }

@@ -3,7 +3,7 @@
 use super::NoAgreement;
 use crate::client::Client;
 use crate::error::{ClientError, Error};
-use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT};
+use crate::gateways::{Api, Gateway, Header, Limit, Pool, READ_TIMEOUT};
 use crate::read::sources::{Lack, forged, verdict};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tonic::Code;
-use tonic::metadata::{Ascii, MetadataValue};
 
 /// The first and the longest pause before members that have answered are asked again.
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
@@ -34,7 +33,7 @@ enum Problem {
 /// Returns the agreed answer to `what` from block `height` or a later one, and whether it is known to come
 /// from exactly that block.
 pub(super) async fn agree(client: &Client, what: What, height: u64) -> Result<(v1::Answer, bool), Error> {
-    let token = matches!(what, What::Call(_)).then(|| client.own_token()).transpose()?;
+    let token = if matches!(what, What::Call(_)) { Some(client.own_token().await?) } else { None };
     let mut nonce = Nonce::default();
     getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
     let question = v1::Question { nonce: nonce.to_vec(), what: Some(what) }.encode_to_vec();
@@ -79,7 +78,7 @@ async fn ask(
     pool: &Pool,
     gateway: &Gateway,
     request: &v1::ReadSignedRequest,
-    token: Option<&MetadataValue<Ascii>>,
+    token: Option<&Header>,
 ) -> Result<v1::SignedAnswer, Problem> {
     let send = |api: Api| {
         let mut request = tonic::Request::new(request.clone());

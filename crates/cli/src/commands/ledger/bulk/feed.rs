@@ -155,7 +155,8 @@ pub(super) async fn write(context: &Context, client: &Client, job: Job, report: 
     let io = |error: std::io::Error| Failure::new(ErrorCode::Io).what(error.to_string());
     let mut signals =
         Signals([signal(SignalKind::interrupt()).map_err(io)?, signal(SignalKind::terminate()).map_err(io)?]);
-    let rules = job.rules(client.trust().genesis().parameters.max_transaction_bytes, client.clock_ahead_ms());
+    let rules =
+        job.rules(client.max_transaction_bytes().try_into().unwrap_or(u32::MAX), client.clock_ahead_ms());
     let mut listener = Listener::new(context, &job.source, report);
     let (sender, mut events) = mpsc::channel(AHEAD_RECORDS);
     let (writer, runtime) = (client.writer().stop_on_failure(), tokio::runtime::Handle::current());

@@ -85,8 +85,7 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
     if new.is_empty() {
         return nothing_to_do(context, &council, &sorted, total, more);
     }
-    let most = council.client.trust().genesis().parameters.max_transaction_bytes as usize;
-    let chunks = chunks(new, most);
+    let chunks = chunks(new, council.client.max_transaction_bytes());
     let (mut last, mut proposals) = (None, Vec::new());
     let mut done_before = skipped;
     for some in &chunks {

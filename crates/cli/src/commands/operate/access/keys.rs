@@ -8,7 +8,7 @@ use crate::key_files;
 use crate::key_names::KeyNames;
 use crate::names::word;
 use quorate_client::{Access, OperatorKey};
-use quorate_crypto::{Signer, public_key_from_text, public_key_to_text};
+use quorate_crypto::{public_key_from_text, public_key_to_text};
 use quorate_types::{ErrorCode, KeyRecord, PublicKey};
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -14,7 +14,7 @@ use clap::Args;
 use quorate_client::Client;
 use quorate_client::governance::{Standing, Step, approve_steps, approving_keys, unapproved};
 use quorate_client::raises::RaisePlan;
-use quorate_crypto::{Signer, public_key_to_text};
+use quorate_crypto::public_key_to_text;
 use quorate_types::{Raise, raise};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -132,7 +132,7 @@ pub(super) async fn approve(
         None => (as_operator(context), as_operator(context).own_key()?),
         Some(dir) => {
             let config = context.config_with_keys(&NodeFile { dir, config: None })?;
-            (context.near(&config, true)?, quorate_node::Keys::load(&config)?.in_use().0.clone())
+            (context.near(&config, true)?, quorate_node::Keys::load(&config)?.in_use().0.into())
         }
     };
     let client = of_all_members(&context, context.client(None).await?).await;
@@ -147,7 +147,7 @@ pub(super) async fn approve(
     if steps.is_empty() {
         return Err(reached(&standing, &plan.application));
     }
-    approve_steps(&mut steps, &client.trust().ledger(), &key);
+    key.signing(|key| approve_steps(&mut steps, &client.trust().ledger(), key))?;
     let (description, mut document) = described(&client, &standing, &plan, &steps);
     context.output.note(format!("you approve: {description}"));
     let text = texts::write(&steps);

@@ -16,7 +16,7 @@ use quorate_client::governance::{
     Raised, Raises, Step, approve_steps, approving_keys, known_by_all, unapproved,
 };
 use quorate_client::raises::{RaisePlan, RaiseProposal};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_custody::SigningKey;
 use quorate_types::{ErrorCode, TransactionId};
 use serde_json::{Value, json};
 
@@ -61,10 +61,10 @@ async fn by_steps(
     context: &Context,
     raises: &mut Raises,
     (plan, mut steps): (&RaisePlan, Vec<Step>),
-    own: &Ed25519Signer,
+    own: &SigningKey,
 ) -> Result<Raised> {
     let standing = &raises.standing;
-    approve_steps(&mut steps, &raises.client.trust().ledger(), own);
+    own.signing(|own| approve_steps(&mut steps, &raises.client.trust().ledger(), own))?;
     let is_approved = |(_, approvals): &&Step| standing.counting(approvals).len() == standing.needed;
     let (approved, rest) = steps.split_at(steps.iter().take_while(is_approved).count());
     let Some((next, approvals)) = rest.first() else {
@@ -82,7 +82,8 @@ async fn by_steps(
         );
     }
     let rest_plan = RaisePlan::new(&plan.application, next.version, plan.last, plan.until);
-    let proposal = raises.draft(&rest_plan.expect("a part of a plan is a plan"), rest, own);
+    let proposal =
+        own.signing(|own| raises.draft(&rest_plan.expect("a part of a plan is a plan"), rest, own))?;
     let mut raised = by_proposal(context, raises, proposal, own).await?;
     raised.steps.splice(..0, taken);
     Ok(raised)
@@ -93,7 +94,7 @@ async fn by_proposal(
     context: &Context,
     raises: &mut Raises,
     mut proposal: RaiseProposal,
-    own: &Ed25519Signer,
+    own: &SigningKey,
 ) -> Result<Raised> {
     let plan = proposal.plan().clone();
     let too_few = |raises: &Raises, held: &RaiseProposal| {
@@ -143,8 +144,8 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
             .why("its members approve a raise, each with its vote key")
             .fix(BY_MEMBERS));
     }
-    let proposal =
-        joined(&raises, raising, |last| last == plan.last).unwrap_or_else(|| raises.draft(&plan, &[], &own));
+    let draft = || own.signing(|own| raises.draft(&plan, &[], own));
+    let proposal = joined(&raises, raising, |last| last == plan.last).map_or_else(draft, Ok)?;
     let held = raises.propose(proposal, &own).await?;
     proposals::warn(context, &held);
     let proposal = held.proposal;

@@ -4,7 +4,7 @@ use super::standing::too_old;
 use super::{ChangeError, Result, Standing, is_signed};
 use crate::raises::RaisePlan;
 use crate::{Access, Client, Outcome, Reason, v1};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_crypto::Signer;
 use quorate_types::{Approval, Declaration, LedgerId, PublicKey, Raise, RaiseTarget, Signature, StoreId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +44,7 @@ pub fn unapproved(plan: &RaisePlan) -> Vec<Step> {
 }
 
 /// Adds the approval of `key` to each of `steps` that lacks it.
-pub fn approve_steps(steps: &mut [Step], ledger: &LedgerId, key: &Ed25519Signer) {
+pub fn approve_steps(steps: &mut [Step], ledger: &LedgerId, key: &impl Signer) {
     for (target, approvals) in steps {
         if !approving_keys(approvals).contains(&key.public_key()) {
             approvals.push(Approval {

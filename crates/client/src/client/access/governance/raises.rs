@@ -3,8 +3,10 @@
 
 use super::{ChangeError, PATIENT_TRIES, Raised, Result, Standing, Step, approving_keys};
 use crate::raises::{RaiseBoard, RaisePlan, RaiseProposal};
+use crate::signing::QueuedKey;
 use crate::{Access, Client, ClientError};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_crypto::Signer;
+use quorate_custody::{Signing, SigningKey};
 use quorate_types::{TransactionId, operation, raise, rules};
 
 /// How far [`Access::raise_rules`] has come.
@@ -43,7 +45,14 @@ impl Access<'_> {
             return Raised::already(&raises.standing, application).map(RaiseOutcome::Raised);
         };
         let open = raises.best(|open| open.application == application && open.last == plan.last);
-        let held = raises.propose(open.unwrap_or_else(|| raises.draft(&plan, &[], key)), key).await?;
+        let ledger = self.client.trust().ledger();
+        let proposal = match open {
+            Some(open) => open,
+            None => {
+                key.lend(move |key| RaiseProposal::new(ledger, plan, key)).await.map_err(ClientError::from)?
+            }
+        };
+        let held = raises.propose(proposal, &**key).await?;
         Ok(match raises.reached(&held.proposal)? {
             Some(raised) => RaiseOutcome::Raised(raised),
             None if raises.is_complete(&held.proposal) => {
@@ -131,7 +140,7 @@ impl Raises {
 
     /// Proposes `plan` with `key`, or joins a proposal of the same plan. Adds the approvals of those
     /// keys that have signed all of `steps`.
-    pub fn draft(&self, plan: &RaisePlan, steps: &[Step], key: &Ed25519Signer) -> RaiseProposal {
+    pub fn draft(&self, plan: &RaisePlan, steps: &[Step], key: &impl Signer) -> RaiseProposal {
         let new = || RaiseProposal::new(self.client.trust().ledger(), plan.clone(), key);
         let mut proposal = self.best(|other| other == plan).unwrap_or_else(new);
         for approver in steps.first().map_or_else(Vec::new, |(_, approvals)| approving_keys(approvals)) {
@@ -151,11 +160,12 @@ impl Raises {
     /// If the key is no operator's, no member takes the proposal, or it was withdrawn.
     pub async fn approve(
         &mut self,
-        mut proposal: RaiseProposal,
-        key: &Ed25519Signer,
+        proposal: RaiseProposal,
+        key: impl Into<SigningKey>,
     ) -> Result<Option<Held>> {
+        let key = QueuedKey::new(key);
         self.standing.check_approver(&key.public_key())?;
-        proposal.approve(key);
+        let proposal = signed(proposal, &key, |proposal, key| proposal.approve(key)).await?;
         match self.hand_in(&proposal).await? {
             Some(held) if held.proposal.is_withdrawn() => Err(ChangeError::Withdrawn(proposal.id())),
             held => Ok(held),
@@ -163,7 +173,7 @@ impl Raises {
     }
 
     /// Like [`Raises::approve`], but fails if the proposal needs further approvals and no member can hold it.
-    pub async fn propose(&mut self, proposal: RaiseProposal, key: &Ed25519Signer) -> Result<Held> {
+    pub async fn propose(&mut self, proposal: RaiseProposal, key: impl Into<SigningKey>) -> Result<Held> {
         match self.approve(proposal.clone(), key).await? {
             Some(held) => Ok(held),
             None if self.is_complete(&proposal) => Ok(Held { proposal, only_by: None }),
@@ -175,11 +185,12 @@ impl Raises {
     ///
     /// # Errors
     /// If `key` is not the proposer's, or no member takes the withdrawal.
-    pub async fn withdraw(&mut self, mut proposal: RaiseProposal, key: &Ed25519Signer) -> Result<Held> {
+    pub async fn withdraw(&mut self, proposal: RaiseProposal, key: impl Into<SigningKey>) -> Result<Held> {
+        let key = QueuedKey::new(key);
         if proposal.proposer() != key.public_key() {
             return Err(ChangeError::NotTheProposer(proposal.proposer()));
         }
-        proposal.withdraw(key);
+        let proposal = signed(proposal, &key, |proposal, key| proposal.withdraw(key)).await?;
         self.hand_in(&proposal)
             .await?
             .ok_or_else(|| ChangeError::CannotHold(proposal.plan().application.clone()))
@@ -216,4 +227,17 @@ impl Raises {
         let steps = Vec::from_iter(proposal.approved_steps());
         self.client.access().climb(&steps, PATIENT_TRIES).await
     }
+}
+
+/// `proposal`, after `key` has added its signatures by `sign`.
+async fn signed(
+    mut proposal: RaiseProposal,
+    key: &QueuedKey,
+    sign: fn(&mut RaiseProposal, &Signing<'_>),
+) -> Result<RaiseProposal> {
+    let work = move |key: &Signing<'_>| {
+        sign(&mut proposal, key);
+        proposal
+    };
+    Ok(key.lend(work).await.map_err(ClientError::from)?)
 }
