@@ -41,6 +41,7 @@ from .changes import (
 )
 from .client import Client, StreamIterator
 from .contracts import AsyncContract, Contract
+from .disclosure import Disclosed, Disclosure
 from .errors import (
     BlocksError,
     ClientError,
@@ -76,9 +77,12 @@ from .outcome import (
 )
 from .predecessor import Predecessor
 from .queries import QueryAnswer, QueryFailedError
+from .reader_keys import Reader, ReaderKey
 from .receipt import Receipt, Verified
 from .registry import Operator, RegisteredClient, Settings
 from .roles import ClientRights, Role
+from .sealed import Opened, SealedError, is_sealed
+from .sealing import Detached
 from .session import Session, SessionError
 from .snapshots import Items, Listing
 from .state import ProvenState, StatePath
@@ -150,6 +154,9 @@ __all__ = [
     "ContractRecord",
     "Delete",
     "DeployContract",
+    "Detached",
+    "Disclosed",
+    "Disclosure",
     "Done",
     "EndLease",
     "Entries",
@@ -196,6 +203,7 @@ __all__ = [
     "Module",
     "NotCommittedError",
     "NotSentError",
+    "Opened",
     "Operation",
     "Operator",
     "Outcome",
@@ -215,6 +223,8 @@ __all__ = [
     "QueryFailedError",
     "QuorateError",
     "ReadDeniedError",
+    "Reader",
+    "ReaderKey",
     "Receipt",
     "Refused",
     "RegisteredClient",
@@ -227,6 +237,7 @@ __all__ = [
     "Result",
     "ResumeContract",
     "Role",
+    "SealedError",
     "Session",
     "SessionError",
     "SetApprovals",
@@ -257,6 +268,7 @@ __all__ = [
     "Written",
     "__version__",
     "allow",
+    "is_sealed",
     "public_key_from_text",
     "public_key_to_text",
     "read_key",

@@ -45,7 +45,7 @@ from .keys import Signer, verify_client
 from .lease import Held, lock
 from .outcome import FINAL, OVER_BUDGET, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
 from .receipt import Receipt
-from .registry import Registry
+from .sealing import Sealing
 from .session import Session, SessionWindow, StoredSession
 from .signing import Signing
 from .transaction import (
@@ -133,7 +133,7 @@ class _Submission:
     started: float = field(default_factory=time.monotonic)
 
 
-class AsyncClient(Registry):
+class AsyncClient(Sealing):
     """A client that talks to several gateways and trusts none of them. Create a client with `connect`."""
 
     def __init__(self, gateways: list[Gateway], trust: Trust, key: Signer | None, session: Session) -> None:

@@ -17,6 +17,7 @@ from .blocks import Block, Blocks, Change, Changes, Entry
 from .changes import AccessProposal, KeyRights, LedgerChange
 from .checks import as_bytes
 from .contracts import Contract
+from .disclosure import Disclosure
 from .errors import ClientError
 from .expiry import Expiry
 from .genesis import Genesis
@@ -28,8 +29,12 @@ from .lease import Held
 from .modules import ContractRecord
 from .outcome import Outcome
 from .predecessor import Predecessor
+from .reader_keys import Reader, ReaderKey
+from .receipt import Receipt
 from .registry import Operator, RegisteredClient, Settings
 from .roles import ClientRights, Role
+from .sealed import Opened
+from .sealing import Detached
 from .session import Session
 from .snapshots import Items, Listing
 from .transaction import Operation, SignedTransaction
@@ -547,6 +552,61 @@ class Client:
     def rotate(self, next_key: Signer | str | Path, *, at_once: bool = False) -> Outcome:
         """See `AsyncClient.rotate`."""
         return self._loop.run(self._client.rotate(next_key, at_once=at_once))
+
+    def publish_reader(self, reader: Reader) -> None:
+        """See `AsyncClient.publish_reader`."""
+        self._loop.run(self._client.publish_reader(reader))
+
+    def reader(self, client_key: Signer | bytes | str) -> Reader:
+        """See `AsyncClient.reader`."""
+        return self._loop.run(self._client.reader(client_key))
+
+    def seal(
+        self,
+        value: str | bytes,
+        *,
+        key: str | bytes | None = None,
+        topic: str | bytes | None = None,
+        readers: Iterable[Reader | Signer | bytes | str],
+    ) -> bytes:
+        """See `AsyncClient.seal`."""
+        return self._loop.run(self._client.seal(value, key=key, topic=topic, readers=readers))
+
+    def seal_detached(
+        self,
+        value: str | bytes,
+        *,
+        key: str | bytes | None = None,
+        topic: str | bytes | None = None,
+        readers: Iterable[Reader | Signer | bytes | str],
+    ) -> Detached:
+        """See `AsyncClient.seal_detached`."""
+        return self._loop.run(self._client.seal_detached(value, key=key, topic=topic, readers=readers))
+
+    def unseal(
+        self,
+        stored: bytes | None,
+        keys: Iterable[ReaderKey],
+        *,
+        key: str | bytes | None = None,
+        topic: str | bytes | None = None,
+        box: bytes | None = None,
+        sealed_on: Iterable[bytes | str] = (),
+    ) -> Opened:
+        """See `AsyncClient.unseal`."""
+        return self._client.unseal(stored, keys, key=key, topic=topic, box=box, sealed_on=sealed_on)
+
+    def disclose(
+        self,
+        receipt: Receipt,
+        keys: Iterable[ReaderKey],
+        operation: int | None = None,
+        *,
+        box: bytes | None = None,
+        sealed_on: Iterable[bytes | str] = (),
+    ) -> Disclosure:
+        """See `AsyncClient.disclose`."""
+        return self._client.disclose(receipt, keys, operation, box=box, sealed_on=sealed_on)
 
     def expiry(self, signed: SignedTransaction) -> Expiry:
         """See `AsyncClient.expiry`."""
