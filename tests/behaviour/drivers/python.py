@@ -12,8 +12,19 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from quorate_client import Client, QuorateError, Refused, SignedTransaction, Transaction, Unknown
-from quorate_client.keys import public_key_from_text
+from quorate_client import (
+    Client,
+    Disclosure,
+    QuorateError,
+    Reader,
+    ReaderKey,
+    Receipt,
+    Refused,
+    SignedTransaction,
+    Transaction,
+    Unknown,
+)
+from quorate_client.keys import public_key_from_text, public_key_to_text
 
 Answer = dict[str, Any]
 printing = threading.Lock()
@@ -52,6 +63,10 @@ def decided(outcome: Any) -> Answer:
     if not outcome and isinstance(outcome, Refused | Unknown):
         return {"error": outcome.code, "text": outcome.why}
     return both(outcome, lambda _: getattr(outcome, "code", None) or "committed")
+
+
+def unhex(digits: str | None) -> bytes | None:
+    return None if digits is None else bytes.fromhex(digits)
 
 
 def call(client: Client, words: list[Any]) -> Answer:
@@ -123,6 +138,30 @@ def call(client: Client, words: list[Any]) -> Answer:
             return both(client.contract(name).keys())
         case ["query", name]:
             return both(client.contract(name).query("x"))
+        case ["publish_reader", file]:
+            client.publish_reader(ReaderKey.read(file).public)
+            return {}
+        case ["seal", kind, name, value, named, detached]:
+            readers = [Reader.read(one[1:]) if one.startswith("@") else one for one in named]
+            if detached:
+                stored, box = client.seal_detached(bytes.fromhex(value), readers=readers, **{kind: name})
+                return {"gist": {"stored": stored.hex(), "box": box.hex()}}
+            stored = client.seal(bytes.fromhex(value), readers=readers, **{kind: name})
+            return {"gist": {"stored": stored.hex(), "box": None}}
+        case ["unseal", kind, name, digits, files, box, ids]:
+            opened = client.unseal(
+                unhex(digits), map(ReaderKey.read, files), box=unhex(box), sealed_on=ids, **{kind: name}
+            )
+            return {"gist": plain(opened) | {"author": public_key_to_text(opened.author)}}
+        case ["disclose", receipt, files, operation, box, ids]:
+            keys = map(ReaderKey.read, files)
+            disclosure = client.disclose(Receipt.from_json(receipt), keys, operation, box=unhex(box), sealed_on=ids)
+            return {"gist": disclosure.to_json()}
+        case ["verify_disclosure", file, ids]:
+            shown = Disclosure.from_json(file).verify(client.trust, ids)
+            gist = {"kind": shown.kind, "name": text(shown.name), "value": shown.value.hex()}
+            gist |= {"author": public_key_to_text(shown.author), "sender": public_key_to_text(shown.sender)}
+            return {"gist": {**gist, "height": shown.height, "read": shown.was_read}}
     return both(getattr(client, words[0])())
 
 
