@@ -10,8 +10,8 @@ const MEDIA_TYPES: [(&str, &str); 4] = [
     (".js", "text/javascript; charset=utf-8"),
     (".svg", "image/svg+xml"),
 ];
-/// The parts of the SDK that no browser loads.
-const ONLY_FOR_NODE: [&str; 2] = ["/sdk/node.js", "/sdk/node"];
+/// The parts of the SDK that the page never loads: those for Node.js, and those that open sealed values.
+const UNUSED: [&str; 4] = ["/sdk/node.js", "/sdk/node", "/sdk/sealed.js", "/sdk/sealed"];
 
 fn main() {
     println!("cargo:rerun-if-changed=page");
@@ -28,7 +28,7 @@ fn add_files(folder: &str, entries: &mut Vec<String>) {
         let entry = entry.expect("the page's folders must be readable");
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = format!("{folder}/{name}");
-        if name.starts_with('.') || name == "node_modules" || ONLY_FOR_NODE.contains(&path.as_str()) {
+        if name.starts_with('.') || name == "node_modules" || UNUSED.contains(&path.as_str()) {
             continue;
         }
         if entry.path().is_dir() {

@@ -14,7 +14,7 @@ export default [
   {
     // Browsers load these files as they are, without a bundler.
     files: ["src/**"],
-    ignores: forNode,
+    ignores: [...forNode, "src/sealed/keys.js"],
     rules: { "no-restricted-imports": ["error", { patterns: [{ regex: "^[^.]|/node(/|\\.js$)" }] }] },
   },
 ];

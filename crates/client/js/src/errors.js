@@ -77,7 +77,7 @@ export class KeyFileError extends QuorateError {
 /**
  * The check at which a proof fails. `form` means that it cannot be read, and `ledger` that it belongs to another one.
  * @typedef {"form" | "ledger" | "sender" | "inclusion" | "result" | "state" | "expiry" | "links" | "certificate"
- *   | "members" | "statement"} ProofStep
+ *   | "members" | "statement" | "disclosure"} ProofStep
  */
 
 /** The code of an error whose cause is a gateway's false answer. */

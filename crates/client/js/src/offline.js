@@ -25,10 +25,19 @@ export { Key, generateKey, keyFromSeed, loadKey } from "./format/keys.js";
 export { MemberSet } from "./format/members.js";
 export { decodeOperations, encodeOperations, op } from "./format/operations.js";
 export { describeRange, permissionsOf } from "./format/permissions.js";
+export { Reader } from "./format/readers.js";
 export { Result, decodeOutputs, describeFailure } from "./format/results.js";
+export { describeSealed, isSealed } from "./format/sealed.js";
 export { decodeStatement, viewChangeDigest } from "./format/statement.js";
 export { SignedTransaction, Transaction } from "./format/transaction.js";
 export { toJson } from "./json-form.js";
+export {
+  Disclosure,
+  MAX_DISCLOSURE_BYTES,
+  isDisclosure,
+  readDisclosure,
+  verifyDisclosure,
+} from "./proof/disclosure.js";
 export { Expiry } from "./proof/expiry.js";
 export { MAX_PROOF_BYTES, readProof, verifyProof } from "./proof/file.js";
 export { Receipt } from "./proof/receipt.js";
@@ -47,5 +56,6 @@ export { Trust, verifyStatement } from "./proof/trust.js";
 /** @typedef {import("./format/results.js").Output} Output */
 /** @typedef {import("./format/statement.js").Statement} Statement */
 /** @typedef {import("./proof/chain.js").Step} Step */
+/** @typedef {import("./proof/disclosure.js").VerifiedDisclosure} VerifiedDisclosure */
 /** @typedef {import("./proof/file.js").Proof} Proof */
 /** @typedef {import("./proof/file.js").VerifiedProof} VerifiedProof */

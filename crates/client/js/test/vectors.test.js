@@ -10,8 +10,9 @@ test("every vector of every file is judged as the file says", async () => {
   const { judged, wrong } = await judgeVectors(sdk, (name) => (read.add(name), readVector(name)));
   assert.deepEqual(wrong, []);
   assert.ok(judged > 700, `only ${judged} checks`);
-  // This client neither writes nor reads bundles of `coord`.
-  const files = (await readdir(VECTORS)).filter((name) => name.endsWith(".json") && name !== "coord.json");
+  // This client neither writes nor reads bundles of `coord`, and sealed.test.js has the vectors that need HPKE.
+  const others = ["coord.json", "sealed.json"];
+  const files = (await readdir(VECTORS)).filter((name) => name.endsWith(".json") && !others.includes(name));
   assert.deepEqual([...read].sort(), files.sort());
 });
 

@@ -15,6 +15,14 @@ const BASE_Y = 46316835694926478169428394003475163141307993866256225615783033603
 const EIGHTH_Y = 0x7a03ac9277fdc74ec6cc392cfa53202a0f67100d760b3cba4fd84d3d706a17c7n;
 /** The y of the eight points whose order divides 8. */
 const SMALL_ORDER = [0n, 1n, P - 1n, EIGHTH_Y, P - EIGHTH_Y];
+/** The u of the points of small order on the curve of X25519, and on its twist. */
+const SMALL_ORDER_U = [
+  0n,
+  1n,
+  P - 1n,
+  325606250916557431795983626356110631294008115727848805560023387167927233504n,
+  39382357235489614581723060781553021112529911719440698176882885853963445705823n,
+];
 
 /** @param {bigint} number */
 const reduce = (number) => ((number % P) + P) % P;
@@ -101,6 +109,14 @@ export function hasReducedScalar(signature) {
  */
 export function isStrongKey(key) {
   return (littleEndian(key) & LOW_BITS) < P && !hasSmallOrder(key) && decompress(key) !== null;
+}
+
+/**
+ * Whether every secret gives zero with a public key of X25519, also if its encoding is not canonical.
+ * @param {Uint8Array} key
+ */
+export function isSmallOrderX25519(key) {
+  return SMALL_ORDER_U.includes((littleEndian(key) & LOW_BITS) % P);
 }
 
 /**

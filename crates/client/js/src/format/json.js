@@ -82,9 +82,10 @@ function value(scanner, depth) {
 /**
  * Objects become maps, unsigned integers of up to 20 digits become bigints, and all other numbers become NaN.
  * @param {string} text
+ * @param {boolean} [isSecret] Errors then quote no value.
  */
-export function parseJson(text) {
-  const scanner = new Scanner(text, MAX_VALUES);
+export function parseJson(text, isSecret) {
+  const scanner = new Scanner(text, MAX_VALUES, isSecret);
   const found = value(scanner, 0);
   scanner.take(SPACE);
   if (!scanner.isAtEnd()) throw scanner.unexpected("the end of the file");
@@ -92,13 +93,14 @@ export function parseJson(text) {
 }
 
 /**
- * Writes JSON as `JSON.stringify(value, null, 2)` does, but takes bigints too.
+ * Writes JSON as `JSON.stringify(value, null, 2)` does, but takes bigints and the maps of `parseJson` too.
  * @param {unknown} value
  * @returns {string}
  */
 export function printJson(value, indent = "") {
   if (typeof value === "bigint") return String(value);
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (value instanceof Map) return printJson(Object.fromEntries(value), indent);
   const inner = `${indent}  `;
   const [open, close] = Array.isArray(value) ? "[]" : "{}";
   const label = (/** @type {string} */ name) => (Array.isArray(value) ? "" : `${JSON.stringify(name)}: `);

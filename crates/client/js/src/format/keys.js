@@ -20,7 +20,8 @@ const LABEL = "PRIVATE KEY";
 const BEFORE_SEED = fromHex("302e020100300506032b657004220420");
 /** PKCS#8 in hex: length, version, algorithm and seed. Attributes may follow, and in version 2 the public key. */
 const PKCS8 = /^30(?:81)?(..)(02010[01]300506032b657004220420(.{64}).*?(?:812100(.{64}))?)$/;
-const ALGORITHM = "06032b6570";
+export const ALGORITHM = "06032b6570";
+const READER_ALGORITHM = "060b2b0601040183e62d81c87a";
 
 /** A private key. No script can export it, not even this package. */
 export class Key {
@@ -58,8 +59,18 @@ export async function generateKey() {
   return new Key(pair.privateKey, new Uint8Array(await subtle().exportKey("raw", pair.publicKey)));
 }
 
-/** @param {string} digits */
-const fromBase64 = (digits) => Uint8Array.from(atob(digits), (letter) => letter.charCodeAt(0));
+/** @param {string} why */
+export const unusable = (why) => new KeyFileError(`the key file cannot be used: ${why}`);
+
+/** @param {string} digits @returns {Uint8Array} */
+export function fromBase64(digits) {
+  try {
+    // A key in an environment variable often has `\n` in place of its line ends.
+    return Uint8Array.from(atob(digits.replace(/\s|\\[rn]/g, "")), (letter) => letter.charCodeAt(0));
+  } catch {
+    throw unusable("it is damaged: the key is not in Base64");
+  }
+}
 
 /**
  * The key that RFC 8032 derives from 32 secret bytes.
@@ -78,9 +89,6 @@ export async function keyFromSeed(seed) {
     document.fill(0);
   }
 }
-
-/** @param {string} why */
-const unusable = (why) => new KeyFileError(`the key file cannot be used: ${why}`);
 
 /** @param {string} text */
 function whyNoKey(text) {
@@ -116,12 +124,7 @@ export function findKeyDocument(text) {
   const end = text.indexOf("-----END ", start);
   if (end < 0) throw unusable("it is cut off before the line -----END");
   if (end - start > 65_536) throw unusable("it is too long for an Ed25519 key");
-  try {
-    // A key in an environment variable often has `\n` in place of its line ends.
-    return { isEncrypted, document: fromBase64(text.slice(start, end).replace(/\s|\\[rn]/g, "")) };
-  } catch {
-    throw unusable("it is damaged: the key is not in Base64");
-  }
+  return { isEncrypted, document: fromBase64(text.slice(start, end)) };
 }
 
 /**
@@ -132,6 +135,7 @@ export async function keyFromDocument(document) {
   const digits = hex(document);
   const [, length, body, seed, publicKey] = PKCS8.exec(digits) ?? [];
   if (!body || parseInt(length, 16) !== body.length / 2) {
+    if (digits.startsWith(READER_ALGORITHM, 14)) throw unusable("it is a reader key, which cannot sign");
     const isOther = /^30(8[12].{2,4}|..)02010[01]30/.test(digits) && !digits.slice(0, 32).includes(ALGORITHM);
     throw unusable(isOther ? "its key is not an Ed25519 key" : "it is damaged");
   }

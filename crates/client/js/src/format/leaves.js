@@ -39,6 +39,9 @@ export const membersKey = (epoch) => concat(Uint8Array.of(0, 6), u64(epoch));
  */
 export const sessionKey = (sender, session) => concat(Uint8Array.of(0, 3), sender, u64(session));
 
+/** The state key of the history of a client's key. @param {Uint8Array} key */
+export const keyRecordKey = (key) => concat(Uint8Array.of(0, 11), key);
+
 /**
  * The five state keys that decide what a public key may do, in the order that `decodeRights` takes.
  * @param {Uint8Array} key

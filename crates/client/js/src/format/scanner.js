@@ -11,12 +11,15 @@ export class Scanner {
   at = 0;
   #values = 0;
   #maxValues;
+  #isSecret;
 
   /**
    * @param {string} text
    * @param {number} maxValues Bounds the memory that a hostile file can take.
+   * @param {boolean} [isSecret] Errors then do not quote unexpected text.
    */
-  constructor(text, maxValues) {
+  constructor(text, maxValues, isSecret = false) {
+    this.#isSecret = isSecret;
     this.text = text;
     this.#maxValues = maxValues;
   }
@@ -70,6 +73,7 @@ export class Scanner {
       return new LayoutError(`it is cut off in line ${lineAt(this.text, this.text.trimEnd().length)}`);
     if (/^\r[^\n]/.test(rest)) return this.error("it ends with CR alone; save the file with Unix or Windows line ends");
     if (rest.startsWith("\u00a0")) return this.error("there is a no-break space; replace it with an ordinary one");
+    if (this.#isSecret) return this.error(`expected ${expected}`);
     const found = rest.slice(0, 20).split(/[\r\n]/)[0];
     return this.error(`expected ${expected}, but found ${found ? quoted(found) : "the end of the line"}`);
   }

@@ -47,13 +47,12 @@ export function lineAt(text, position) {
  * The text of a file, without a byte-order mark. Throws a `LayoutError` whose message is about "it".
  * @param {FileContents} contents
  */
-export function textFrom(contents) {
+export function textFrom(contents, most = MAX_TEXT_BYTES) {
   const given = typeName(contents) === "ArrayBuffer" ? new Uint8Array(/** @type {ArrayBuffer} */ (contents)) : contents;
   if (typeof given !== "string" && !isBytes(given)) {
     throw new LayoutError(`pass the contents of the file, as a string or a Uint8Array, not ${typeName(given)}`);
   }
-  if (given.length > MAX_TEXT_BYTES)
-    throw new LayoutError(`it is too large, with more than ${MAX_TEXT_BYTES >> 20} MiB`);
+  if (given.length > most) throw new LayoutError(`it is too large, with more than ${most >> 20} MiB`);
   const text = (typeof given === "string" ? given : decode(given)).replace(/^\ufeff+/, "");
   if (text.includes("\0")) {
     const isMisread = typeof given === "string" && /^\ufffd{0,2}\0?([^\0]\0){4}/.test(text);
@@ -69,7 +68,7 @@ const KINDS = [
   [/-----BEGIN CERTIFICATE-----/, "a TLS certificate"],
   [/^(qpk1\w{58}|-----BEGIN PUBLIC KEY-----)/, "a public key"],
   [/^[ \t]*\[ledger\]/m, "a genesis"],
-  [/"schema": ?"quorate\.(receipt|state|rights|expiry)\.v1"/, "a proof file"],
+  [/"schema": ?"quorate\.(receipt|state|rights|expiry|disclosure)\.v1"/, "a proof file"],
   [/^</, "a web page or XML"],
 ];
 

@@ -6,6 +6,7 @@ import { CALL, READ, checkOptions } from "../format/options.js";
 import { SignedTransaction } from "../format/transaction.js";
 import { asDuration } from "./core.js";
 import { committed } from "./outcome.js";
+import { publishReader } from "./published.js";
 import { LedgerReader } from "./reader.js";
 import { asTxid, findOutcome } from "./receipts.js";
 import { Sender } from "./sender.js";
@@ -28,6 +29,9 @@ export function checkSigner(key) {
     code: "Q0301",
   });
 }
+
+/** The key with which a client signs, for calls that are not its methods. @param {LedgerClient} client */
+export const signingKeyOf = (client) => client["sender"].signingKey;
 
 /**
  * Once a transaction is signed, a timeout, an abort or `close` does not make a call throw its reason. The outcome is
@@ -198,6 +202,16 @@ export class LedgerClient extends LedgerReader {
   /** @param {BytesLike} topic @param {BytesLike} entry @param {CallOptions} [options] */
   async append(topic, entry, options) {
     return this.execute([op.append(topic, entry)], options);
+  }
+
+  /**
+   * Publishes this client's reader key, in place of an earlier one, so that others can seal values for its public key.
+   * It makes two writes, and returns the outcome of the second. If it fails, call it again.
+   * @param {import("../format/readers.js").Reader} reader @param {CallOptions} [options]
+   */
+  async publishReader(reader, options = {}) {
+    checkOptions(options, CALL);
+    return publishReader(this.core, this.sender, reader, options);
   }
 
   /**

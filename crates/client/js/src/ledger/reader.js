@@ -7,6 +7,7 @@ import { agreedPages, wantsAgreement } from "./agreed.js";
 import { readBlock } from "./blocks.js";
 import { MAX_HEADERS, readHeaders } from "./headers.js";
 import { Listing, MAX_ITEMS, asLimit, asScan, reportedPages } from "./lists.js";
+import { cachedReader } from "./published.js";
 import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
 import { asRoleName, provenApplications, provenRightsOf, provenRole, provenRoles } from "./roles.js";
 import { provenLease, provenNames, provenRights, provenTopic } from "./values.js";
@@ -136,6 +137,17 @@ export class LedgerReader {
   async rightsOf(key, options = {}) {
     checkOptions(options, READ);
     return this.core.result(options, (signal) => provenRightsOf(this.core, asPublicKey(key), options, signal));
+  }
+
+  /**
+   * The reader key that a client has published, proven by a current read that began at most 60 s ago.
+   * @param {PublicKeyLike} key Any of the client's keys.
+   * @param {CallOptions} [options]
+   * @returns {Promise<import("../format/readers.js").Reader>}
+   */
+  async reader(key, options = {}) {
+    checkOptions(options, CALL);
+    return cachedReader(this.core, key, options);
   }
 
   /**

@@ -51,6 +51,11 @@ export class Sender {
     return this.#own?.key;
   }
 
+  /** Like `key`, but throws if there is none. */
+  get signingKey() {
+    return this.#signer.key;
+  }
+
   get #signer() {
     if (!this.#own)
       throw new InputError("there is no key to sign with: pass `key` to `connect`, or call `withKey`", {

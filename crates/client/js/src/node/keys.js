@@ -30,6 +30,21 @@ function decrypt(document, passphrase) {
 }
 
 /**
+ * What `parse` makes of the text of a key file. Its errors name the file.
+ * @template T
+ * @param {string | URL} path
+ * @param {(text: string) => T | Promise<T>} parse
+ */
+export async function readKeyFile(path, parse) {
+  const contents = await buffer(createReadStream(path, { end: MAX_TEXT_BYTES }));
+  try {
+    return await parse(keyFileText(contents));
+  } catch (error) {
+    throw error instanceof KeyFileError ? new KeyFileError(`${path}: ${error.message}`, { cause: error.cause }) : error;
+  }
+}
+
+/**
  * Reads a PKCS#8 PEM file, as `quorate key new` and OpenSSL write it. An encrypted one needs its `passphrase`.
  * A file from `quorate key new --agent` gives an `AgentKey`.
  * @param {string | URL} path
@@ -39,14 +54,10 @@ export async function readKey(path, { passphrase } = {}) {
   if (String(path).includes("-----BEGIN ")) {
     throw new KeyFileError("readKey takes the path of a key file; for its contents, call loadKey");
   }
-  const contents = await buffer(createReadStream(path, { end: MAX_TEXT_BYTES }));
-  try {
-    const text = keyFileText(contents);
+  return readKeyFile(path, async (text) => {
     const reference = parseReference(text, dirname(path instanceof URL ? fileURLToPath(path) : String(path)));
     if (reference) return reference;
     const { isEncrypted, document } = findKeyDocument(text);
-    return await keyFromDocument(isEncrypted ? decrypt(document, passphrase) : document);
-  } catch (error) {
-    throw error instanceof KeyFileError ? new KeyFileError(`${path}: ${error.message}`, { cause: error.cause }) : error;
-  }
+    return keyFromDocument(isEncrypted ? decrypt(document, passphrase) : document);
+  });
 }

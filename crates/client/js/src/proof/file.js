@@ -13,6 +13,7 @@ import { KeyProof, StateProof } from "./state.js";
 import { Trust } from "./trust.js";
 
 /** @typedef {import("../format/text-file.js").FileContents} FileContents */
+/** @typedef {{SCHEMA: string, fromFields: (json: Field) => unknown}} Kind */
 /** @typedef {Receipt | StateProof | KeyProof | Expiry} Proof */
 /** @typedef {Awaited<ReturnType<Proof["verify"]>>} VerifiedProof */
 
@@ -35,9 +36,9 @@ function explained(verdict, read) {
   }
 }
 
-/** @param {FileContents} contents */
-function jsonText(contents) {
-  const text = textFrom(contents);
+/** @param {FileContents} contents @param {number} most */
+function jsonText(contents, most) {
+  const text = textFrom(contents, most);
   const first = text.trimStart()[0];
   if (first === "{") return text;
   if (first === '"' && text.slice(0, 200).includes('\\"')) {
@@ -52,17 +53,31 @@ function jsonText(contents) {
   );
 }
 
-/** @param {Map<string, unknown>} json */
-function kindOf(json) {
+/** @param {Map<string, unknown>} json @param {readonly Kind[]} kinds */
+function kindOf(json, kinds) {
   const schema = json.get("schema");
-  const kind = KINDS.find(({ SCHEMA }) => SCHEMA === schema);
+  const kind = kinds.find(({ SCHEMA }) => SCHEMA === schema);
   if (kind) return kind;
   if (typeof schema !== "string") throw new LayoutError(`it is JSON without the field "schema"; ${HOW_TO_GET_ONE}`);
-  if (/^quorate\.(receipt|state|rights|expiry)\.v\d+$/.test(schema)) {
+  if (schema === "quorate.disclosure.v1") throw new LayoutError("it is a disclosure, which verifyDisclosure checks");
+  if (KINDS.some(({ SCHEMA }) => SCHEMA === schema)) throw new LayoutError(`it has the schema ${quoted(schema)}`);
+  if (/^quorate\.(receipt|state|rights|expiry|disclosure)\.v\d+$/.test(schema)) {
     throw new LayoutError(`this program does not know the version in its schema ${quoted(schema)}`);
   }
   const source = schema.startsWith("quorate.") ? "a report, as --json prints it," : "JSON";
   throw new LayoutError(`it is ${source} with the schema ${quoted(schema)}; ${HOW_TO_GET_ONE}`);
+}
+
+/**
+ * Reads a file of one of `kinds`, with at most `most` bytes.
+ * @param {FileContents} contents @param {readonly Kind[]} kinds @param {string} what
+ * @param {{most?: number, isSecret?: boolean}} [options]
+ */
+export function readKind(contents, kinds, what, { most = MAX_PROOF_BYTES, isSecret = false } = {}) {
+  const text = explained(`this is not ${what}`, () => jsonText(contents, most));
+  const json = /** @type {Map<string, unknown>} */ (explained("the file is damaged", () => parseJson(text, isSecret)));
+  const kind = explained(`this is not ${what}`, () => kindOf(json, kinds));
+  return explained("the file is damaged", () => withJson(kind.fromFields(new Field(json))));
 }
 
 /**
@@ -72,10 +87,7 @@ function kindOf(json) {
  * @returns {Proof}
  */
 export function readProof(contents) {
-  const text = explained("this is not a proof file", () => jsonText(contents));
-  const json = /** @type {Map<string, unknown>} */ (explained("the file is damaged", () => parseJson(text)));
-  const kind = explained("this is not a proof file", () => kindOf(json));
-  return explained("the file is damaged", () => withJson(kind.fromFields(new Field(json))));
+  return /** @type {Proof} */ (readKind(contents, KINDS, "a proof file"));
 }
 
 /**
@@ -95,6 +107,19 @@ async function checkKnownHandovers(handovers, trust) {
 }
 
 /**
+ * What to verify a file with, unless the file is from another ledger or a fork.
+ * @param {Pick<Receipt, "header" | "handovers">} chain
+ * @param {Genesis | Trust | FileContents} genesis
+ */
+export async function trustFor({ header, handovers }, genesis) {
+  const trust =
+    genesis instanceof Trust ? genesis : Trust.of(genesis instanceof Genesis ? genesis : await parseGenesis(genesis));
+  trust.checkLedger(header.ledger, "the proof");
+  await checkKnownHandovers(handovers, trust);
+  return trust;
+}
+
+/**
  * Checks a proof file against the genesis, without any network. Returns what the file proves, and in `steps` each check
  * that it has passed. Throws a `ProofError` whose message names the cause.
  * @param {FileContents} contents
@@ -103,10 +128,5 @@ async function checkKnownHandovers(handovers, trust) {
  */
 export async function verifyProof(contents, genesis) {
   const proof = readProof(contents);
-  const trust =
-    genesis instanceof Trust ? genesis : Trust.of(genesis instanceof Genesis ? genesis : await parseGenesis(genesis));
-  const { header, handovers } = proof instanceof Receipt ? proof : proof.state;
-  trust.checkLedger(header.ledger, "the proof");
-  await checkKnownHandovers(handovers, trust);
-  return proof.verify(trust);
+  return proof.verify(await trustFor(proof instanceof Receipt ? proof : proof.state, genesis));
 }

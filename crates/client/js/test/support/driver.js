@@ -11,7 +11,10 @@ import {
   fromUtf8,
   hex,
   op,
+  publicKeyText,
   readKey,
+  readProof,
+  verifyDisclosure,
 } from "../../src/node.js";
 
 const both = (whole, gist = () => null) => ({ whole, gist: gist(whole) });
@@ -39,6 +42,11 @@ async function agreed(list, gist) {
   const found = await listed(list, gist);
   return { ...found, whole: { ...found.whole, height: Number(list.height), isSnapshot: list.isSnapshot } };
 }
+
+/** The other calls work without the package's optional peers. */
+const sealing = () => import("../../src/node/sealed.js");
+const readerKeys = async (files) => Promise.all(files.map((await sealing()).readReaderKey));
+const optionalBytes = (digits) => (digits === null ? null : fromHex(digits));
 
 const calls = {
   put: async (ledger, key, value) => decided(await ledger.attempt([op.put(key, value)])),
@@ -82,6 +90,32 @@ const calls = {
   async recent_calls(ledger, name) {
     const { unprovenFields, ...found } = await ledger.contract(name).recentCalls();
     return both({ ...found, unproven: unprovenFields });
+  },
+
+  async publish_reader(ledger, file) {
+    const [key] = await readerKeys([file]);
+    return both(await ledger.publishReader(key.public));
+  },
+  async seal(ledger, kind, name, value, named, isDetached) {
+    const { readReader, seal, sealDetached } = await sealing();
+    const readers = await Promise.all(named.map((one) => (one.startsWith("@") ? readReader(one.slice(1)) : one)));
+    const args = [ledger, fromHex(value), { [kind]: name, readers }];
+    return { gist: isDetached ? await sealDetached(...args) : { stored: await seal(...args), box: null } };
+  },
+  async unseal(ledger, kind, name, stored, files, box, sealedOn) {
+    const options = { [kind]: name, box: optionalBytes(box), sealedOn };
+    const opened = await (await sealing()).unseal(ledger, fromHex(stored), await readerKeys(files), options);
+    return { gist: { ...opened, author: publicKeyText(opened.author) } };
+  },
+  async disclose(ledger, receipt, files, operation, box, sealedOn) {
+    const options = { operation, box: optionalBytes(box), sealedOn };
+    const disclosure = await (await sealing()).disclose(ledger, readProof(receipt), await readerKeys(files), options);
+    return { gist: disclosure.toFile() };
+  },
+  async verify_disclosure(ledger, text, sealedOn) {
+    const { kind, name, value, height, isRead, ...found } = await verifyDisclosure(text, ledger.trust, { sealedOn });
+    const [author, sender] = [found.author, found.sender].map(publicKeyText);
+    return { gist: { kind, name: fromUtf8(name), value, author, sender, height: Number(height), read: isRead } };
   },
 
   async count(ledger, topic) {
