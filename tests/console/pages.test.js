@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFile, truncate, writeFile } from "node:fs/promises";
 import { after, afterEach, test } from "node:test";
 import { generateKey, op, publicKeyText } from "../../crates/client/js/src/node.js";
+import { ReaderKey, disclose, seal, sealDetached } from "../../crates/client/js/src/sealed.js";
 import { Testnet, until } from "../../crates/client/js/test/support/testnet.js";
 import { go, launch, openTab, press, profile, search, shows } from "./support/browser.js";
 import { serve, within } from "./support/console.js";
@@ -179,6 +180,27 @@ test("the page follows a change of members, and proves a receipt across it", asy
   await shows(page, "h2", "Members of epoch 1");
   await go(page, `transaction/${(await ledger.put("epoch", "1")).txid}`);
   await shows(page, ".proof", "The members have changed once since the pinned genesis");
+});
+
+test("sealed values are marked, and a disclosure shows one as text", async () => {
+  const [reader, author] = [ReaderKey.generate(), await generateKey()];
+  const readers = [reader.public];
+  const stored = await seal(ledger.withKey(author), MARKUP, { key: "deal/17", readers });
+  const detached = await sealDetached(ledger, "Ann", { topic: "people", readers });
+  const { receipt } = await ledger.execute([op.put("deal/17", stored), op.append("people", detached.stored)]);
+  await go(page, "data/keys?prefix=deal");
+  await shows(page, ".rows .sealed", `claims the author ${publicKeyText(author.publicKey).slice(0, 8)}`);
+
+  await go(page, "verify");
+  const text = (await disclose(ledger, receipt, [reader], { operation: 0 })).toFile();
+  await choose(file("other.json", text.replace('"value": "3c', '"value": "3d')));
+  await shows(page, "[role=alert]", /other.json proves no value.* not those that the author/);
+  await choose(file("deal.json", text));
+  await shows(page, "h1", /^This sealed value was written in block/);
+  await shows(page, ".whole", MARKUP);
+  await shows(page, ".notice", "The sender is not the author");
+  await shows(page, ".sealed", "Sealed for 1 reader");
+  await shows(page, ".sealed", "Sealed and detached, 178");
 });
 
 test("proof files of every kind verify while all replicas are down", async () => {

@@ -4,6 +4,7 @@ import { name, preview } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { empty, heading, icon, linkButton, reported, table } from "../ui/parts.js";
 import { address, to } from "../ui/routes.js";
+import { storedPreview } from "../ui/sealed.js";
 import { Task } from "../ui/task.js";
 import { count, duration, number } from "../ui/words.js";
 import { writeCard } from "./write.js";
@@ -24,7 +25,7 @@ function row(item) {
   if ("key" in item) {
     const cells = [
       name(item.key),
-      item.value && preview(item.value),
+      item.value && storedPreview(item.value),
       h("span.soft", null, `block ${number(item.revision.height)}`),
     ];
     return { key: to.key(item.key), href: to.key(item.key), cells };

@@ -2,10 +2,10 @@
 
 import { anchorOf } from "../proof/operations.js";
 import { ReadDeniedError, hex } from "../sdk/index.js";
-import { preview } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, notice, reported, table, verified } from "../ui/parts.js";
 import { address } from "../ui/routes.js";
+import { storedPreview } from "../ui/sealed.js";
 import { Task, causeOf, forbidden } from "../ui/task.js";
 import { age, moment, number } from "../ui/words.js";
 import { reopenedFrom } from "./reopened.js";
@@ -36,7 +36,7 @@ export function historyCard(subject, search, unit, sender) {
     const { value: written, height, timeMs, sender: key, txid } = write;
     const how = write.how === "append" ? `entry ${number(write.place)}` : write.how.replace("IfAbsent", " if absent");
     const when = age(timeMs);
-    const what = written ? preview(written) : h("span.soft", null, how === "expire" ? "expired" : "deleted");
+    const what = written ? storedPreview(written) : h("span.soft", null, how === "expire" ? "expired" : "deleted");
     const time = h("span.soft", { title: moment(timeMs) }, when);
     const cells = [h("b", null, number(height)), h("span.soft", null, how), what, sender(key, false), time];
     const show = anchorOf(subject, write.how === "append" ? write.place : undefined);

@@ -3,10 +3,11 @@
 
 import { readHeaders } from "../live/chain.js";
 import { fromHex, isContractName, parsePublicKey, utf8 } from "../sdk/index.js";
-import { asText, name, preview } from "../ui/data.js";
+import { asText, name } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { card, empty, heading, notice, reported, table } from "../ui/parts.js";
 import { address, to, wholeNumber } from "../ui/routes.js";
+import { storedPreview } from "../ui/sealed.js";
 import { Task, causeOf } from "../ui/task.js";
 import { count, number, shortKey } from "../ui/words.js";
 
@@ -91,7 +92,8 @@ async function listed({ ledger, hasKv, bytes, options }, list) {
   const matches = items.map((item) => {
     const own = "key" in item ? item.key : item.name;
     const common = { title: name(own), isExact: own.length === bytes.length };
-    if ("key" in item) return { ...common, kind: "Key", href: to.key(own), detail: item.value && preview(item.value) };
+    if ("key" in item)
+      return { ...common, kind: "Key", href: to.key(own), detail: item.value && storedPreview(item.value) };
     if ("length" in item)
       return { ...common, kind: "Topic", href: to.topic(own), detail: count(item.length, "entry", "entries") };
     return { ...common, kind: "Lease", href: to.lease(own) };

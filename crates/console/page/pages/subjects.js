@@ -5,10 +5,11 @@ import { allowanceFields, permissionList } from "../proof/roles.js";
 import { senderView } from "../proof/sender.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "../proof/state.js";
 import { ReadDeniedError, parsePublicKey } from "../sdk/index.js";
-import { label, name, wholeValue } from "../ui/data.js";
+import { label, name } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { button, card, empty, heading, link, notice, saveButton, seal, verified } from "../ui/parts.js";
 import { decoded, to } from "../ui/routes.js";
+import { wholeStoredValue } from "../ui/sealed.js";
 import { Task, causeOf } from "../ui/task.js";
 import { age, number, shortKey } from "../ui/words.js";
 import { BLOCKS_AT_A_TIME, historyCard } from "./history.js";
@@ -95,7 +96,9 @@ export function keyPage(visit) {
     read: (options) => ledger.get(key, options),
     title: () => name(key),
     body: (read) =>
-      read.value ? [h("div.prose", null, wholeValue(read.value)), valueFields(read)] : empty("The key has no value."),
+      read.value
+        ? [h("div.prose", null, wholeStoredValue(read.value)), valueFields(read)]
+        : empty("The key has no value."),
     history: () =>
       historyCard(
         key,

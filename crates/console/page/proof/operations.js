@@ -9,10 +9,10 @@ import {
   isContractName,
   utf8,
 } from "../sdk/index.js";
-import { change } from "../ui/change.js";
 import { MAX_KEY_BYTES, name, value, wholeKey } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { to } from "../ui/routes.js";
+import { storedChange, storedValue } from "../ui/sealed.js";
 import { count, exactDuration, moment, number, size } from "../ui/words.js";
 import { governanceDeeds } from "./governance.js";
 
@@ -29,7 +29,7 @@ const governance = new WeakMap();
 
 /** @param {Output | undefined} output @returns {Child} */
 function found(output) {
-  if (output?.kind === "value") return ["found ", value(output.value), ` from block ${number(output.height)}`];
+  if (output?.kind === "value") return ["found ", storedValue(output.value), ` from block ${number(output.height)}`];
   if (output?.kind === "lease") {
     const about = output.about.length > 0 && [": ", value(output.about)];
     return [`held with fence ${output.fence} until ${moment(output.expiresMs)} by `, wholeKey(output.sender), about];
@@ -44,13 +44,16 @@ function detail(operation, output) {
   switch (operation.kind) {
     case "put":
     case "putIfAbsent":
-      return ["to ", value(operation.value)];
+      return ["to ", storedValue(operation.value)];
     case "cas":
       return operation.expected
-        ? change(operation.expected, operation.value)
-        : ["from no value to ", value(operation.value)];
+        ? storedChange(operation.expected, operation.value)
+        : ["from no value to ", storedValue(operation.value)];
     case "append":
-      return [output?.kind === "appended" ? `entry ${number(output.index)}: ` : "entry: ", value(operation.entry)];
+      return [
+        output?.kind === "appended" ? `entry ${number(output.index)}: ` : "entry: ",
+        storedValue(operation.entry),
+      ];
     case "acquire":
       return [
         `for ${exactDuration(operation.lastsMs)}`,

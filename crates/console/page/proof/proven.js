@@ -1,11 +1,13 @@
 // The page of a verified proof of any kind: what it says, what it does not say, and its steps.
 
-import { contractRefusal, describeFailure } from "../sdk/index.js";
+import { contractRefusal, describeFailure, hex } from "../sdk/index.js";
 import { name, wholeValue } from "../ui/data.js";
 import { h } from "../ui/dom.js";
 import { card, cardHeader, heading, link, linkButton, seal, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
+import { wholeStoredValue } from "../ui/sealed.js";
 import { count, moment, number, ordinal, sentence, shortKey } from "../ui/words.js";
+import { disclosedStatement } from "./disclosed.js";
 import { deedsOf } from "./operations.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "./state.js";
 import { senderView } from "./sender.js";
@@ -90,7 +92,8 @@ function state(proof, sender) {
       proof.lease && leaseFields(proof.lease, sender),
     );
   const title = proof.value ? "The key had this value" : "The key had no value";
-  const box = proof.value && h("div.prose", null, wholeValue(proof.value));
+  const whole = proof.space === "key" ? wholeStoredValue : wholeValue;
+  const box = proof.value && h("div.prose", null, whole(proof.value));
   return proof.space === "key"
     ? told(title, to.key(proof.key), box, proof.value && valueFields(proof))
     : told(title, undefined, box);
@@ -121,9 +124,16 @@ const aside = (title, ...body) => h("section.card.aside", null, cardHeader(title
 /** Returns the view of a proof, whose file has `text`. @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal @param {string | null} wanted The anchor of operations to show. */
 export function provenView(ledger, signal, wanted = null) {
   const [sender, steps] = [senderView(ledger, signal), proofCard()];
-  /** @param {Proof} proof @param {{ text: () => string, fileName: string, actions: Child }} file */
-  return (proof, { text, fileName, actions }) => {
-    const said = statementOf(proof, sender, wanted);
+  /**
+   * @param {Proof} proof For a disclosure, its receipt.
+   * @param {{ text: () => string, fileName: string, actions: Child, disclosed?: import("../sdk/index.js").VerifiedDisclosure }} file
+   */
+  return (proof, { text, fileName, actions, disclosed }) => {
+    const said = disclosed
+      ? disclosedStatement(disclosed, sender, provenCard(disclosed.receipt, sender, "Its transaction"))
+      : statementOf(proof, sender, wanted);
+    const sealedOn = hex(disclosed?.sealedOn ?? proof.header.ledger);
+    const options = sealedOn === hex(proof.header.ledger) ? "" : ` --sealed-on ${sealedOn}`;
     const failure =
       proof.kind === "receipt" &&
       (describeFailure(proof.result, proof.transaction.app, proof.transaction.payload) ??
@@ -143,7 +153,7 @@ export function provenView(ledger, signal, wanted = null) {
       aside(
         "Check it without this page",
         h("p", null, "Anyone with the proof file and the genesis can repeat these checks offline."),
-        h("code.command", null, `quorate receipt verify ${fileName}`),
+        h("code.command", null, `quorate receipt verify ${fileName}${options}`),
       ),
     ];
     return [
