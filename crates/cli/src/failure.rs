@@ -288,6 +288,11 @@ impl From<quorate_client::Error> for Failure {
         let failure = Self::new(error.code());
         match error {
             quorate_client::Error::Client(error) => error.into(),
+            quorate_client::Error::NoReader(error) => error.into(),
+            quorate_client::Error::Sealed(error) => failure
+                .what("the value cannot be sealed")
+                .why(error.to_string())
+                .fix("stay within this limit"),
             quorate_client::Error::NoAgreement(lack) => failure
                 .what(lack.what())
                 .why(lack.why())
@@ -379,6 +384,9 @@ impl From<NodeError> for Failure {
                     .what(format!("{} does not exist", path.display()))
                     .why("a node needs this configuration file")
                     .fix("create it as in docs/operate/one-organisation.md, or name another file: --config FILE")
+            }
+            NodeError::Signer(cause) => {
+                failure.why("vote.pem refers to the key of an agent").only_fix(cause.fault.fix())
             }
             NodeError::Tls(_) => failure
                 .why("the node's TLS settings are incomplete, or a file that they name is missing or unusable")

@@ -65,6 +65,7 @@ mod progress;
 mod runtime;
 mod safe_files;
 mod schema;
+mod sealing;
 mod text_files;
 mod transaction_file;
 mod values;

@@ -47,12 +47,13 @@ fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>)
 /// Reads a value from a file, or from standard input if the path is `-`. If the file is too large
 /// for a transaction, fails without reading the whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>> {
-    read_at_most(path, limits::MAX_TRANSACTION_BYTES)
+    read_at_most(path, limits::MAX_TRANSACTION_BYTES as usize, "a transaction")
 }
 
-fn read_at_most(path: &Path, most: u32) -> Result<Vec<u8>> {
+/// Like [`read`], with the limit of `what`.
+pub(crate) fn read_at_most(path: &Path, most: usize, what: &str) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let mut fill = |source: &mut dyn Read| source.take(u64::from(most) + 1).read_to_end(&mut bytes);
+    let mut fill = |source: &mut dyn Read| source.take(most as u64 + 1).read_to_end(&mut bytes);
     let is_stdin = path == Path::new(STDIN);
     let done = if is_stdin {
         fill(&mut std::io::stdin().lock())
@@ -61,9 +62,9 @@ fn read_at_most(path: &Path, most: u32) -> Result<Vec<u8>> {
     };
     let name = if is_stdin { Path::new("standard input") } else { path };
     done.map_err(|error| Failure::io(name, &error))?;
-    if bytes.len() > most as usize {
+    if bytes.len() > most {
         return Err(Failure::new(ErrorCode::TooLarge)
-            .what(format!("{} is too large for a transaction", name.display()))
+            .what(format!("{} is too large for {what}", name.display()))
             .why(format!("it has more than {} KiB", most / 1024))
             .fix("keep the data elsewhere, and store their SHA-256 hash in the ledger"));
     }
@@ -108,8 +109,8 @@ mod tests {
         let bytes: Vec<u8> = (0..=255).chain(*b"\r\n").collect();
         std::fs::write(&path, &bytes).expect("a file");
         assert_eq!(read(&path).expect("it fits"), bytes);
-        assert_eq!(read_at_most(&path, 258).expect("it just fits"), bytes);
-        let refused = read_at_most(&path, 257).expect_err("one byte too many");
+        assert_eq!(read_at_most(&path, 258, "").expect("it just fits"), bytes);
+        let refused = read_at_most(&path, 257, "").expect_err("one byte too many");
         assert_eq!(refused.code, ErrorCode::TooLarge);
         // The test uses a sparse file of 1 TB, which does not fit into memory. So it passes only if
         // `read` rejects the file without loading all of it.

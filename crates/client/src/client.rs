@@ -6,8 +6,10 @@ mod contract;
 mod download;
 mod names;
 mod raises;
+mod readers;
 mod reads;
 mod reports;
+mod sealing;
 mod session_pool;
 mod signing;
 mod state;
@@ -20,6 +22,8 @@ pub use access::{
 };
 pub use contract::{Contract, QueryAnswer};
 pub use download::{Leaves, StateDownload};
+pub use readers::{NoReader, ReaderFault};
+pub use sealing::Recipient;
 pub use session_pool::SessionPool;
 
 use crate::error::ClientError;
@@ -62,6 +66,7 @@ pub struct Client {
     window_answer: Arc<tokio::sync::Mutex<Option<blocked::Answer>>>,
     current_reads: Arc<ReadBatcher>,
     followers: Arc<Followers>,
+    known_readers: Arc<readers::KnownReaders>,
     pub(crate) lock_lines: Arc<Lines>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
@@ -91,6 +96,7 @@ impl Client {
             window_answer: Arc::default(),
             current_reads: Arc::new(ReadBatcher::new(pool.clone())),
             followers: Followers::new(pool.clone()),
+            known_readers: Arc::default(),
             lock_lines: Arc::default(),
             pool,
             timeout,

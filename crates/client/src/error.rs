@@ -7,6 +7,7 @@ use crate::governance::ChangeError;
 use crate::lease::LeaseError;
 use crate::link::reason;
 use crate::read::NoAgreement;
+use crate::sealed::{DisclosureError, NoReader, ReaderFileError, SealError};
 use crate::session::SessionError;
 use crate::submit::{Denial, NotCommitted};
 use crate::writer::WriteError;
@@ -55,6 +56,18 @@ pub enum Error {
     /// A [`crate::SessionPool`] has this many sessions, and unsent transactions block all of them.
     #[error("unsent transactions block all {0} sessions: submit them, or wait until they have expired")]
     SessionsBlocked(usize),
+    /// A value cannot be sealed, or does not open.
+    #[error("{0}")]
+    Sealed(#[from] SealError),
+    /// A client has no valid reader key.
+    #[error("{0}")]
+    NoReader(#[from] NoReader),
+    /// A file has no usable reader key.
+    #[error("{0}")]
+    ReaderFile(#[from] ReaderFileError),
+    /// A receipt cannot prove a sealed value, or a disclosure does not verify.
+    #[error("{0}")]
+    Disclosure(#[from] DisclosureError),
 }
 
 impl Error {
@@ -68,6 +81,10 @@ impl Error {
             Self::Change(error) => error.code(),
             Self::NoAgreement(_) => ErrorCode::TooOld,
             Self::SessionsBlocked(_) => ErrorCode::TooManySessions,
+            Self::Sealed(error) => error.code(),
+            Self::ReaderFile(ReaderFileError::File(KeyError::Permissions(..))) => ErrorCode::Permissions,
+            Self::NoReader(_) | Self::ReaderFile(_) => ErrorCode::BadKey,
+            Self::Disclosure(error) => error.code(),
         }
     }
 
@@ -75,10 +92,10 @@ impl Error {
     /// [`ClientError::MayNotRead`] instead.
     pub fn denial(&self) -> Option<Denial> {
         match self {
-            Self::Client(_) | Self::Change(_) | Self::NoAgreement(_) | Self::SessionsBlocked(_) => None,
             Self::NotCommitted(error) => error.denial(),
             Self::Lease(error) => error.denial(),
             Self::Write(error) => error.denial(),
+            _ => None,
         }
     }
 }

@@ -88,6 +88,12 @@ mod submit;
 mod unproven;
 mod writer;
 
+/// Values that only named readers can open. See [`Client::seal`].
+pub mod sealed {
+    pub use crate::client::{NoReader, ReaderFault, Recipient};
+    pub use quorate_sealed::*;
+}
+
 pub use builder::Builder;
 pub use client::governance;
 pub use client::{

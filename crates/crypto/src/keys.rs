@@ -19,6 +19,8 @@ use zeroize::Zeroizing;
 
 mod pem;
 
+pub use pem::der_in;
+
 /// The prefix of public keys in text form.
 const HRP: Hrp = Hrp::parse_unchecked("qpk");
 
@@ -177,16 +179,22 @@ impl Ed25519Signer {
     /// If the file cannot be read, is accessible to other users, or contains no key. Also if the
     /// passphrase is missing or wrong.
     pub fn read_file(path: &Path, passphrase: Option<&str>) -> Result<Self, KeyError> {
-        let name = path.display().to_string();
-        let text = read_private(path).map_err(|error| match error {
-            // A file without a private key, such as member.toml, may legitimately be
-            // world-readable. Report that it is not a key file instead of complaining about its
-            // permissions.
-            KeyError::Permissions(..) if !has_private_key(path) => KeyError::NotAKeyFile(name.clone()),
-            error => error,
-        })?;
-        Self::from_pem(&text, &name, passphrase)
+        Self::from_pem(&read_secret(path)?, &path.display().to_string(), passphrase)
     }
+}
+
+/// Reads the text of a file with a private key of any algorithm.
+///
+/// # Errors
+/// If the file cannot be read, or is accessible to other users.
+pub fn read_secret(path: &Path) -> Result<Zeroizing<String>, KeyError> {
+    read_private(path).map_err(|error| match error {
+        // A file without a private key, such as member.toml, may legitimately be
+        // world-readable. Report that it is not a key file instead of complaining about its
+        // permissions.
+        KeyError::Permissions(name, _) if !has_private_key(path) => KeyError::NotAKeyFile(name),
+        error => error,
+    })
 }
 
 /// Whether the file at `path` contains a private key in PEM form. Also returns `true` if the file

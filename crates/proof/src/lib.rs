@@ -17,6 +17,7 @@ mod portable;
 mod read_index;
 mod receipt;
 mod receipt_file;
+pub mod sealed;
 mod state;
 mod state_file;
 mod trust;

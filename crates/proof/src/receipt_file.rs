@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 const MAX_MERKLE_PATH: usize = 32;
 
 #[derive(Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     schema: String,
     transaction: String,
     signature: String,
@@ -34,9 +34,13 @@ impl Receipt {
     /// # Panics
     /// Never: every field can be written as text.
     pub fn to_json(&self) -> String {
+        to_text(&self.to_file())
+    }
+
+    pub(crate) fn to_file(&self) -> File {
         let text = |digests: &[Digest]| digests.iter().map(Digest::to_string).collect();
         let leaf = self.result.leaf_bytes(&quorate_crypto::transaction_id(&self.transaction.transaction));
-        to_text(&File {
+        File {
             schema: Self::SCHEMA.to_owned(),
             transaction: hex::encode(self.transaction.transaction.signed_bytes()),
             signature: self.transaction.signature.to_string(),
@@ -45,7 +49,7 @@ impl Receipt {
             transaction_path: text(&self.transaction_path.siblings),
             result_path: text(&self.result_path.siblings),
             proof: BlockProofFile::new(&self.header, &self.links, &self.handovers, &self.certificate),
-        })
+        }
     }
 
     /// Reads a receipt file. This does not verify the receipt; [`Receipt::verify`] does.
@@ -57,7 +61,7 @@ impl Receipt {
         from_text(text, Self::from_file, Self::to_json)
     }
 
-    fn from_file(file: &File) -> Result<Self, ReceiptError> {
+    pub(crate) fn from_file(file: &File) -> Result<Self, ReceiptError> {
         if file.schema != Self::SCHEMA {
             return Err(malformed("schema"));
         }

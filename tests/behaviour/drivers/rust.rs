@@ -1,5 +1,7 @@
 //! Makes the suite's calls with the Rust client. `../README.md` has the protocol.
 
+mod sealing;
+
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt};
 use quorate_client::v1::read_local_request::Query;
@@ -276,6 +278,6 @@ async fn call(request: Request) -> Result<Value, Error> {
             leaves.sort();
             proven((), (download.header(), leaves))
         }
-        other => panic!("there is no call {other}"),
+        other => json!({ "gist": sealing::call(&client, other, &request.args).await? }),
     })
 }

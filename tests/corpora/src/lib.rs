@@ -17,6 +17,8 @@
 //! | `bundle` | a payload of `coord` | as for an encoding; a replay gives the same leaves, whose sums are right; the work is paid for |
 //! | `contract` | a WebAssembly module | the engine runs whatever the check accepts; the fuel that a call reports is what it needs |
 //! | `agent` | an SSH agent's answer, or a key file that refers to an agent | as for an encoding |
+//! | `sealed` | a sealed value, or the file of a reader key | as for an encoding; no box opens to another value |
+//! | `disclosure` | a disclosure, or the operations in one | one text; none verifies with another value |
 //! | `core` | a sequence of inputs of one member | no panic, no contradicting statements |
 
 mod agent;
@@ -37,6 +39,7 @@ pub mod mutate;
 #[cfg(feature = "transport")]
 mod proxy;
 mod receipt;
+mod sealed;
 pub mod seeds;
 mod store;
 mod texts;
@@ -56,6 +59,7 @@ pub use proxy::proxy;
 #[cfg(feature = "transport")]
 pub use quorate::fuzzing::{files, import};
 pub use receipt::receipt;
+pub use sealed::{disclosure, sealed};
 pub use store::{reopen, store};
 pub use texts::{genesis, texts};
 #[cfg(feature = "transport")]
@@ -80,6 +84,8 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("contract", contract),
     ("core", core),
     ("agent", agent),
+    ("sealed", sealed),
+    ("disclosure", disclosure),
     #[cfg(feature = "transport")]
     ("preface", preface),
     #[cfg(feature = "transport")]

@@ -33,6 +33,7 @@ pub fn all() -> Vec<Seed> {
     seeds.extend(bundle::samples().map(|(name, payload)| ("bundle", name.to_owned(), payload)));
     seeds.extend(crate::contract::samples().map(|(name, module)| ("contract", name.to_owned(), module)));
     seeds.extend(crate::agent::samples().map(|(name, bytes)| ("agent", name.to_owned(), bytes)));
+    seeds.extend(crate::sealed::samples().map(|(target, name, bytes)| (target, name.to_owned(), bytes)));
     regressions(&mut seeds);
     #[cfg(feature = "transport")]
     network_inputs(&mut seeds);

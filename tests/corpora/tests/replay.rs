@@ -92,6 +92,8 @@ targets! {
     contract: 20_000,
     core: 150,
     agent: 20_000,
+    sealed: 500,
+    disclosure: 1_000,
 }
 
 #[cfg(feature = "transport")]

@@ -5,12 +5,13 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 /// The commands that talk to no ledger of the user's choice, and sign with no key of the user's.
-const SELF_CONTAINED: [&str; 16] = [
+const SELF_CONTAINED: [&str; 17] = [
     "dev",
     "testnet",
     "tls",
     "etcd",
     "password",
+    "reader new",
     "contract new",
     "contract build",
     "contract test",

@@ -9,6 +9,7 @@ pub(crate) mod history;
 mod hold;
 mod kv;
 mod leases;
+pub(crate) mod reader;
 mod receipt;
 mod sql;
 mod topic;
@@ -83,6 +84,9 @@ pub(crate) enum Command {
     /// Check receipts, which prove outcomes to anybody who has the genesis
     #[command(subcommand, alias = "receipts")]
     Receipt(receipt::Command),
+    /// Create and publish the keys that open sealed values
+    #[command(subcommand, alias = "readers")]
+    Reader(reader::Command),
 }
 
 /// The documents that these commands write.
@@ -99,6 +103,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     leases::DOCUMENTS,
     block::DOCUMENTS,
     receipt::DOCUMENTS,
+    reader::DOCUMENTS,
     sql::DOCUMENTS,
 ];
 
@@ -142,6 +147,7 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         }
         Command::Block(command) => online(block::run(context, command)),
         Command::Receipt(command) => receipt::run(context, &command),
+        Command::Reader(command) => reader::run(context, &command),
     };
     done.map(|()| 0)
 }

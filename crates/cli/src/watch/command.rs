@@ -114,6 +114,7 @@ impl Call<'_> {
         guard
             .env("QUORATE_WATCH_EVENT", kind)
             .env("QUORATE_WATCH_ID", self.id)
+            .env("QUORATE_WATCH_AUTHOR", self.event.document["sealed"]["author"].as_str().unwrap_or_default())
             .env("QUORATE_WATCH_KEY_HEX", hex::encode(key))
             .env("QUORATE_WATCH_HEIGHT", self.height.to_string())
             .env("QUORATE_WATCH_REV", revision.as_deref().unwrap_or_default())

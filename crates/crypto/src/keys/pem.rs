@@ -76,6 +76,13 @@ pub(super) fn read_public(text: &str) -> Option<PublicKeyBytes> {
     PublicKeyBytes::from_public_key_pem(&strict(label, digits?)).ok()
 }
 
+/// The DER of the first key in `text` whose PEM label ends with `kind`, whatever its algorithm.
+pub fn der_in(text: &str, kind: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let (label, digits) = find(text, kind)?;
+    let (_, document) = SecretDocument::from_pem(&strict(label, digits?)).ok()?;
+    Some(document.to_bytes())
+}
+
 /// Finds the first key in `text` whose label ends with `kind`. Returns the key's PEM label, and the body between the
 /// BEGIN and END lines. The body is `None` if the END line is missing.
 fn find<'t>(text: &'t str, kind: &str) -> Option<(&'t str, Option<&'t str>)> {

@@ -80,7 +80,7 @@ pub(crate) struct Lines {
     /// The entries keep the order of the lines, and lose their line endings. A line from a slow pipe
     /// is sent at once. If the command stops early, it says which lines are written, and how to go
     /// on without repeating or skipping one.
-    #[arg(long, conflicts_with_all = ["fence", "receipt"])]
+    #[arg(long, conflicts_with_all = ["fence", "receipt", "readers"])]
     pub(super) lines: bool,
     /// With --lines, skip the lines before line N; the first line is 1
     #[arg(long, value_name = "N", requires = "lines", value_parser = value_parser!(u64).range(1..))]

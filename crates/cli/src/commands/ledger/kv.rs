@@ -11,17 +11,19 @@ use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::options::duration;
-use crate::outcome::{Fence, Write, document, line, revision, write};
+use crate::outcome::{Committed, Fence, Write, document, line, revision, write};
 use crate::output::{List, bytes, time};
 use crate::pages::{Consistency, Lister, Pages, Prefix, some_keys};
 use crate::schema::{Document, Fields, LIST, SENDER, WRITTEN};
+use crate::sealing::{Open, SEALED, Seal, UNOPENED};
 use crate::values;
 use crate::watch::Watch;
 use clap::Subcommand;
 use get::Get;
+use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::KvScan;
-use quorate_client::{Operation, Operations, v1};
+use quorate_client::{Operation, v1};
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -47,6 +49,8 @@ pub(crate) enum Kv {
         /// can stay up to 25% longer than TIME
         #[arg(long, value_name = "TIME", value_parser = duration)]
         ttl: Option<Duration>,
+        #[command(flatten)]
+        seal: Seal,
         #[command(flatten)]
         fence: Fence,
         #[command(flatten)]
@@ -82,6 +86,8 @@ pub(crate) enum Kv {
         /// Set the key only if it does not exist yet
         #[arg(long)]
         expect_absent: bool,
+        #[command(flatten)]
+        seal: Seal,
         #[command(flatten)]
         fence: Fence,
         #[command(flatten)]
@@ -129,6 +135,8 @@ pub(crate) enum Kv {
         prefix: Option<OsString>,
         #[command(flatten)]
         watch: Watch,
+        #[command(flatten)]
+        open: Open,
         /// Write only the new values, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
@@ -166,27 +174,37 @@ pub(crate) enum Kv {
 
 pub(crate) async fn run(context: &Context, command: Kv) -> Result {
     match command {
-        Kv::Put { name, value, file, if_absent, ttl, fence, write: how } => {
-            let (key, value) = (key(name)?, values::given(value, file.as_deref())?);
+        Kv::Put { name, value, file, if_absent, ttl, seal, fence, write: how } => {
+            let (key, value) = (key(name)?, seal.value(value, file.as_deref())?);
             let expire = ttl.map(|lasts| Operation::Expire { key: key.clone(), lasts_ms: millis(lasts) });
-            let put =
-                if if_absent { Operation::PutIfAbsent { key, value } } else { Operation::Put { key, value } };
-            change(context, &how, "quorate.kv.put.v1", fence.before([put].into_iter().chain(expire))?).await
+            let written = seal.write(context, &how, (Name::key(&key[..]), value), |value| {
+                let put = if if_absent {
+                    Operation::PutIfAbsent { key, value }
+                } else {
+                    Operation::Put { key, value }
+                };
+                fence.before([put].into_iter().chain(expire))
+            });
+            written.await.map(|committed| print(context, "quorate.kv.put.v1", &committed))
         }
         Kv::Delete { name, fence, write: how } => {
             // Unlike the other writes, `kv delete` accepts an empty key, because an old ledger may
             // contain one.
             let delete = Operation::Delete { key: name.into_vec() };
-            change(context, &how, "quorate.kv.delete.v1", fence.before([delete])?).await
+            let written = write(context, &how, fence.before([delete])?);
+            written.await.map(|committed| print(context, "quorate.kv.delete.v1", &committed))
         }
-        Kv::Cas { name, value, file, expect, expect_file, expect_absent: _, fence, write: how } => {
+        Kv::Cas { name, value, file, expect, expect_file, expect_absent: _, seal, fence, write: how } => {
             let expected = match expect_file {
                 Some(path) => Some(values::read(&path)?),
                 None => expect.map(OsString::into_vec),
             };
-            let operation =
-                Operation::Cas { key: key(name)?, expected, value: values::given(value, file.as_deref())? };
-            change(context, &how, "quorate.kv.cas.v1", fence.before([operation])?).await
+            seal.check_expected(expected.as_deref())?;
+            let (key, value) = (key(name)?, seal.value(value, file.as_deref())?);
+            let written = seal.write(context, &how, (Name::key(&key[..]), value), |value| {
+                fence.before([Operation::Cas { key, expected, value }])
+            });
+            written.await.map(|committed| print(context, "quorate.kv.cas.v1", &committed))
         }
         Kv::Import(asked) => bulk::import(context, asked).await,
         Kv::Get(asked) => get::run(context, &asked).await,
@@ -197,10 +215,10 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, keys_only, &consistency)
                 .await
         }
-        Kv::Watch { name, prefix, watch: options, raw } => {
+        Kv::Watch { name, prefix, watch: options, open, raw } => {
             let name = name.map(key).transpose()?;
             let prefix = prefix.map(OsString::into_vec).unwrap_or_default();
-            watch::follow(context, &options, (name.as_deref(), &prefix), raw).await
+            watch::follow(context, &options, (name.as_deref(), &prefix), &open, raw).await
         }
     }
 }
@@ -211,10 +229,8 @@ fn key(name: OsString) -> Result<Vec<u8>> {
     named("key", &key).map(|()| key)
 }
 
-async fn change(context: &Context, how: &Write, schema: &str, operations: Operations) -> Result {
-    let committed = write(context, how, operations).await?;
-    context.output.data(&document(schema, &committed.done), || line(&committed));
-    Ok(())
+fn print(context: &Context, schema: &str, committed: &Committed) {
+    context.output.data(&document(schema, &committed.done), || line(committed));
 }
 
 async fn list(
@@ -278,6 +294,7 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("revision", "string"),
             ("block_time", "time"),
             ("proof", "{kind: string, txid?: hash, signers: integer}|null"),
+            SEALED,
         ],
     ),
     ("kv.list", LIST, &[("entries", "[{key: bytes, value?: bytes, revision: string, expires: time|null}]")]),
@@ -294,6 +311,8 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("expiries_complete_from", "any"),
             ("may_miss_expiries", "boolean"),
             ("id?", "string"),
+            SEALED,
+            UNOPENED,
         ],
         SENDER,
     ),

@@ -1,5 +1,6 @@
 //! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
 
+mod disclosure;
 mod notary;
 
 use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
@@ -13,9 +14,11 @@ use crate::outcome::{document, lease_document};
 use crate::output::{bytes, time};
 use crate::safe_files;
 use crate::schema::{Document, Fields, RIGHTS, WRITTEN};
+use crate::sealing::{Open, SealedOn};
 use crate::text_files;
 use clap::Subcommand;
 use notary::{Claim, Found};
+use quorate_client::sealed::Disclosure;
 use quorate_client::{
     Client, ErrorCode, Expiry, Lease, ProvenOutcome, ProvenRead, Receipt, TrustRoot, VerifiedReceipt,
 };
@@ -34,7 +37,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Check a receipt against the genesis, offline
+    /// Check a receipt, a disclosure or another proof against the genesis, offline
     Verify {
         /// The receipt; - for stdin
         file: PathBuf,
@@ -45,6 +48,26 @@ pub(crate) enum Command {
         /// exactly 32 bytes, or as a word of 64 hex digits within any text.
         #[arg(long = "file", value_name = "DOCUMENT")]
         notarised: Option<PathBuf>,
+        #[command(flatten)]
+        sealed_on: SealedOn,
+    },
+    /// Prove a sealed value to somebody who is not among its readers, offline
+    ///
+    /// Prints a disclosure: the receipt, with the value that its transaction has written or read. Whoever has
+    /// that and the genesis can read the value and verify it. It opens no other sealed value.
+    #[command(
+        mut_arg("open", |open| open.required(true)),
+        after_help = "Example:\n  quorate kv get deals/17 --open reader.pem --receipt r.json\n  quorate receipt \
+                      disclose r.json --open reader.pem > deal.json\n  quorate receipt verify deal.json"
+    )]
+    Disclose {
+        /// The receipt; - for stdin
+        file: PathBuf,
+        /// Which operation, from 0. Needed if several have a sealed value
+        #[arg(long, value_name = "INDEX")]
+        operation: Option<u32>,
+        #[command(flatten)]
+        open: Open,
     },
     /// Print the content of a receipt without checking it
     Show {
@@ -55,7 +78,10 @@ pub(crate) enum Command {
 
 pub(crate) fn run(context: &Context, command: &Command) -> Result {
     match command {
-        Command::Verify { file, notarised } => verify(context, file, notarised.as_deref()),
+        Command::Verify { file, notarised, sealed_on } => {
+            verify(context, file, notarised.as_deref(), &sealed_on.sealed_on)
+        }
+        Command::Disclose { file, operation, open } => disclosure::disclose(context, file, open, *operation),
         Command::Show { file } => show(context, file),
     }
 }
@@ -70,6 +96,8 @@ enum Proof {
     State(StateProof),
     /// Proves the access rights of a client or operator key at a given height.
     Key(KeyProof),
+    /// Proves the contents of a sealed value.
+    Disclosure(Disclosure),
 }
 
 /// The largest size of a proof file in bytes. The limit is high because a proof grows by up to 70
@@ -92,6 +120,10 @@ fn read(path: &Path) -> Result<Proof> {
         error => unreadable(path, &error.to_string()),
     })?;
     let kind: Kind = serde_json::from_str(&text).unwrap_or_default();
+    if kind.schema == Disclosure::SCHEMA {
+        let read = Disclosure::from_json(&text).map(Proof::Disclosure);
+        return read.map_err(|error| unreadable(path, &error.to_string()));
+    }
     if kind.receipt.is_some() {
         let words = match path.as_os_str().as_bytes() {
             b"-" => "ANSWER".to_owned(),
@@ -164,7 +196,7 @@ fn refused(path: &Path, ledger: LedgerId, trust: &TrustRoot, why: &str) -> Failu
     failure.what(format!("{} does not verify", path.display())).why(why)
 }
 
-fn verify(context: &Context, path: &Path, notarised: Option<&Path>) -> Result {
+fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &[LedgerId]) -> Result {
     if path == Path::new("-") && notarised == Some(path) {
         return Err(Failure::new(ErrorCode::Usage)
             .what("the receipt and --file both name standard input")
@@ -176,6 +208,9 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>) -> Result {
     let receipt = match (proof, &claim) {
         (Proof::Receipt(receipt), _) => receipt,
         (Proof::State(state), _) => return verify_state(context, path, &trust, &state, claim.as_ref()),
+        (Proof::Disclosure(one), _) => {
+            return disclosure::verify(context, (path, &one), (&trust, sealed_on), claim.as_ref());
+        }
         (Proof::Expiry(expiry), None) => return verify_expiry(context, path, &trust, &expiry),
         (Proof::Key(key), None) => return verify_key(context, path, &trust, &key),
         (Proof::Expiry(_), Some(claim)) => {
@@ -442,7 +477,7 @@ fn show_expiry(context: &Context, expiry: &Expiry) {
 fn show(context: &Context, path: &Path) -> Result {
     context.output.note("not verified; to check the file against the genesis: quorate receipt verify");
     let receipt = match read(path)? {
-        Proof::Receipt(receipt) => receipt,
+        Proof::Receipt(receipt) | Proof::Disclosure(Disclosure { receipt, .. }) => receipt,
         Proof::Expiry(expiry) => {
             show_expiry(context, &expiry);
             return Ok(());
@@ -523,6 +558,7 @@ const FILE: (&str, &str) =
     ("file?", "{sha256: hash, operation: integer|null, kind: string, name: bytes, part: string}");
 
 pub(super) const DOCUMENTS: &[Document] = &[
+    disclosure::DOCUMENT,
     ("rights.show", RIGHTS, &[("verified", "boolean"), ("ledger", "hash")]),
     ("rights.verify", RIGHTS, &[("valid", "boolean"), ("signed_by", "strings"), ("ledger", "hash")]),
     ("expiry.show", EXPIRY, &[("verified", "boolean")]),

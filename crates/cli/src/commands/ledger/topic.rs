@@ -9,13 +9,14 @@ use crate::commands::ledger::history::{self, History, Range};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::Result;
-use crate::outcome::{Fence, Write, document, line, revision, write};
+use crate::outcome::{Fence, Write, document, line, revision};
 use crate::output::{List, bytes};
 use crate::pages::{Consistency, Lister, Pages, Prefix};
 use crate::schema::{Document, LIST, SENDER, WRITTEN};
-use crate::values;
+use crate::sealing::{Open, SEALED, Seal, UNOPENED};
 use crate::watch::{Event, Watch, blocks};
 use clap::Subcommand;
+use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
 use quorate_client::{
@@ -42,6 +43,8 @@ pub(crate) enum Topic {
         file: Option<PathBuf>,
         #[command(flatten)]
         lines: Lines,
+        #[command(flatten)]
+        seal: Seal,
         #[command(flatten)]
         fence: Fence,
         #[command(flatten)]
@@ -74,6 +77,8 @@ pub(crate) enum Topic {
         /// List at most this many entries; without this option, all are listed
         #[arg(long)]
         limit: Option<u32>,
+        #[command(flatten)]
+        open: Open,
         /// Write only the entries, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
@@ -87,6 +92,8 @@ pub(crate) enum Topic {
         topic: Option<OsString>,
         #[command(flatten)]
         watch: Watch,
+        #[command(flatten)]
+        open: Open,
         /// Write only the entries, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
@@ -121,16 +128,16 @@ const FIRST_TOPICS: u32 = 1_000;
 
 pub(crate) async fn run(context: &Context, command: Topic) -> Result {
     match command {
-        Topic::Append { topic, entry, file, lines, fence, write: how } => {
+        Topic::Append { topic, entry, file, lines, seal, fence, write: how } => {
             let topic = topic.into_vec();
             named("topic", &topic)?;
             if lines.lines {
                 let file = entry.map(PathBuf::from).or(file).unwrap_or_else(|| "-".into());
                 return bulk::append(context, topic, &file, &lines, how.valid_for).await;
             }
-            let entry = values::given(entry, file.as_deref())?;
-            let operation = Operation::Append { topic, entry };
-            let committed = write(context, &how, fence.before([operation])?).await?;
+            let entry = (Name::topic(&topic[..]), seal.value(entry, file.as_deref())?);
+            let append = |entry| fence.before([Operation::Append { topic, entry }]);
+            let committed = seal.write(context, &how, entry, append).await?;
             let index = committed.done.outputs().into_iter().find_map(|output| match output {
                 OperationOutput::Appended { index } => Some(index),
                 _ => None,
@@ -140,11 +147,12 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             });
             Ok(())
         }
-        Topic::Read { topic, from, consistency, no_authors, limit, raw } => {
+        Topic::Read { topic, from, consistency, no_authors, limit, open, raw } => {
             let client = context.client(None).await?;
             has_keys(&client).await?;
             let read = Read {
                 context,
+                opening: open.read(client.trust().ledger())?,
                 client,
                 topic: topic.into_vec(),
                 from,
@@ -166,38 +174,44 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
         Topic::List { prefix, after, limit, consistency } => {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, &consistency).await
         }
-        Topic::Watch { topic, mut watch, raw } => {
-            follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, raw).await
+        Topic::Watch { topic, mut watch, open, raw } => {
+            follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, &open, raw).await
         }
     }
 }
 
-async fn follow(context: &Context, topic: &[u8], watch: &Watch, raw: bool) -> Result {
+async fn follow(context: &Context, topic: &[u8], watch: &Watch, open: &Open, raw: bool) -> Result {
     named("topic", topic)?;
     let of_topic = |block: &VerifiedBlock| -> Vec<Appended> {
         block.appended().into_iter().filter(|appended| appended.topic == topic).collect()
     };
     let client = context.client(None).await?;
     has_keys(&client).await?;
+    let opening = open.read(client.trust().ledger())?;
     let subject = format!("topic watch {}", shell_word(topic));
     blocks(context, &client, (watch, subject), of_topic, |block, entry, place, names| {
+        let item = opening.item(&Name::topic(topic), entry.entry);
+        if raw {
+            item.warn_if_left_out(context.output, &format!("entry {}", entry.place));
+        }
         let mut document = json!({
             "schema": "quorate.topic.watch.v1", "topic": bytes(topic), "index": entry.place,
-            "entry": bytes(&entry.entry), "txid": entry.id.to_string(), "height": block.header.height.get(),
+            "entry": bytes(item.bytes()), "txid": entry.id.to_string(), "height": block.header.height.get(),
         });
         let made_by = (0..).zip(&block.transactions).find(|(_, (id, ..))| *id == entry.id);
         let sender = made_by.map(|(_, (_, signed, _))| signed.transaction.sender);
         if let Some(sender) = &sender {
             names.add_sender(&mut document, sender);
         }
-        let by = names.end_of_line(context.output, sender.as_ref());
+        item.mark(&mut document, "entry");
+        let by = item.end_of_line(names) + &names.end_of_line(context.output, sender.as_ref());
         Event {
             place,
             document,
-            line: (!raw).then(|| format!("{}\t{}{by}", entry.place, shown(&entry.entry))),
-            kind: "append",
+            line: (!raw).then(|| format!("{}\t{}{by}", entry.place, shown(item.bytes()))),
+            kind: item.event("append"),
             key: entry.topic,
-            value: entry.entry,
+            value: item.bytes().to_vec(),
             revision: made_by.map(|(index, _)| revision(block.header.height.get(), index)),
             index: Some(entry.place),
         }
@@ -274,7 +288,9 @@ pub(super) const DOCUMENTS: &[Document] = &[
         &[
             ("topic", "bytes"),
             ("index", "integer"),
-            ("entry", "bytes"),
+            ("entry", "bytes|null"),
+            SEALED,
+            UNOPENED,
             ("txid", "hash"),
             ("height", "integer"),
             ("id?", "string"),
@@ -288,8 +304,8 @@ pub(super) const DOCUMENTS: &[Document] = &[
             ("topic", "bytes"),
             (
                 "entries",
-                "[{index: integer, entry: bytes, txid: string, height: integer, sender?: string,
-              sender_name?: any, unproven?: strings}]",
+                "[{index: integer, entry: bytes|null, txid: string, height: integer, sender?: string,
+              sender_name?: any, unproven?: strings, sealed?: {author: string, commitment: hash}, unopened?: string}]",
             ),
         ],
     ),

@@ -2,7 +2,7 @@
 
 mod add;
 pub(crate) mod file;
-pub(in crate::commands) mod keys;
+pub(crate) mod keys;
 mod show;
 mod taken_names;
 
@@ -91,6 +91,10 @@ pub(crate) enum Access {
         /// Revoke the old key immediately
         #[arg(long)]
         at_once: bool,
+        /// The client's reader key, which the new key then publishes. Without this, nobody can seal values for
+        /// the client until it publishes again
+        #[arg(long, value_name = "FILE")]
+        open: Option<PathBuf>,
     },
     /// List the keys of all clients, sorted by name
     List {
@@ -233,7 +237,7 @@ pub(crate) async fn run(context: &Context, command: Access) -> Result {
         Access::Unfreeze { client, wait } => {
             change_client(&wait.onto(context), &client, AccessChange::UnfreezeClient).await
         }
-        Access::Rotate { to, at_once } => rotate(context, &to, at_once).await,
+        Access::Rotate { to, at_once, open } => rotate(context, &to, at_once, open.as_deref()).await,
         Access::List { former } => show::clients(context, former).await,
         Access::Show { client, receipt } => show::client(context, &client, receipt.as_deref()).await,
     }
@@ -335,7 +339,8 @@ async fn change_client(
     council.decide(change(key)).await
 }
 
-async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
+async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>) -> Result {
+    let reader = open.map(quorate_client::sealed::ReaderKey::read_file).transpose()?;
     let client = context.client(None).await?;
     council::need_rules(client.access().settings().await?.rules)?;
     let next = context.read_key(to).map_err(|failure| match to.exists() {
@@ -361,7 +366,9 @@ async fn rotate(context: &Context, to: &Path, at_once: bool) -> Result {
         let old = if at_once { "the old key is revoked" } else { "the old key expires in an hour" };
         format!("sign with {} from now on; {old}", to.display())
     });
-    Ok(())
+    let mut with_next = context.clone();
+    with_next.global.key = Some(to.to_owned());
+    crate::commands::ledger::reader::after_rotation(&with_next, reader).await
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[

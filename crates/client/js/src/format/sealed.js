@@ -51,7 +51,7 @@ export async function writeSealed({ author, context, commitment, box, isDetached
  * Whether bytes begin as a sealed value does. Anybody can write such bytes, so they may not open.
  * @param {Uint8Array | null} bytes Null is the value of an absent key.
  */
-export const isSealed = (bytes) => isBytes(bytes) && startsWith(bytes, SEALED);
+export const isSealed = (bytes) => isBytes(bytes) && bytes.length >= HEAD_BYTES && startsWith(bytes, SEALED);
 
 /** `box` is null if the value is detached. @param {Uint8Array} stored */
 export function readSealed(stored) {

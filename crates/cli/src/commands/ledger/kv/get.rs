@@ -6,10 +6,13 @@ use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
 use crate::options::{KeyUse, duration};
 use crate::outcome::{Write, revision, write_with};
 use crate::output::{bytes, time};
+use crate::sealing::{Item, Open, Opening, does_not_open};
 use clap::Args;
+use quorate_client::sealed::{Name, is_sealed};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
     Client, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
@@ -51,6 +54,17 @@ pub(crate) struct Get {
     at_least: u64,
     #[command(flatten)]
     write: Write,
+    #[command(flatten)]
+    open: Open,
+}
+
+/// A value, and how it was read.
+struct Found {
+    stored: StoredValue,
+    consistency: &'static str,
+    proof: Value,
+    /// The height and the time of the block at which it was read.
+    block: (u64, u64),
 }
 
 impl Get {
@@ -63,7 +77,7 @@ impl Get {
 }
 
 pub(super) async fn run(context: &Context, asked: &Get) -> Result {
-    let Get { name, consistency, max_age, at_least, write: how } = asked;
+    let Get { name, consistency, max_age, at_least, write: how, open } = asked;
     let (name, consistency) = (name.as_bytes(), consistency.as_deref());
     if consistency != Some("proven") && (max_age.is_some() || *at_least > 0) {
         context.output.note("warning: --max-age and --at-least have no effect without --consistency proven");
@@ -73,9 +87,17 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
     }
     let client = context.client((asked.key_use() == KeyUse::Signs).then_some(how.valid_for)).await?;
     has_keys(&client).await?;
+    let opening = open.read(client.trust().ledger())?;
+    let found = read(context, &client, asked).await?;
+    print(context, &client, name, found, &opening).await
+}
+
+async fn read(context: &Context, client: &Client, asked: &Get) -> Result<Found> {
+    let Get { max_age, at_least, write: how, .. } = asked;
+    let (name, consistency) = (asked.name.as_bytes(), asked.consistency.as_deref());
     let keys = [StateKey::Kv(name)];
     let read = match consistency {
-        Some("local") => return get_local(context, &client, name).await,
+        Some("local") => return get_local(context, client, name).await,
         Some("proven") => {
             client.read_proven(&keys, Freshness { height: *at_least, max_age: *max_age }).await?
         }
@@ -90,15 +112,15 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
                 Err(error) if error.because(quorate_client::Reason::MissingRight).is_some() => {
                     return Err(error.into());
                 }
-                _ => return get_ordered(context, &client, how, name).await,
+                _ => return get_ordered(context, client, how, name).await,
             }
         }
-        _ => return get_ordered(context, &client, how, name).await,
+        _ => return get_ordered(context, client, how, name).await,
     };
     if consistency.is_some() {
         note_state(context, &read);
     }
-    print_proven(context, &client, how, name, &read)
+    proven(client, how, name, &read)
 }
 
 /// Whether the key's time has passed, but no block has followed. A transaction would not find the key.
@@ -120,7 +142,7 @@ fn absent(name: &[u8], why: String) -> Failure {
 
 /// Reads a key with a transaction. The receipt proves which value the key had when the ledger
 /// executed the transaction.
-async fn get_ordered(context: &Context, client: &Client, how: &Write, name: &[u8]) -> Result {
+async fn get_ordered(context: &Context, client: &Client, how: &Write, name: &[u8]) -> Result<Found> {
     let operation = Operation::Get { key: name.to_vec() };
     let committed = write_with(context, client, how, Operations(vec![operation])).await?;
     let verified = &committed.done.verified;
@@ -134,8 +156,12 @@ async fn get_ordered(context: &Context, client: &Client, how: &Write, name: &[u8
     };
     let proof =
         json!({ "kind": "receipt", "txid": verified.id.to_string(), "signers": verified.signers.len() });
-    print_value(context, name, &found, ("ordered", proof), (verified.height.get(), verified.time.0));
-    Ok(())
+    Ok(Found {
+        stored: found,
+        consistency: "ordered",
+        proof,
+        block: (verified.height.get(), verified.time.0),
+    })
 }
 
 fn note_state(context: &Context, read: &ProvenRead) {
@@ -150,8 +176,8 @@ fn note_state(context: &Context, read: &ProvenRead) {
     ));
 }
 
-/// Prints a key that was read from the state at a certified block, and saves the proof.
-fn print_proven(context: &Context, client: &Client, how: &Write, name: &[u8], read: &ProvenRead) -> Result {
+/// Takes a key from the state at a certified block, and saves the proof.
+fn proven(client: &Client, how: &Write, name: &[u8], read: &ProvenRead) -> Result<Found> {
     let consistency = match read.guarantee {
         Guarantee::Proven => "proven",
         Guarantee::Current => "current",
@@ -164,8 +190,7 @@ fn print_proven(context: &Context, client: &Client, how: &Write, name: &[u8], re
         return Err(absent(name, format!("proven absent in block {} by {signers} members", header.height)));
     };
     let proof = json!({ "kind": "state", "signers": signers });
-    print_value(context, name, &found, (consistency, proof), (header.height.get(), header.time.0));
-    Ok(())
+    Ok(Found { stored: found, consistency, proof, block: (header.height.get(), header.time.0) })
 }
 
 /// Describes a replica's claim of how long it has been cut off (X4). A replica that has heard from
@@ -178,7 +203,7 @@ fn last_contact(silent_ms: u128) -> String {
 }
 
 /// Reads a key from one replica, without proof.
-async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result {
+async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result<Found> {
     let read = client.read_local(Query::KvGet(name.to_vec())).await?;
     let answer = &read.answer;
     context.output.note(format!(
@@ -198,23 +223,32 @@ async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result {
     };
     let found =
         StoredValue { height: entry.height, index: entry.index, value: entry.value.clone(), expires: None };
-    print_value(context, name, &found, ("local", Value::Null), (answer.height, answer.block_time_ms));
-    Ok(())
+    Ok(Found {
+        stored: found,
+        consistency: "local",
+        proof: Value::Null,
+        block: (answer.height, answer.block_time_ms),
+    })
 }
 
-/// Prints the value in `found`. The JSON output also includes `consistency`, `proof`, `height` and
-/// `block_time`. `height` and `block_time` describe the block at which the value was read.
-fn print_value(
-    context: &Context,
-    name: &[u8],
-    found: &StoredValue,
-    (consistency, proof): (&str, Value),
-    (height, block_time): (u64, u64),
-) {
-    let document = json!({
+async fn print(context: &Context, client: &Client, name: &[u8], found: Found, opening: &Opening) -> Result {
+    let Found { stored: found, consistency, proof, block: (height, block_time) } = found;
+    let item = opening.item(&Name::key(name), found.value);
+    match &item {
+        Item::Unopened(why) => return Err(does_not_open(&format!("the value of {}", quoted(name)), *why)),
+        _ if context.output.is_json() => {}
+        Item::Stored(value) if is_sealed(value) => {
+            context.output.note("this value is sealed; to read it: --open FILE")
+        }
+        _ => item
+            .state(&KeyNames::of(client, item.author()).await)
+            .into_iter()
+            .for_each(|by| context.output.note(by)),
+    }
+    let mut document = json!({
         "schema": "quorate.kv.get.v1",
         "key": bytes(name),
-        "value": bytes(&found.value),
+        "value": bytes(item.bytes()),
         "revision": revision(found.height, found.index),
         "height": height,
         "block_time": time(block_time),
@@ -222,7 +256,9 @@ fn print_value(
         "unproven": Vec::from_iter(proof.is_null().then_some("*")),
         "proof": proof,
     });
-    context.output.value(&document, &found.value);
+    item.mark(&mut document, "value");
+    context.output.value(&document, item.bytes());
+    Ok(())
 }
 
 #[cfg(test)]

@@ -2,12 +2,14 @@
 
 use crate::checks::has_keys;
 use crate::context::Context;
-use crate::escape::{shell_word, shown};
+use crate::escape::{quoted, shell_word, shown};
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::outcome::revision;
 use crate::output::{Output, bytes};
+use crate::sealing::{Item, Open};
 use crate::watch::{Event, Feed, Place, Watch};
+use quorate_client::sealed::Name;
 use quorate_client::{BlockChanges, Change, PublicKey};
 use serde_json::json;
 
@@ -17,10 +19,12 @@ pub(super) async fn follow(
     context: &Context,
     watch: &Watch,
     (name, prefix): (Option<&[u8]>, &[u8]),
+    open: &Open,
     raw: bool,
 ) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
+    let opening = open.read(client.trust().ledger())?;
     let subject = match name {
         Some(name) => format!("kv watch {}", shell_word(name)),
         None => format!("kv watch --prefix {}", shell_word(prefix)),
@@ -48,7 +52,11 @@ pub(super) async fn follow(
             let place =
                 if change.is_expiry() { Place::Expiry(change.key.clone()) } else { Place::Number(writes) };
             writes += u64::from(!change.is_expiry());
-            let mut event = event(context.output, (height, place), change, (sender, &names));
+            let item = change.value.clone().map(|stored| opening.item(&Name::key(&change.key[..]), stored));
+            if let Some(item) = item.as_ref().filter(|_| raw) {
+                item.warn_if_left_out(context.output, &format!("the value of {}", quoted(&change.key)));
+            }
+            let mut event = event(context.output, (height, place), (change, item), (sender, &names));
             event.document["expiries_complete_from"] = json!(complete_from);
             event.document["may_miss_expiries"] = json!(gap.is_some());
             event.line.take_if(|_| raw);
@@ -63,11 +71,11 @@ pub(super) async fn follow(
 fn event(
     output: Output,
     (height, place): (u64, Place),
-    change: Change,
+    (change, item): (Change, Option<Item>),
     (sender, names): (Option<PublicKey>, &KeyNames),
 ) -> Event {
-    let kind = match &change.value {
-        Some(_) => "put",
+    let kind = match &item {
+        Some(item) => item.event("put"),
         None if change.is_expiry() => "expire",
         None => "delete",
     };
@@ -77,7 +85,7 @@ fn event(
         "schema": "quorate.kv.watch.v1",
         "event": kind,
         "key": bytes(&change.key),
-        "value": change.value.as_deref().map(bytes),
+        "value": item.as_ref().map(|item| bytes(item.bytes())),
         "revision": revision,
         "height": height,
         "txid": (!change.is_expiry()).then(|| change.id.to_string()),
@@ -85,8 +93,10 @@ fn event(
     if let Some(sender) = &sender {
         names.add_sender(&mut document, sender);
     }
-    let (key, value, by) =
-        (change.key, change.value.unwrap_or_default(), names.end_of_line(output, sender.as_ref()));
+    let item = item.unwrap_or(Item::Stored(Vec::new()));
+    item.mark(&mut document, "value");
+    let (key, value) = (change.key, item.bytes().to_vec());
+    let by = item.end_of_line(names) + &names.end_of_line(output, sender.as_ref());
     let line =
         format!("{}\t{kind}\t{}\t{}{by}", revision.as_deref().unwrap_or("-"), shown(&key), shown(&value));
     Event { place, document, line: Some(line), kind, key, value, revision, index: None }

@@ -6,12 +6,15 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::output::{Format, List, Output, bytes};
 use crate::pages::{Pages, end, source};
+use crate::sealing::{Item, Opening};
+use quorate_client::sealed::Name;
 use quorate_client::v1::read_local_request::{Query, TopicRead};
 use quorate_client::{Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, v1};
 use serde_json::{Value, json};
 
 const SCHEMA: &str = "quorate.topic.read.v1";
 static COLUMNS: [&str; 4] = ["INDEX", "BLOCK", "ENTRY", "BY"];
+static OPENED_COLUMNS: [&str; 5] = ["INDEX", "BLOCK", "ENTRY", "SEAL", "BY"];
 /// The fields of an entry that only its receipt or block can prove.
 const AUTHOR_FIELDS: [&str; 4] = ["txid", "height", "sender", "sender_name"];
 
@@ -19,6 +22,7 @@ const AUTHOR_FIELDS: [&str; 4] = ["txid", "height", "sender", "sender_name"];
 pub(super) struct Read<'c> {
     pub(super) context: &'c Context,
     pub(super) client: Client,
+    pub(super) opening: Opening,
     pub(super) topic: Vec<u8>,
     pub(super) from: u64,
     pub(super) limit: Option<u32>,
@@ -119,25 +123,37 @@ impl Read<'_> {
         let output = self.context.output;
         head["topic"] = bytes(&self.topic);
         let names = output.shows_names().then(KeyNames::default);
-        let columns = &COLUMNS[..if names.is_some() { 4 } else { 3 }];
+        let columns = if self.opening.0.is_some() { &OPENED_COLUMNS[..] } else { &COLUMNS };
+        let columns = &columns[..columns.len() - usize::from(names.is_none())];
         let list = (!self.raw).then(|| List::new(output, head, "entries", columns));
         Printed { list, names, next: self.from }
     }
 
     async fn print(&self, printed: &mut Printed, entries: &[v1::TopicEntry], lacks_authors: bool) {
         printed.next = entries.last().map_or(printed.next, |last| last.index + 1);
+        let name = Name::topic(&self.topic[..]);
+        let entries =
+            Vec::from_iter(entries.iter().map(|one| (one, self.opening.item(&name, one.entry.clone()))));
         let Some(list) = &mut printed.list else {
-            entries.iter().for_each(|entry| self.context.output.bytes_of(&Value::Null, &entry.entry));
+            for (entry, item) in &entries {
+                item.warn_if_left_out(self.context.output, &format!("entry {}", entry.index));
+                self.context.output.bytes_of(&Value::Null, item.bytes());
+            }
             return;
         };
         if let Some(names) = &mut printed.names {
-            names.add(&self.client, entries.iter().filter_map(sender)).await;
+            names
+                .add(
+                    &self.client,
+                    entries.iter().flat_map(|(entry, item)| [sender(entry), item.author()]).flatten(),
+                )
+                .await;
         }
         let names = printed.names.as_ref();
         list.page(
-            entries,
-            |entry| entry_document(entry, names, lacks_authors),
-            |entry| entry_row(self.context.output, entry, names, lacks_authors),
+            &entries,
+            |(entry, item)| entry_document(entry, item, names, lacks_authors),
+            |(entry, item)| entry_row(self.context.output, (entry, item), names, lacks_authors),
         );
     }
 
@@ -156,14 +172,20 @@ fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
     entry.sender[..].try_into().ok().map(PublicKey)
 }
 
-fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>, lacks_author: bool) -> Value {
+fn entry_document(
+    entry: &v1::TopicEntry,
+    item: &Item,
+    names: Option<&KeyNames>,
+    lacks_author: bool,
+) -> Value {
     let mut document = json!({
-        "index": entry.index, "entry": bytes(&entry.entry), "txid": hex::encode(&entry.txid),
+        "index": entry.index, "entry": bytes(item.bytes()), "txid": hex::encode(&entry.txid),
         "height": entry.height,
     });
     if let Some((names, sender)) = names.zip(sender(entry)) {
         names.add_sender(&mut document, &sender);
     }
+    item.mark(&mut document, "entry");
     if lacks_author {
         document["unproven"] = json!(AUTHOR_FIELDS);
     }
@@ -172,15 +194,17 @@ fn entry_document(entry: &v1::TopicEntry, names: Option<&KeyNames>, lacks_author
 
 fn entry_row(
     output: Output,
-    entry: &v1::TopicEntry,
+    (entry, item): (&v1::TopicEntry, &Item),
     names: Option<&KeyNames>,
     lacks_author: bool,
 ) -> Vec<String> {
-    let mut row = vec![entry.index.to_string(), entry.height.to_string(), output.cell(&entry.entry)];
+    let mut row = vec![entry.index.to_string(), entry.height.to_string(), output.cell(item.bytes())];
+    row.extend(item.state(names.unwrap_or(&KeyNames::default())));
+    let width = row.len() + 1;
     let mark = if lacks_author { " (unproven)" } else { "" };
     row.extend(names.zip(sender(entry)).map(|(names, sender)| names.author(&sender) + mark));
     if output.format == Format::Csv {
-        row.resize(COLUMNS.len(), String::new());
+        row.resize(width, String::new());
     }
     row
 }

@@ -1,0 +1,123 @@
+//! `quorate receipt disclose`, and what `receipt verify` says about a disclosure.
+
+use super::notary::Claim;
+use super::{Proof, Signed, read, refused};
+use crate::context::Context;
+use crate::escape::{for_terminal, quoted};
+use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
+use crate::names::word;
+use crate::output::{bytes, time};
+use crate::schema::Document;
+use crate::sealing::{Open, does_not_open};
+use quorate_client::sealed::{Disclosure, DisclosureError, SealError};
+use quorate_client::{ErrorCode, LedgerId, TrustRoot, public_key_to_text};
+use serde_json::{Value, json};
+use std::path::Path;
+
+const GET_ONE: &str = "get the receipt of a read, and disclose that: quorate kv get KEY --receipt FILE";
+
+pub(super) fn disclose(context: &Context, path: &Path, open: &Open, operation: Option<u32>) -> Result {
+    let trust = context.trust()?;
+    let opener = open.read(trust.ledger())?.0.ok_or_else(|| Failure::new(ErrorCode::Usage))?;
+    let cannot = |why: String| {
+        Failure::new(ErrorCode::ReceiptInvalid)
+            .what(format!("{} cannot be disclosed", path.display()))
+            .why(why)
+    };
+    let Proof::Receipt(receipt) = read(path)? else {
+        return Err(cannot("it is not the receipt of a transaction".to_owned()).only_fix(GET_ONE));
+    };
+    let (ledger, count) =
+        (receipt.header.ledger, receipt.transaction.transaction.operations().map(|all| all.0.len()));
+    let disclosure = opener.disclose(&trust, receipt, operation).map_err(|error| match error {
+        DisclosureError::Receipt(error) => refused(path, ledger, &trust, &error.to_string()),
+        DisclosureError::Sealed(error) => does_not_open(&format!("the value in {}", path.display()), error),
+        DisclosureError::Ambiguous(2..) | DisclosureError::NoValue(_) => cannot(error.to_string())
+            .only_fix("choose one with --operation INDEX, from 0; to list them: quorate receipt show FILE"),
+        other => cannot(other.to_string()).only_fix(GET_ONE),
+    })?;
+    if let Some(count @ 2..) = count {
+        context
+            .output
+            .note(format!("warning: the disclosure shows all {count} operations of the transaction"));
+    }
+    context.output.bytes_of(&Value::Null, disclosure.to_json().as_bytes());
+    Ok(())
+}
+
+pub(super) fn verify(
+    context: &Context,
+    (path, disclosure): (&Path, &Disclosure),
+    (trust, sealed_on): (&TrustRoot, &[LedgerId]),
+    claim: Option<&Claim>,
+) -> Result {
+    let receipt = &disclosure.receipt;
+    let proven = disclosure.verify(trust, sealed_on).map_err(|error| {
+        let failure = refused(path, receipt.header.ledger, trust, &error.to_string());
+        match error {
+            DisclosureError::Sealed(SealError::Signature) => failure.with_default_fix().fix(
+                "if you know that this ledger was reopened from another, name that: --sealed-on LEDGER_ID",
+            ),
+            _ => failure,
+        }
+    })?;
+    if let Some(claim) = claim {
+        return Err(claim.refused("it is a disclosure, whose value you can read without --file"));
+    }
+    let signed = Signed::new(trust, &receipt.handovers, &receipt.certificate, &proven.receipt.signers);
+    let names = KeyNames::in_genesis(trust, [proven.author, proven.sender]);
+    let (name, block) = (&proven.name, &proven.receipt);
+    let mut found = json!({
+        "schema": "quorate.disclosure.verify.v1", "valid": true, "kind": name.kind(), "name": bytes(name.bytes()),
+        "value": bytes(&disclosure.value), "author": public_key_to_text(&proven.author),
+        "author_name": names.get(&proven.author), "commitment": proven.commitment.to_string(),
+        "read": proven.is_read, "txid": block.id.to_string(), "height": block.height.get(),
+        "block_time": time(block.time.0), "signed_by": signed.names, "ledger": trust.ledger().to_string(),
+        "sealed_on": proven.sealed_on.to_string(),
+    });
+    names.add_sender(&mut found, &proven.sender);
+    context.output.checks(&found, || {
+        let verb = if proven.is_read { "held this value in" } else { "got this value in" };
+        let (name, time) = (format!("{} {}", name.kind(), quoted(name.bytes())), time(block.time.0));
+        let mut lines = vec![
+            format!("valid  the {name} {verb} block {}  {time}", block.height),
+            // Without the quotes and escapes, a value could imitate the lines below it.
+            format!("  value    {:?}", for_terminal(&disclosure.value)),
+            format!("  author   {}", names.beside(&proven.author)),
+        ];
+        if !proven.is_read && proven.sender != proven.author {
+            lines.push(format!("  sender   {}, who is not the author", names.beside(&proven.sender)));
+        }
+        lines.push(format!("  ledger   {} {}", word(&trust.genesis().name), trust.ledger()));
+        if proven.sealed_on != trust.ledger() {
+            lines.push(format!("  sealed   on the ledger {}", proven.sealed_on));
+        }
+        format!("{}\n  signed   {signed}", lines.join("\n"))
+    });
+    Ok(())
+}
+
+pub(super) const DOCUMENT: Document = (
+    "disclosure.verify",
+    &[
+        ("valid", "boolean"),
+        ("kind", "string"),
+        ("name", "bytes"),
+        ("value", "bytes"),
+        ("author", "string"),
+        ("author_name", "any"),
+        ("commitment", "hash"),
+        ("read", "boolean"),
+        ("sender", "string"),
+        ("sender_name", "any"),
+    ],
+    &[
+        ("txid", "hash"),
+        ("height", "integer"),
+        ("block_time", "time"),
+        ("signed_by", "strings"),
+        ("ledger", "hash"),
+        ("sealed_on", "hash"),
+    ],
+);

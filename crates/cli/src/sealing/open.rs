@@ -1,0 +1,133 @@
+//! `--open`: reads sealed values.
+
+use crate::failure::Result;
+use crate::key_names::KeyNames;
+use crate::output::Output;
+use crate::values;
+use clap::Args;
+use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Opened, Opener, ReaderKey, SealError};
+use quorate_client::{LedgerId, PublicKey, public_key_to_text};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+/// The wraps of 32 readers, and the padding, need less than the rest.
+const MAX_BOX_BYTES: usize = MAX_VALUE_BYTES + (64 << 10);
+
+/// What [`Item::mark`] adds to a document.
+pub(crate) const SEALED: (&str, &str) = ("sealed?", "{author: string, commitment: hash}");
+pub(crate) const UNOPENED: (&str, &str) = ("unopened?", "string");
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Open {
+    /// Open sealed values with the reader key in this file, and accept no plain ones. Repeat the option for
+    /// earlier keys
+    #[arg(long, value_name = "FILE")]
+    pub(crate) open: Vec<PathBuf>,
+    /// The box of a detached value; may be repeated
+    #[arg(long, value_name = "FILE", requires = "open")]
+    detached: Vec<PathBuf>,
+    #[command(flatten)]
+    sealed_on: SealedOn,
+}
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct SealedOn {
+    /// Also accept values that were sealed on this ledger, from which the present one was reopened
+    #[arg(long, value_name = "LEDGER_ID", value_parser = ledger_id)]
+    pub(crate) sealed_on: Vec<LedgerId>,
+}
+
+fn ledger_id(text: &str) -> Result<LedgerId, &'static str> {
+    text.parse().map_err(|_| "a ledger id has 64 hex digits; `quorate genesis check FILE` prints it")
+}
+
+impl Open {
+    /// Reads the files. `ledger` is the id of the ledger that is read.
+    pub(crate) fn read(&self, ledger: LedgerId) -> Result<Opening> {
+        if self.open.is_empty() {
+            return Ok(Opening(None));
+        }
+        let keys = self.open.iter().map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
+        let mut opener =
+            self.sealed_on.sealed_on.iter().copied().fold(Opener::new(ledger, &keys), Opener::sealed_on);
+        for path in &self.detached {
+            opener = opener.with_box(values::read_at_most(path, MAX_BOX_BYTES, "a box")?);
+        }
+        Ok(Opening(Some(opener)))
+    }
+}
+
+/// Opens values, or without `--open` passes them on.
+pub(crate) struct Opening(pub(crate) Option<Opener>);
+
+impl Opening {
+    pub(crate) fn item(&self, name: &Name, stored: Vec<u8>) -> Item {
+        match &self.0 {
+            Some(opener) => opener.open(&stored, name).map_or_else(Item::Unopened, Item::Opened),
+            None => Item::Stored(stored),
+        }
+    }
+}
+
+/// A value or an entry, as a command passes it on.
+pub(crate) enum Item {
+    Stored(Vec<u8>),
+    Opened(Opened),
+    /// Its bytes are left out, so that nobody takes a plain value for one that its author has sealed.
+    Unopened(SealError),
+}
+
+impl Item {
+    pub(crate) fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Stored(value) | Self::Opened(Opened { value, .. }) => value,
+            Self::Unopened(_) => &[],
+        }
+    }
+
+    pub(crate) const fn author(&self) -> Option<PublicKey> {
+        if let Self::Opened(opened) = self { Some(opened.author) } else { None }
+    }
+
+    /// The kind of a watch's event, if it is `usual` otherwise.
+    pub(crate) const fn event(&self, usual: &'static str) -> &'static str {
+        if matches!(self, Self::Unopened(_)) { "unopened" } else { usual }
+    }
+
+    /// Completes a `document` whose `field` has the bytes.
+    pub(crate) fn mark(&self, document: &mut Value, field: &str) {
+        match self {
+            Self::Stored(_) => {}
+            Self::Opened(Opened { author, commitment, .. }) => {
+                document["sealed"] =
+                    json!({ "author": public_key_to_text(author), "commitment": commitment.to_string() });
+            }
+            Self::Unopened(why) => {
+                (document[field], document["unopened"]) = (Value::Null, json!(why.to_string()))
+            }
+        }
+    }
+
+    /// Who has sealed it, or why it does not open. `None` without `--open`.
+    pub(crate) fn state(&self, names: &KeyNames) -> Option<String> {
+        match self {
+            Self::Stored(_) => None,
+            Self::Opened(opened) => Some(format!("sealed by {}", names.author(&opened.author))),
+            Self::Unopened(why) => Some(format!("not opened: {why}")),
+        }
+    }
+
+    /// [`Item::state`] as the last column of a line.
+    pub(crate) fn end_of_line(&self, names: &KeyNames) -> String {
+        self.state(names).map(|state| format!("\t{state}")).unwrap_or_default()
+    }
+
+    /// Raw output has no place for a mark. `what` names the item.
+    pub(crate) fn warn_if_left_out(&self, output: Output, what: &str) {
+        if let Self::Unopened(why) = self {
+            output.loud().note(format!("warning: {what} is left out: {why}"));
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The calls for sealed values.
+
+use quorate_client::sealed::{Disclosure, DisclosureError, Name, Opener, Reader, ReaderKey, Recipient};
+use quorate_client::{Client, Error, LedgerId, Receipt, public_key_from_text, public_key_to_text};
+use serde_json::{Value, json};
+
+pub(crate) async fn call(client: &Client, call: &str, args: &[Value]) -> Result<Value, Error> {
+    let word = |at: usize| args[at].as_str().expect("a string");
+    let bytes = |at: usize| hex::decode(word(at)).expect("hex");
+    let words = |at: usize| args[at].as_array().expect("a list").iter().filter_map(Value::as_str);
+    let ledgers = |at| Vec::from_iter(words(at).map(|id| id.parse::<LedgerId>().expect("an id")));
+    let name = || if word(0) == "key" { Name::key(word(1)) } else { Name::topic(word(1)) };
+    let opener = |keys, boxed: usize| {
+        let keys = words(keys).map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
+        let opener = Opener::new(client.trust().ledger(), &keys);
+        let opener = if args[boxed].is_null() { opener } else { opener.with_box(bytes(boxed)) };
+        Ok::<_, Error>(ledgers(boxed + 1).into_iter().fold(opener, Opener::sealed_on))
+    };
+    Ok(match call {
+        "publish_reader" => {
+            client.publish_reader(&ReaderKey::read_file(word(0))?.public()).await.map(|_| Value::Null)?
+        }
+        "seal" => {
+            let recipient = |text: &str| match text.strip_prefix('@') {
+                Some(path) => Reader::read_file(path).map(Recipient::from),
+                None => Ok(public_key_from_text(text).expect("a key").into()),
+            };
+            let readers = words(3).map(recipient).collect::<Result<Vec<_>, _>>()?;
+            if args[4] == true {
+                let sealed = client.seal_detached(&bytes(2), &name(), &readers).await?;
+                json!({ "stored": hex::encode(sealed.stored), "box": sealed.boxed.map(hex::encode) })
+            } else {
+                json!({ "stored": hex::encode(client.seal(&bytes(2), &name(), &readers).await?), "box": null })
+            }
+        }
+        "unseal" => {
+            let opened = opener(3, 4)?.open(&bytes(2), &name())?;
+            json!({
+                "value": hex::encode(opened.value), "author": public_key_to_text(&opened.author),
+                "commitment": opened.commitment.to_string(),
+            })
+        }
+        "disclose" => {
+            let receipt = Receipt::from_json(word(0)).map_err(DisclosureError::from)?;
+            let operation = serde_json::from_value(args[2].clone()).expect("an index");
+            match opener(1, 3)?.disclose(&client.trust(), receipt, operation) {
+                Err(DisclosureError::Sealed(error)) => return Err(error.into()),
+                made => json!(made?.to_json()),
+            }
+        }
+        "verify_disclosure" => {
+            let disclosure = Disclosure::from_json(word(0))?;
+            let proven = disclosure.verify(&client.trust(), &ledgers(1))?;
+            json!({
+                "kind": proven.name.kind(), "name": crate::text(proven.name.bytes()),
+                "value": hex::encode(disclosure.value), "author": public_key_to_text(&proven.author),
+                "sender": public_key_to_text(&proven.sender), "height": proven.receipt.height.get(),
+                "read": proven.is_read,
+            })
+        }
+        other => panic!("there is no call {other}"),
+    })
+}

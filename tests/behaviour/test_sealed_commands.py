@@ -1,0 +1,174 @@
+"""Sealed values on the command line. The ledger is private, prunes its blocks, and is reopened in the last test."""
+
+import json
+import os
+import subprocess
+from contextlib import closing
+
+import pytest
+
+from ledger import PATIENCE_S, PROGRAM, running, until
+
+MARKER = "price 40, a sealed marker"
+PEOPLE = ["alice", "bob", "carol"]
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory):
+    pruning = "[storage]\nretain-blocks = 1\nblock-file-mib = 1"
+    with running(tmp_path_factory.mktemp("ledger"), "--private", "--checkpoint-every", "16", settings=pruning) as net:
+        for person in PEOPLE:
+            net.run("client", "add", person, net.new_key(person))
+            net.run("reader", "new", "--out", f"{person}.reader")
+            net.run("reader", "publish", f"{person}.reader", "--key", str(net.key(person)))
+        yield net
+
+
+def command(ledger, person, line, *words):
+    return [PROGRAM, "--key", ledger.key(person), *line.split(), *words]
+
+
+def said(ledger, person, line, *words):
+    env = {**os.environ, "HOME": str(ledger.folder), "QUORATE_TIMEOUT": f"{PATIENCE_S:.0f}s"}
+    done = subprocess.run(command(ledger, person, line, *words), cwd=ledger.folder, env=env, capture_output=True)
+    assert MARKER.encode() not in done.stderr
+    return done.returncode, done.stdout, done.stderr.decode()
+
+
+def run(ledger, person, line, *words):
+    code, output, notes = said(ledger, person, line, *words)
+    assert code == 0, notes
+    return output
+
+
+def refused(ledger, person, line, *words):
+    code, output, notes = said(ledger, person, line, *words)
+    assert code != 0 and not output, output
+    return notes
+
+
+def test_a_value_opens_for_its_readers_and_an_auditor_verifies_it(ledger):
+    assert "warning" not in said(ledger, "alice", "kv put deal --for alice --for bob", MARKER)[2]
+    assert "is sealed" in said(ledger, "carol", "kv get deal")[2]
+    assert "not sealed for any" in refused(ledger, "carol", "kv get deal --open carol.reader")
+    _, value, notes = said(ledger, "bob", "kv get deal --open carol.reader --open bob.reader --receipt r.json")
+    assert (value, notes) == (MARKER.encode(), "sealed by alice\n")
+
+    (ledger.folder / "deal.json").write_bytes(run(ledger, "bob", "receipt disclose r.json --open bob.reader"))
+    found = json.loads(run(ledger, "carol", "-o json receipt verify deal.json"))
+    assert (found["name"], found["value"], found["read"]) == ("deal", MARKER, True)
+    assert found["author"] == ledger.run("key", "show", str(ledger.key("alice")))
+    text = (ledger.folder / "deal.json").read_text()
+    (ledger.folder / "deal.json").write_text(text.replace(b"40".hex() + b",".hex(), b"41,".hex()))
+    assert "Q0601" in refused(ledger, "carol", "receipt verify deal.json")
+    (ledger.folder / "deal.json").unlink()
+
+
+def test_a_copy_or_a_plain_value_does_not_open_and_cas_sends_no_secret(ledger):
+    assert "no published reader key of the writer" in said(ledger, "alice", "kv put one --for @bob.reader.pub x")[2]
+    (ledger.folder / "stored").write_bytes(run(ledger, "carol", "kv get one"))
+    run(ledger, "carol", "kv put two --file stored")
+    assert "another name" in refused(ledger, "bob", "kv get two --open bob.reader")
+    assert "is not sealed" in refused(ledger, "alice", "kv cas one y --for bob --expect", MARKER)
+    run(ledger, "alice", "kv cas one y --for bob --expect-file stored")
+    assert run(ledger, "bob", "kv get one --open bob.reader") == b"y"
+    run(ledger, "carol", "kv put one z")
+    assert "is not sealed" in refused(ledger, "bob", "kv get one --open bob.reader")
+    assert "needs an @" in refused(ledger, "alice", "kv put one x --for bob.reader.pub")
+    assert "nothing can be sealed for client" in refused(ledger, "alice", "kv put one x --for bob --for client")
+    assert run(ledger, "bob", "kv get one") == b"z"
+
+
+def test_a_newcomer_opens_no_earlier_entry_a_leaver_no_later_one_and_junk_ends_no_watch(ledger):
+    first = json.loads(run(ledger, "alice", "-o json topic append log early --for bob"))["height"]
+    run(ledger, "carol", "topic append log junk")
+    run(ledger, "alice", "topic append log late --for carol")
+    for person, expected in [("bob", ["early", None, None]), ("carol", [None, None, "late"])]:
+        read = run(ledger, person, f"-o json topic read log --consistency current --open {person}.reader")
+        entries = json.loads(read)["entries"]
+        assert [one["entry"] for one in entries] == expected
+        assert [("sealed" in one, "unopened" in one) for one in entries] == [(bool(x), not x) for x in expected]
+    assert run(ledger, "bob", "topic read log --consistency current --raw --open bob.reader") == b"early"
+    run(ledger, "carol", "kv put log junk")
+    run(ledger, "alice", "kv put log late --for carol")
+    for kind, field, expected in [("topic", "entry", [None, None, "late"]), ("kv", "value", [None, "late"])]:
+        line = command(ledger, "carol", f"-o jsonl {kind} watch log --from-block {first} --open carol.reader")
+        env = {**os.environ, "HOME": str(ledger.folder)}
+        with subprocess.Popen(line, cwd=ledger.folder, env=env, stdout=subprocess.PIPE) as watch:
+            try:
+                assert [json.loads(watch.stdout.readline())[field] for _ in expected] == expected
+            finally:
+                watch.kill()
+
+
+def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(ledger, tmp_path):
+    value = os.urandom(10 << 20)
+    (tmp_path / "value").write_bytes(value)
+    run(ledger, "alice", f"kv put scan --file {tmp_path}/value --for bob --detached {tmp_path}/1.box")
+    assert "exists already" in refused(ledger, "alice", f"kv put scan x --for bob --detached {tmp_path}/1.box")
+    run(ledger, "alice", f"kv put name Ann --for bob --detached {tmp_path}/2.box --receipt r.json")
+    assert len(run(ledger, "bob", "kv get scan")) == 178
+    assert run(ledger, "bob", f"kv get scan --open bob.reader --detached {tmp_path}/1.box") == value
+    assert "does not belong" in refused(ledger, "bob", f"kv get scan --open bob.reader --detached {tmp_path}/2.box")
+    assert "box is missing" in refused(ledger, "bob", "kv get scan --open bob.reader")
+    disclosure = run(ledger, "bob", f"receipt disclose r.json --open bob.reader --detached {tmp_path}/2.box")
+    (tmp_path / "name.json").write_bytes(disclosure)
+    assert b'value    "Ann"' in run(ledger, "bob", f"receipt verify {tmp_path}/name.json")
+
+
+def test_a_rotation_signs_only_the_reader_key_that_it_is_given(ledger):
+    for old, options in [("alice", ""), ("carol", "--open carol.reader")]:
+        ledger.new_key(f"{old}2")
+        code, _, notes = said(ledger, old, f"client rotate --to {ledger.key(f'{old}2')} {options}")
+        assert code == 0 and ("nobody can seal" in notes) == (not options), notes
+    assert "has not signed" in refused(ledger, "bob", "kv put next x --for alice")
+    run(ledger, "bob", "kv put next x --for carol")
+
+
+def test_no_file_has_a_sealed_marker_or_a_reader_key_but_a_plain_marker_is_found(ledger):
+    run(ledger, "bob", "kv put marked --for bob", MARKER)
+    run(ledger, "bob", "topic append marked --for bob", MARKER)
+    run(ledger, "bob", "kv put plain", "a plain marker")
+    assert b"a plain marker" in run(ledger, "client", "sql query", "select value from changes where key = 'plain'")
+    run(ledger, "client", "backup create backup --dir node0")
+    files = {path: path.read_bytes() for path in ledger.folder.rglob("*") if path.is_file()}
+
+    def holding(text):
+        return {str(path) for path, data in files.items() if text in data or text.hex().encode() in data}
+
+    plain = "\n".join(holding(b"a plain marker"))
+    assert all(part in plain for part in ("node0/data", "backup/", "sqlite")), plain
+    assert holding(MARKER.encode()) == set()
+    secret = (ledger.folder / "bob.reader").read_bytes().splitlines()[1]
+    assert holding(secret) == {str(ledger.folder / "bob.reader")}
+
+
+def test_a_narrow_reader_opens_and_discloses_a_key_after_pruning_and_after_reopening(ledger):
+    ledger.run("role", "allow", "wide", "write", "--all-apps")
+    ledger.run("role", "give", "wide", "client")
+    ledger.run("role", "revoke", "default", "all")
+    ledger.run("role", "allow", "default", "read", "kept")
+    ledger.run("role", "allow", "default", "read", "readers/*")
+    ledger.run("role", "allow", "default", "write", "inbox")
+    run(ledger, "bob", "kv put inbox x --for carol")
+    assert "grants write 'readers/qpk1" in refused(ledger, "bob", "reader publish bob.reader")
+    run(ledger, "client", "kv put kept 17 --for bob")
+    oldest = list(ledger.folder.glob("node?/data/blocks/*.blk"))
+    with closing(ledger.client()) as other:
+        for _ in range(7):
+            other.put("large", bytes(200_000)).committed()
+        until(lambda: other.put("small", "").committed() and not any(file.exists() for file in oldest))
+
+    def disclosed(options):
+        assert run(ledger, "bob", f"kv get kept --open bob.reader --receipt r.json {options}") == b"17"
+        disclosure = run(ledger, "bob", f"receipt disclose r.json --open bob.reader {options}")
+        (ledger.folder / "kept.json").write_bytes(disclosure)
+        return json.loads(run(ledger, "bob", f"-o json receipt verify kept.json {options}"))
+
+    old = disclosed("")["ledger"]
+    ledger.run("testnet", "reopen", "--yes")
+    assert "--sealed-on" in refused(ledger, "bob", "kv get kept --open bob.reader")
+    found = disclosed(f"--sealed-on {old}")
+    assert (found["value"], found["sealed_on"]) == ("17", old) and found["ledger"] != old
+    assert "--sealed-on" in refused(ledger, "bob", "receipt verify kept.json")
+    assert "has not signed" in refused(ledger, "client", "kv put kept 18 --for bob")
