@@ -81,6 +81,11 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }}: the disk is nearly full, or the data directory too large; a full disk stops the node"}
+      - alert: SignerAway
+        expr: quorate_signer_away == 1
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "{{ $labels.instance }} cannot vote: the agent that holds its vote key gives no signatures"}
       - alert: BlocksDamaged
         expr: quorate_history_damaged_files > 0
         for: 15m

@@ -17,7 +17,7 @@ from ledger import ROOT, running, until
 pytestmark = pytest.mark.hsm
 
 LIBRARY, PIN = os.path.realpath("/usr/lib/softhsm/libsofthsm2.so"), "4711"
-LABELS = ["ann", "bob", "bob2", "bob3", "carol"]
+LABELS = ["ann", "bob", "bob2", "bob3", "carol", "vote", "vote2"]
 
 
 @pytest.fixture(scope="module")
@@ -83,6 +83,21 @@ def test_a_client_rotates_from_a_file_to_the_token_and_within_it(ledger):
         ledger.run("kv", "put", "rotated", new, "--key", str(ledger.key(new)))
         with pytest.raises(AssertionError, match=r"Q0402|Q0304"):
             ledger.run("kv", "put", "rotated", old, "--key", str(ledger.key(old)))
+
+
+def test_a_member_rotates_from_a_file_to_the_token_and_within_it(agents, tmp_path):
+    with running(tmp_path, "--checkpoint-every", "16") as net:
+        file = net.folder / "node1/vote.pem"
+        for label in ("vote", "vote2"):
+            old = file.read_text()
+            net.run("member", "rotate", "--dir", "node1", "--agent", agents[label], "--label", label)
+            until(lambda old=old: file.read_text() != old)
+            assert "PRIVATE" not in file.read_text()
+            # Without node0, no quorum does without the token.
+            net.run("testnet", "kill", "0")
+            net.run("kv", "put", "signed by", label)
+            net.run("testnet", "start", "0")
+        print(net.run("node", "check", "--dir", "node1"))
 
 
 def test_an_operator_raises_the_rules_deploys_200_kb_and_approves(agents, tmp_path):

@@ -22,6 +22,10 @@ pub mod alarm {
     pub const PRIMARY_CLOCK: &str = "primary-clock";
     /// This primary's clock has made a leap that the standby's has not.
     pub const CLOCK_LEAP: &str = "clock-leap";
+    /// The agent that holds the vote key gives no signatures.
+    pub const SIGNER_AWAY: &str = "signer-away";
+    /// That agent is too slow for a quick failover.
+    pub const SLOW_SIGNER: &str = "slow-signer";
 }
 
 /// The values of [`v1::Status::why_kind`].

@@ -53,6 +53,9 @@ pub struct SigningKey {
 }
 
 impl SigningKey {
+    /// A message with which to try a signer. No verifier knows its tag.
+    pub const TRIAL: &[u8] = b"quorate/signer-trial/v1\0";
+
     /// The key of `signer`.
     pub fn external(signer: impl ExternalSigner) -> Self {
         Self { kind: Kind::External(Arc::new(signer)), timeout: DEFAULT_TIMEOUT }
@@ -111,14 +114,23 @@ impl SigningKey {
         matches!(self.kind, Kind::Secret(_))
     }
 
-    /// An error that names this signer.
-    pub fn error(&self, fault: SignFault) -> SignError {
-        let name = match &self.kind {
+    /// The secret, if it is in this process.
+    pub fn secret(&self) -> Option<&Ed25519Signer> {
+        if let Kind::Secret(secret) = &self.kind { Some(secret) } else { None }
+    }
+
+    /// What errors call this signer.
+    pub fn name(&self) -> String {
+        match &self.kind {
             Kind::Secret(_) => "the key".to_owned(),
             Kind::Agent(reference) => agent::name(&reference.agent),
             Kind::External(signer) => signer.name(),
-        };
-        SignError::new(name, fault)
+        }
+    }
+
+    /// An error that names this signer.
+    pub fn error(&self, fault: SignFault) -> SignError {
+        SignError::new(self.name(), fault)
     }
 
     /// Checks that this key signs a message of `size` bytes.

@@ -3,13 +3,17 @@
 use crate::api::certificate::RenewedTls;
 use crate::config::FileConfig;
 use crate::error::{NodeError, TlsError};
+use crate::pipeline::signer::longest_statement;
 use crate::startup::peer_names;
 use quorate_api::{certificates, identity, refusal};
+use quorate_custody::SigningKey;
 use quorate_proof::TrustRoot;
 use rustls::pki_types::UnixTime;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 pub use crate::diagnostics::logging::check_log_level;
+pub use crate::pipeline::signer::slowest_signature;
 
 /// What a node would present to its clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +45,26 @@ pub fn check_certificates(config: &FileConfig, host: Option<&str>) -> Result<Opt
         expires_ms: tls.expires_ms(),
         refusal: refusal(&tls.served().borrow().own.cert, host, UnixTime::now()),
     }))
+}
+
+/// Checks that `key` can sign every statement of a member that `trust` knows. Returns the median time of a
+/// signature, unless the key is in memory.
+///
+/// # Errors
+/// If its agent fails, or its limit is too low.
+pub fn check_signer(key: &SigningKey, trust: &TrustRoot) -> Result<Option<Duration>, NodeError> {
+    const TRIALS: usize = 15;
+    if key.is_in_memory() {
+        return Ok(None);
+    }
+    key.check_size(longest_statement(trust.members(), &trust.genesis().parameters))?;
+    let time = |_| {
+        let begun = Instant::now();
+        key.sign(SigningKey::TRIAL).map(|_| begun.elapsed())
+    };
+    let mut times = (0..TRIALS).map(time).collect::<Result<Vec<_>, _>>()?;
+    times.sort_unstable();
+    Ok(Some(times[TRIALS / 2]))
 }
 
 /// Says which entry of `peer.addresses` belongs to no member that `trust` knows.

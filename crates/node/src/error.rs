@@ -25,6 +25,8 @@ pub enum NodeError {
     Genesis(PathBuf, String),
     #[error("{0}")]
     Key(#[from] KeyError),
+    #[error("the vote key cannot be used: {0}")]
+    Signer(#[from] quorate_custody::SignError),
     #[error(
         "the {which} key in {directory} belongs to no member, or the two keys belong to different members"
     )]
@@ -74,6 +76,7 @@ impl NodeError {
     /// The error code that `quorate explain` describes.
     pub fn code(&self) -> ErrorCode {
         match self {
+            Self::Signer(_) => ErrorCode::BadKey,
             Self::Config(_) | Self::Tls(_) => ErrorCode::BadConfig,
             Self::Read(..) => ErrorCode::Io,
             Self::Recovery(RecoveryError::Ledger(LedgerError::Rules(_))) => ErrorCode::ProgramTooOld,

@@ -13,6 +13,7 @@ use crate::pipeline::dispatch::Outgoing;
 use crate::pipeline::execution::Stores;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::shared::Shared;
+use crate::pipeline::signer::unless_given_up;
 use crate::pipeline::{disk_space, rules};
 use crate::signals::notify_started;
 use crate::startup::identity::{Keys, LocalMember};
@@ -28,6 +29,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -96,7 +98,16 @@ pub async fn run_with(
     let mut known_keys = None;
     let mut ready = Some(ready);
     let (mut next_repair, mut is_repair_left) = (Instant::now(), false);
-    let mut stop = std::pin::pin!(stop);
+    // A start may wait for the agent of the vote key, and cannot poll `stop` meanwhile.
+    let is_stopping = Arc::<AtomicBool>::default();
+    let stop = tokio::spawn({
+        let is_stopping = is_stopping.clone();
+        async move {
+            stop.await;
+            is_stopping.store(true, Ordering::Relaxed);
+        }
+    });
+    let mut stop = std::pin::pin!(async { drop(stop.await) });
     let listen = config.api.listen;
     let listener = std::net::TcpListener::bind(listen).map_err(|error| NodeError::Listen(listen, error))?;
     let tls = RenewedTls::load(&config.api)?;
@@ -111,7 +122,9 @@ pub async fn run_with(
             let listener = listener.try_clone().map_err(|error| NodeError::Listen(listen, error))?;
             Ok::<_, NodeError>(ApiSocket { listener, tls: tls.clone(), log: log.clone() })
         };
-        let started = start(&config, keys, &mut previous, socket()?, outgoing.clone());
+        let (api, is_stopping) = (socket()?, is_stopping.clone());
+        let started = || start(&config, keys, &mut previous, api, outgoing.clone(), is_stopping);
+        let Some(started) = unless_given_up(started) else { return Ok(()) };
         if let Err(NodeError::Recovery(error)) = &started
             && std::mem::take(&mut previous.was_taken_over)
             && error.is_damage()
@@ -308,6 +321,7 @@ fn start(
     previous: &mut Previous,
     socket: ApiSocket,
     outgoing: Option<Arc<dyn Outgoing>>,
+    is_stopping: Arc<AtomicBool>,
 ) -> Result<(RunningNode, JoinHandle<()>), NodeError> {
     let loaded = load(config, keys, previous)?;
     let member = &loaded.member;
@@ -340,7 +354,7 @@ fn start(
     let peer = network.local_address();
     let (store, transport) = (loaded.directory.store_id(), Arc::new(loaded.member.transport.clone()));
     let peers = PeerNetwork { network: network.clone(), events, outgoing };
-    let (threads, handles) = threads::start(config, loaded, peers)?;
+    let (threads, handles) = threads::start(config, loaded, peers, is_stopping)?;
     let service = Service {
         shared: handles.shared.clone(),
         network: network.statistics(),

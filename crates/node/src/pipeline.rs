@@ -36,6 +36,7 @@ pub(crate) mod quota;
 pub(crate) mod reports;
 pub(crate) mod rules;
 pub(crate) mod shared;
+pub(crate) mod signer;
 pub(crate) mod state_server;
 mod upkeep;
 pub(crate) mod verify;

@@ -11,7 +11,7 @@ use quorate_storage::recovery::{LedgerSource, Opened, OpenedEpoch, OpenedLedger,
 use quorate_storage::{
     BlockStore, Handovers, SegmentedLog, SimulatedDisk, SimulatedDisks, StateStore, StateSupply, TransferFile,
 };
-use quorate_test_signer::{TestSigner, TestVerifier};
+use quorate_test_signer::{MemberSigner, TestSigner, TestVerifier};
 use quorate_types::{
     Epoch, Genesis, LedgerId, Members, Monotonic, Now, PublicKey, Record, ReplicaId, Reservation, Seq,
     StoreId, Wall,
@@ -53,7 +53,7 @@ impl Clock {
 
 /// A running replica process.
 pub(crate) struct Process {
-    pub(crate) host: Host<TestSigner>,
+    pub(crate) host: Host<MemberSigner>,
     /// The members of the epoch in which the process runs.
     pub(crate) members: Members,
     /// The key with which the process signs its votes.
@@ -261,7 +261,7 @@ impl Node {
             config: self.config((me, seat), &members, genesis),
             admission: machine.state().admission_control(),
         };
-        let (mut host, turn) = Host::start(config, signer.clone(), recovered, now);
+        let (mut host, turn) = Host::start(config, MemberSigner(signer.clone()), recovered, now);
         let caps = Caps::new(&members, &genesis.parameters);
         let (transfer, kept) =
             TransferFile::open(self.disks.transfer.clone(), &caps, &members, &TestVerifier)

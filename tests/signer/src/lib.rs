@@ -6,6 +6,7 @@
 
 use quorate_crypto::{Claim, Signer, Verifier, sha256};
 use quorate_types::{PublicKey, Signature};
+use std::cell::Cell;
 
 /// A signer that needs only a public key. There is no private key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -48,13 +49,48 @@ impl Signer for TestSigner {
     }
 }
 
-/// Verifies signatures of [`TestSigner`].
+thread_local! {
+    /// How many signatures [`never_repeating`] has seen.
+    static SERIAL: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+/// Runs `work`, in which no [`MemberSigner`] of this thread repeats a signature, like a device that draws its
+/// nonces. Also returns how many signatures they have made.
+pub fn never_repeating<T>(work: impl FnOnce() -> T) -> (T, u64) {
+    SERIAL.set(Some(0));
+    (work(), SERIAL.take().unwrap_or_default())
+}
+
+/// The signer of a simulated replica. See [`never_repeating`].
+#[derive(Clone, Debug)]
+pub struct MemberSigner(pub TestSigner);
+
+impl Signer for MemberSigner {
+    fn public_key(&self) -> PublicKey {
+        self.0.public_key()
+    }
+
+    fn sign(&self, bytes: &[u8]) -> Signature {
+        SERIAL.set(SERIAL.get().map(|serial| serial + 1));
+        with_serial(self.0.sign(bytes), &SERIAL.get().unwrap_or_default().to_be_bytes())
+    }
+}
+
+/// The serial stands twice, so that a changed byte still makes a signature invalid.
+fn with_serial(mut signature: Signature, serial: &[u8]) -> Signature {
+    signature.0[16..32].chunks_mut(8).for_each(|copy| copy.copy_from_slice(serial));
+    signature
+}
+
+/// Verifies signatures of [`TestSigner`] and [`MemberSigner`].
 #[derive(Clone, Copy, Debug)]
 pub struct TestVerifier;
 
 impl Verifier for TestVerifier {
     fn verify(&self, claims: &[Claim]) -> Vec<bool> {
-        claims.iter().map(|claim| checksum(&claim.key, &claim.message) == claim.signature).collect()
+        let expected =
+            |claim: &Claim| with_serial(checksum(&claim.key, &claim.message), &claim.signature.0[16..24]);
+        claims.iter().map(|claim| expected(claim) == claim.signature).collect()
     }
 
     fn accepts_key(&self, _: &PublicKey) -> bool {

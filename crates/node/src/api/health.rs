@@ -33,6 +33,9 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     if shared.is_sealed {
         return Some(SEALED.to_owned());
     }
+    if let Some(why) = shared.signer.why_away() {
+        return Some(format!("cannot sign: {why}"));
+    }
     if let Some(results) = published.two_results {
         return Some(results_text(results.seq.get(), &shared.sides(&results)));
     }

@@ -5,9 +5,10 @@ use crate::api::errors::{Reason, refuse};
 use crate::api::service::Service;
 use crate::config::FileConfig;
 use crate::pipeline::channel::lock;
+use crate::pipeline::signer::{Lane, Unsigned};
 use crate::startup::identity::{has_next_vote_key, vote_keys};
 use quorate_api::{handover_to, v1};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_custody::SigningKey;
 use quorate_proof::{Nonce, ReadMark};
 use quorate_types::{Epoch, LedgerId, PublicKey, Ready, Seq, Signature, StoreId};
 use std::sync::Mutex;
@@ -21,21 +22,21 @@ const MAX_HANDOVERS: usize = 64;
 /// a vote.
 pub(crate) struct Readiness {
     pub(crate) store: StoreId,
-    keys: Mutex<Vec<Ed25519Signer>>,
+    keys: Mutex<Vec<SigningKey>>,
     config: FileConfig,
 }
 
 impl Readiness {
-    pub(crate) fn new(store: StoreId, keys: Vec<Ed25519Signer>, config: FileConfig) -> Self {
+    pub(crate) fn new(store: StoreId, keys: Vec<SigningKey>, config: FileConfig) -> Self {
         Self { store, keys: Mutex::new(keys), config }
     }
 
     /// Returns this node's vote keys. An operator may create the file of a new key while the node
     /// runs. So as long as the newest loaded key is `seated`, the member's key in this epoch, each
     /// call looks for that file.
-    fn keys(&self, seated: Option<PublicKey>) -> Vec<Ed25519Signer> {
+    fn keys(&self, seated: Option<PublicKey>) -> Vec<SigningKey> {
         let mut keys = lock(&self.keys);
-        if keys.last().map(Signer::public_key) == seated
+        if keys.last().map(SigningKey::public_key) == seated
             && has_next_vote_key(&self.config)
             && let Ok(found) = vote_keys(&self.config)
         {
@@ -46,10 +47,17 @@ impl Readiness {
 }
 
 impl Service {
-    /// Returns the key with which this member votes in this epoch.
-    pub(crate) fn seated_key(&self) -> Option<Ed25519Signer> {
-        let vote = self.shared.trust.members().get(self.shared.me).map(|member| member.vote);
-        self.readiness.keys(vote).into_iter().find(|key| Some(key.public_key()) == vote)
+    /// Signs something that is no vote.
+    pub(crate) async fn sign_in_turn(
+        &self,
+        lane: Lane,
+        key: &SigningKey,
+        bytes: Vec<u8>,
+    ) -> Result<Signature, Status> {
+        self.shared.signer.sign(lane, key, bytes).await.map_err(|why| match why {
+            Unsigned::Busy => refuse(Reason::Full, "the agent of this node's vote key is busy"),
+            Unsigned::Away(why) => cannot_sign(&why),
+        })
     }
 
     pub(crate) fn handovers(&self, from: u64) -> Result<v1::Handovers, Status> {
@@ -89,14 +97,14 @@ impl Service {
     }
 
     /// X1: supports linearizable reads by signing the height of this member's last executed block.
-    pub(crate) fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
+    pub(crate) async fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
         let nonce: Nonce =
             nonce.try_into().map_err(|_| refuse(Reason::BadRequest, "a nonce has 32 bytes"))?;
         let members = self.shared.trust.members();
         if self.shared.is_standby() {
             return Err(refuse(Reason::NotVoting, "a standby serves no linearizable reads: ask the primary"));
         }
-        let (Some(executed), Some(key)) = (self.shared.read_index(), self.seated_key()) else {
+        let Some(executed) = self.shared.read_index() else {
             return Err(refuse(Reason::NotVoting, "this node cannot serve linearizable reads now"));
         };
         let bytes = ReadMark::signed_bytes(&self.shared.trust.ledger(), members.epoch(), &nonce, executed);
@@ -104,7 +112,7 @@ impl Service {
             member: self.shared.me.get().into(),
             epoch: members.epoch().get(),
             executed: executed.get(),
-            signature: key.sign(&bytes).0.to_vec(),
+            signature: self.sign_in_turn(Lane::Anybody, self.shared.signer.key(), bytes).await?.0.to_vec(),
         })
     }
 
@@ -116,7 +124,7 @@ impl Service {
     /// therefore signs only with the new key of a rotation, which is no member's yet. The exception
     /// is a standby whose promotion is proposed, since the last approval needs a READY (P6). A sealed
     /// directory must never be admitted, so its node signs with no key (O1).
-    pub(crate) fn ready(&self) -> v1::Ready {
+    pub(crate) async fn ready(&self) -> Result<v1::Ready, Status> {
         let height = self.shared.state.read().height();
         let store = self.readiness.store;
         let member = self.shared.trust.members().get(self.shared.me);
@@ -124,9 +132,12 @@ impl Service {
         let is_listed = member.is_some_and(|member| member.store == Some(store));
         let is_original = self.shared.directory.with(|directory| directory.may_vote(None)).unwrap_or(true);
         let is_wanted = is_listed || !is_original || self.is_proposed_as_primary(seated);
-        let may_sign = |key: &&Ed25519Signer| is_wanted || Some(key.public_key()) != seated;
+        let may_sign = |key: &SigningKey| is_wanted || Some(key.public_key()) != seated;
         let keys = if self.shared.is_sealed { Vec::new() } else { self.readiness.keys(seated) };
-        signed_ready(&self.shared.trust.ledger(), store, height, keys.iter().filter(may_sign))
+        let (ledger, keys) = (self.shared.trust.ledger(), Vec::from_iter(keys.into_iter().filter(may_sign)));
+        let sign =
+            |key: SigningKey, bytes| async move { self.sign_in_turn(Lane::Anybody, &key, bytes).await };
+        signed_ready(&ledger, (store, height), keys, sign).await
     }
 
     /// Whether this node is a standby, and a pending proposal names its `vote` key and its directory.
@@ -139,18 +150,29 @@ impl Service {
     }
 }
 
-/// Signs a READY with each of `keys`.
-pub(crate) fn signed_ready<'k>(
+pub(crate) fn cannot_sign(why: &dyn std::fmt::Display) -> Status {
+    refuse(Reason::NotVoting, format!("this node cannot sign: {why}"))
+}
+
+/// Signs a READY with each of `keys`. One signature is enough, so that a member can rotate away from an agent
+/// that has failed.
+pub(crate) async fn signed_ready<F: Future<Output = Result<Signature, Status>>>(
     ledger: &LedgerId,
-    store: StoreId,
-    height: Seq,
-    keys: impl IntoIterator<Item = &'k Ed25519Signer>,
-) -> v1::Ready {
-    let of = |key: &Ed25519Signer| {
+    (store, height): (StoreId, Seq),
+    keys: Vec<SigningKey>,
+    sign: impl Fn(SigningKey, Vec<u8>) -> F,
+) -> Result<v1::Ready, Status> {
+    let (mut of, mut failure) = (Vec::new(), None);
+    for key in keys {
         let vote = key.public_key();
         let ready = Ready { vote, store, height, signature: Signature([0; 64]) };
-        let signature = key.sign(&ready.signed_bytes(ledger));
-        v1::ReadyOf { vote: vote.0.to_vec(), signature: signature.0.to_vec() }
-    };
-    v1::Ready { store: store.0.to_vec(), height: height.get(), of: keys.into_iter().map(of).collect() }
+        match sign(key, ready.signed_bytes(ledger)).await {
+            Ok(signature) => of.push(v1::ReadyOf { vote: vote.0.to_vec(), signature: signature.0.to_vec() }),
+            Err(status) => failure = Some(status),
+        }
+    }
+    match failure.filter(|_| of.is_empty()) {
+        Some(status) => Err(status),
+        None => Ok(v1::Ready { store: store.0.to_vec(), height: height.get(), of }),
+    }
 }

@@ -6,8 +6,9 @@ use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::Service;
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::rules::known;
+use crate::pipeline::signer::Lane;
 use quorate_api::v1;
-use quorate_crypto::{Claim, Ed25519Verifier, Rule, Signer, Verifier};
+use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
 use quorate_pbft::Phase;
 use quorate_storage::directory::newest_known;
 use quorate_types::{Approval, LedgerTime, PublicKey, RaiseTarget, Signature, operation, raise};
@@ -39,7 +40,7 @@ impl Service {
     /// Signs a declaration that this program supports the rules version that the request names.
     /// That version must be the one after the active version. Before signing, this method records
     /// the version in the data directory, so that older programs refuse to open the directory.
-    pub(crate) fn declare_rules(
+    pub(crate) async fn declare_rules(
         &self,
         asked: v1::DeclareRulesRequest,
     ) -> Result<v1::RulesDeclaration, Status> {
@@ -82,9 +83,10 @@ impl Service {
         }
         let members = self.shared.trust.members();
         let phase = self.shared.status().phase;
-        let Some(key) = self.seated_key().filter(|_| self.shared.may_vote && phase == Phase::Normal) else {
+        let key = self.shared.signer.key();
+        if !self.shared.may_vote || phase != Phase::Normal || self.shared.signer.why_away().is_some() {
             return Err(errors::cannot_declare());
-        };
+        }
         self.check_approvals(&target, &approvals, &key.public_key()).map_err(refused)?;
         match self.shared.directory.with(|directory| directory.mark_for(&target)) {
             Ok(Ok(())) => {}
@@ -99,7 +101,8 @@ impl Service {
         );
         let (vote, store) = (key.public_key(), self.readiness.store);
         let ledger = self.shared.trust.ledger();
-        let signature = key.sign(&target.declared_bytes(&ledger, members.epoch(), (&vote, &store)));
+        let declared = target.declared_bytes(&ledger, members.epoch(), (&vote, &store));
+        let signature = self.sign_in_turn(Lane::Known, key, declared).await?;
         Ok(v1::RulesDeclaration {
             node: self.shared.member_name(self.shared.me).to_owned(),
             vote: vote.0.to_vec(),

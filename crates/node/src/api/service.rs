@@ -151,7 +151,7 @@ impl Ledger for Service {
     }
 
     async fn get_mark(&self, request: Request<v1::GetMarkRequest>) -> Result<Response<v1::Mark>, Status> {
-        self.read_index(&request.into_inner().nonce).map(Response::new)
+        self.read_index(&request.into_inner().nonce).await.map(Response::new)
     }
 
     async fn get_block(&self, request: Request<v1::GetBlockRequest>) -> Result<Response<v1::Block>, Status> {
@@ -217,14 +217,14 @@ impl Ledger for Service {
     }
 
     async fn get_ready(&self, _request: Request<v1::GetReadyRequest>) -> Result<Response<v1::Ready>, Status> {
-        Ok(Response::new(self.ready()))
+        self.ready().await.map(Response::new)
     }
 
     async fn declare_rules(
         &self,
         request: Request<v1::DeclareRulesRequest>,
     ) -> Result<Response<v1::RulesDeclaration>, Status> {
-        Self::declare_rules(self, request.into_inner()).map(Response::new)
+        Self::declare_rules(self, request.into_inner()).await.map(Response::new)
     }
 
     async fn put_raise_proposal(

@@ -116,19 +116,38 @@ impl Service {
 
     /// Answers the API call `GetWaits`, which asks what this replica is waiting for.
     pub(crate) async fn waits(&self, reader: &Reader) -> Result<v1::Waits, Status> {
-        let explanation = self.explanation().await?;
+        // A core that waits for its signer answers nothing, and its queue must not grow meanwhile.
+        let stuck = async {
+            while self.shared.signer.why_away().is_none() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let explanation = tokio::select! {
+            biased;
+            () = stuck => None,
+            explanation = self.explanation() => Some(explanation?),
+        };
         let mut status = self.status(&self.shared.published());
         // The message of a panic can quote any data.
         if reader.reads_everything() {
             status.application_panic = self.shared.application_panic();
         }
-        Ok(waits_to(status, explanation))
+        Ok(match explanation {
+            Some(explanation) => waits_to(status, explanation),
+            None => {
+                v1::Waits { requests: status.pool_requests, status: Some(status), ..v1::Waits::default() }
+            }
+        })
     }
 
     /// Names the node's state in one word. If the node is not voting, also says what it is waiting for: as a
     /// kind, and in words.
     fn describe(&self, status: &ReplicaStatus) -> (&'static str, &'static str, String) {
         let shared = &self.shared;
+        let is_outside = matches!(status.phase, Phase::Learner | Phase::Halted) || shared.is_standby();
+        if let Some(text) = shared.signer.why_away().filter(|_| !is_outside) {
+            return ("no-signer", why::OTHER, text);
+        }
         let (state, text) = match status.phase {
             Phase::Starting if lacks_opening(shared, status) => {
                 return ("starting", why::LACKS_OPENING, LACKS_OPENING.to_owned());
@@ -188,7 +207,7 @@ fn alarms(shared: &Shared, ledger_time_ms: u64) -> Vec<v1::Alarm> {
         .into_iter()
         .map(|(kind, text)| Some(v1::Alarm::new(kind, text?)))
         .chain(shared.history.alarms())
-        .chain([shared.inherited.alarm(), shared.clock_alarm(ledger_time_ms)])
+        .chain([shared.inherited.alarm(), shared.clock_alarm(ledger_time_ms), shared.signer.alarm()])
         .flatten()
         .collect()
 }

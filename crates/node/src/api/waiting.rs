@@ -5,7 +5,7 @@
 use crate::api::errors::{self, Reason, WAITS_TO_JOIN, refuse};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
-use crate::api::members::signed_ready;
+use crate::api::members::{cannot_sign, signed_ready};
 use crate::api::web;
 use crate::config::FileConfig;
 use crate::startup::following;
@@ -15,7 +15,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use futures_util::future::BoxFuture;
 use quorate_api::v1;
-use quorate_crypto::Ed25519Signer;
+use quorate_custody::SigningKey;
 use quorate_proof::TrustRoot;
 use quorate_types::StoreId;
 use std::net::SocketAddr;
@@ -40,17 +40,12 @@ pub(crate) struct Waiting {
     /// Knows the newest epoch that the node has seen.
     trust: TrustRoot,
     store: StoreId,
-    keys: Vec<Ed25519Signer>,
+    keys: Vec<SigningKey>,
     last: Mutex<Option<(Instant, Result<v1::Ready, Status>)>>,
 }
 
 impl Waiting {
-    pub(crate) fn new(
-        config: FileConfig,
-        trust: TrustRoot,
-        store: StoreId,
-        keys: Vec<Ed25519Signer>,
-    ) -> Self {
+    pub(crate) fn new(config: FileConfig, trust: TrustRoot, store: StoreId, keys: Vec<SigningKey>) -> Self {
         Self { config, trust, store, keys, last: Mutex::default() }
     }
 
@@ -59,8 +54,14 @@ impl Waiting {
         if let Some((_, answer)) = last.as_ref().filter(|(at, _)| at.elapsed() < REUSE) {
             return answer.clone();
         }
+        let sign = |key: SigningKey, bytes: Vec<u8>| async move {
+            let signed = tokio::task::spawn_blocking(move || key.sign(&bytes)).await;
+            signed.map_err(|_| errors::stopping())?.map_err(|error| cannot_sign(&error))
+        };
         let answer = match following::height(&self.config, &self.trust).await {
-            Ok(height) => Ok(signed_ready(&self.trust.ledger(), self.store, height, &self.keys)),
+            Ok(height) => {
+                signed_ready(&self.trust.ledger(), (self.store, height), self.keys.clone(), sign).await
+            }
             Err(why) => Err(refuse(Reason::WaitsToJoin, format!("{WAITS_TO_JOIN}, but {why}"))),
         };
         last.insert((Instant::now(), answer)).1.clone()

@@ -101,6 +101,8 @@ pub struct Metrics {
     storage_bytes: Family<KindLabel, Gauge>,
     storage_free: Gauge,
     storage_alarm: Gauge,
+    signer_away: Gauge,
+    signer_microseconds: Gauge,
     history_damaged_files: Gauge,
     history_missing_blocks: Gauge,
     /// Tracks the most recent syncs of the log, to detect a slow disk.
@@ -290,6 +292,16 @@ impl Metrics {
                 "storage_alarm",
                 "1 if the disk is nearly full, or the data directory exceeds max-disk-mib",
             ),
+            signer_away: gauge(
+                r,
+                "signer_away",
+                "1 while the agent that holds the vote key gives no signatures",
+            ),
+            signer_microseconds: gauge(
+                r,
+                "signer_microseconds",
+                "The median time of the last signatures by that agent; 0 without an agent",
+            ),
             history_damaged_files: gauge(
                 r,
                 "history_damaged_files",
@@ -385,6 +397,13 @@ impl Metrics {
     /// `quorate why` show the same alarm.
     pub(crate) fn disk_alarm(&self, is_on: bool) {
         self.storage_alarm.set(i64::from(is_on));
+    }
+
+    /// Sets the gauges for the agent that holds the vote key.
+    pub(crate) fn signer(&self, is_away: bool, usual: Option<Duration>) {
+        self.signer_away.set(i64::from(is_away));
+        self.signer_microseconds
+            .set(i64::try_from(usual.unwrap_or_default().as_micros()).unwrap_or(i64::MAX));
     }
 
     /// Sets the gauges for old blocks that this replica cannot read.

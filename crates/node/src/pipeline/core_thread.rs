@@ -221,7 +221,9 @@ impl<S: Signer> CoreThread<S> {
     /// performed at once. The log records and all other effects go to the log thread.
     fn hand_over(&mut self, turn: Output) {
         let Output { mut outbox, actions, .. } = turn;
-        self.dispatcher.shared.set_read_index(&self.host.status());
+        let status = self.host.status();
+        self.dispatcher.shared.set_read_index(&status);
+        self.dispatcher.shared.signer.set_changes_view(status.phase == Phase::ViewChange);
         for effect in outbox.leave_early(self.dispatcher.shared.reserved()) {
             self.dispatcher.apply(effect);
         }

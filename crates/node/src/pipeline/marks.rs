@@ -9,7 +9,7 @@ pub(crate) mod wire;
 
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
-use quorate_crypto::{Ed25519Signer, Signer};
+use crate::pipeline::signer::Lane;
 use quorate_network::{Network, Stream};
 use quorate_proof::{Nonce, ReadIndex, ReadMark, TrustRoot};
 use quorate_types::{ReplicaId, Seq, Signature, View};
@@ -34,7 +34,7 @@ pub(crate) trait Replica {
     fn trust(&self) -> &TrustRoot;
     fn me(&self) -> ReplicaId;
     /// This member's READ-MARK, if it may give one.
-    fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)>;
+    async fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)>;
     /// The height of the state from which the node answers reads.
     fn height(&self) -> Seq;
     /// Changes soon after [`Replica::height`] has grown.
@@ -46,7 +46,6 @@ pub(crate) trait Replica {
 pub(crate) struct Running<'a> {
     pub(crate) shared: &'a Shared,
     pub(crate) network: &'a Network,
-    pub(crate) vote: &'a Ed25519Signer,
 }
 
 impl Replica for Running<'_> {
@@ -58,10 +57,11 @@ impl Replica for Running<'_> {
         self.shared.me
     }
 
-    fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)> {
+    async fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)> {
         let (trust, executed) = (self.trust(), self.shared.read_index()?);
         let bytes = ReadMark::signed_bytes(&trust.ledger(), trust.members().epoch(), nonce, executed);
-        Some((executed, self.vote.sign(&bytes)))
+        let signer = &self.shared.signer;
+        Some((executed, signer.sign(Lane::Known, signer.key(), bytes).await.ok()?))
     }
 
     fn height(&self) -> Seq {
@@ -172,7 +172,7 @@ impl Marks {
             self.is_asked.notified().await;
             let asks = std::mem::take(&mut lock(&self.mail).asks);
             for (peer, nonce) in asks {
-                if let Some((executed, signature)) = replica.mark(&nonce) {
+                if let Some((executed, signature)) = replica.mark(&nonce).await {
                     replica.send(peer, Frame::Mark(nonce, executed, signature).encode());
                 }
             }
@@ -207,7 +207,7 @@ impl Marks {
                 ask_at = Instant::now() + REPEAT;
                 awaited = self.ask(replica, nonce, &marked);
                 if !marked.contains(&replica.me()) {
-                    marks.extend(replica.mark(&nonce).map(|mark| (replica.me(), mark)));
+                    marks.extend(replica.mark(&nonce).await.map(|mark| (replica.me(), mark)));
                 }
             }
             // One request buys a peer one check of a signature.

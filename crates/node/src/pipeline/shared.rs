@@ -11,6 +11,7 @@ use crate::pipeline::inherited::Inherited;
 use crate::pipeline::marks::Marks;
 use crate::pipeline::pair::ClockAlarm;
 use crate::pipeline::peer_faults::PeerFaults;
+use crate::pipeline::signer::VoteSigner;
 use quorate_api::v1;
 use quorate_engine::Answer;
 use quorate_ledger::SharedState;
@@ -79,6 +80,7 @@ pub(crate) struct SharedParts {
     pub(crate) handovers: Handovers<RealDisk>,
     pub(crate) transfer: TransferFile<RealDisk>,
     pub(crate) published: Published,
+    pub(crate) signer: Arc<VoteSigner>,
 }
 
 /// The data that the threads of a node share during one *run*. A run lasts until the epoch ends,
@@ -117,6 +119,7 @@ pub(crate) struct Shared {
     /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
     pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
+    pub(crate) signer: Arc<VoteSigner>,
     pub(crate) clock: ClockGuard,
     pub(super) primary_clock: ClockAlarm,
     pub(crate) started: Instant,
@@ -170,6 +173,7 @@ impl Shared {
             peer_faults: PeerFaults::default(),
             history: History::default(),
             marks: Marks::default(),
+            signer: parts.signer,
             clock,
             primary_clock: ClockAlarm::default(),
             started: Instant::now(),
@@ -233,6 +237,7 @@ impl Shared {
 
     /// Ends the current run. Afterwards, either the process exits or the node begins a new run.
     pub(crate) fn end_run(&self) {
+        self.signer.end_run();
         self.ended.send_replace(true);
     }
 

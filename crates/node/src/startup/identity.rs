@@ -2,7 +2,9 @@
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
-use quorate_crypto::{Ed25519Signer, Signer, read_passphrase};
+use crate::pipeline::signer::ATTEMPT_LIMIT;
+use quorate_crypto::{Ed25519Signer, KeyError, Signer, read_passphrase};
+use quorate_custody::SigningKey;
 use quorate_proof::TrustRoot;
 use quorate_proof::genesis_file;
 use quorate_storage::Identity;
@@ -13,7 +15,7 @@ use std::sync::Arc;
 
 /// The file names of the current vote key and, during a key rotation, of the new one. Once the
 /// member set contains the new key, `vote.next.pem` replaces `vote.pem` (G4).
-const VOTE: [&str; 2] = ["vote.pem", "vote.next.pem"];
+pub const VOTE_FILES: [&str; 2] = ["vote.pem", "vote.next.pem"];
 const TRANSPORT: [&str; 2] = ["transport.pem", "transport.next.pem"];
 /// The file with the member's name and public keys, and its successor during a key rotation.
 pub const MEMBER_FILES: [&str; 2] = ["member.toml", "member.next.toml"];
@@ -23,7 +25,7 @@ pub struct LocalMember {
     pub trust: TrustRoot,
     pub genesis_text: Arc<str>,
     pub me: ReplicaId,
-    pub(crate) vote: Ed25519Signer,
+    pub(crate) vote: SigningKey,
     pub(crate) transport: Ed25519Signer,
 }
 
@@ -37,7 +39,7 @@ impl LocalMember {
     }
 }
 
-fn identity(ledger: LedgerId, vote: &Ed25519Signer, transport: &Ed25519Signer) -> Identity {
+fn identity(ledger: LedgerId, vote: &SigningKey, transport: &Ed25519Signer) -> Identity {
     Identity { ledger, vote: vote.public_key(), transport: transport.public_key() }
 }
 
@@ -47,7 +49,7 @@ pub struct Keys {
     genesis_text: Arc<str>,
     directory: PathBuf,
     /// The current vote key, followed by its replacement during a key rotation.
-    vote: Vec<Ed25519Signer>,
+    vote: Vec<SigningKey>,
     transport: Vec<Ed25519Signer>,
 }
 
@@ -82,7 +84,8 @@ impl Keys {
         let directory = config.node.keys.clone();
         let words = config.node.key_passphrase_file.as_deref().map(read_passphrase).transpose()?;
         let words = words.as_ref().map(|words| words.as_str());
-        let (vote, transport) = (read(&directory, VOTE, words)?, read(&directory, TRANSPORT, words)?);
+        let vote = read(&directory, VOTE_FILES, |path| read_vote_key(path, words))?;
+        let transport = read(&directory, TRANSPORT, |path| Ed25519Signer::read_file(path, words))?;
         Ok(Self { trust, genesis_text, directory, vote, transport })
     }
 
@@ -101,7 +104,7 @@ impl Keys {
     }
 
     /// The current vote key and the current transport key.
-    pub fn in_use(&self) -> (&Ed25519Signer, &Ed25519Signer) {
+    pub fn in_use(&self) -> (&SigningKey, &Ed25519Signer) {
         (&self.vote[0], &self.transport[0])
     }
 
@@ -124,7 +127,7 @@ impl Keys {
     }
 
     /// The vote keys, the current one first.
-    pub fn vote_keys(&self) -> Vec<Ed25519Signer> {
+    pub fn vote_keys(&self) -> Vec<SigningKey> {
         self.vote.clone()
     }
 
@@ -156,9 +159,10 @@ impl Keys {
             let [current, next] = MEMBER_FILES.map(|name| self.directory.join(name));
             let _ = std::fs::rename(next, current);
         }
-        let used = [(VOTE, &self.vote, &member.vote), (TRANSPORT, &self.transport, &member.transport)];
-        for ([current, next], keys, used) in used {
-            if keys[0].public_key() != used.public_key() {
+        let vote = (VOTE_FILES, self.vote[0].public_key(), member.vote.public_key());
+        let transport = (TRANSPORT, self.transport[0].public_key(), member.transport.public_key());
+        for ([current, next], in_file, used) in [vote, transport] {
+            if in_file != used {
                 let (from, to) = (self.directory.join(next), self.directory.join(current));
                 std::fs::rename(&from, &to).map_err(|error| NodeError::Read(from, error))?;
             }
@@ -178,26 +182,32 @@ fn checked(path: &Path, text: &str) -> Result<TrustRoot, NodeError> {
 ///
 /// # Errors
 /// If a key file cannot be read.
-pub(crate) fn vote_keys(config: &FileConfig) -> Result<Vec<Ed25519Signer>, NodeError> {
+pub(crate) fn vote_keys(config: &FileConfig) -> Result<Vec<SigningKey>, NodeError> {
     let words = config.node.key_passphrase_file.as_deref().map(read_passphrase).transpose()?;
-    read(&config.node.keys, VOTE, words.as_ref().map(|words| words.as_str()))
+    read(&config.node.keys, VOTE_FILES, |path| {
+        read_vote_key(path, words.as_ref().map(|words| words.as_str()))
+    })
 }
 
-fn read(
+fn read_vote_key(path: &Path, words: Option<&str>) -> Result<SigningKey, KeyError> {
+    Ok(SigningKey::read_file(path, words)?.with_timeout(ATTEMPT_LIMIT))
+}
+
+fn read<K>(
     directory: &Path,
     [current, next]: [&str; 2],
-    words: Option<&str>,
-) -> Result<Vec<Ed25519Signer>, NodeError> {
-    let mut keys = vec![Ed25519Signer::read_file(&directory.join(current), words)?];
+    key_in: impl Fn(&Path) -> Result<K, KeyError>,
+) -> Result<Vec<K>, NodeError> {
+    let mut keys = vec![key_in(&directory.join(current))?];
     let next = directory.join(next);
     if next.exists() {
-        keys.push(Ed25519Signer::read_file(&next, words)?);
+        keys.push(key_in(&next)?);
     }
     Ok(keys)
 }
 
 pub(crate) fn has_next_vote_key(config: &FileConfig) -> bool {
-    config.node.keys.join(VOTE[1]).exists()
+    config.node.keys.join(VOTE_FILES[1]).exists()
 }
 
 /// Prepares a key rotation: creates a new vote key and a new transport key in the node's key
@@ -205,22 +215,18 @@ pub(crate) fn has_next_vote_key(config: &FileConfig) -> bool {
 ///
 /// # Errors
 /// If a key file cannot be read or written.
-pub fn make_next_keys(config: &FileConfig) -> Result<(Ed25519Signer, Ed25519Signer), NodeError> {
+pub fn make_next_keys(config: &FileConfig) -> Result<(SigningKey, Ed25519Signer), NodeError> {
     let words = config.node.key_passphrase_file.as_deref().map(read_passphrase).transpose()?;
     let words = words.as_ref().map(|words| words.as_str());
-    let make = |name: &str| -> Result<Ed25519Signer, NodeError> {
+    let make = |name: &str| -> Result<PathBuf, NodeError> {
         let path = config.node.keys.join(name);
-        if path.exists() {
-            // An earlier call created this key, and the key rotation has not taken effect yet.
-            // Reuse the key, so that an operator who retries the rotation proposes the same key
-            // again.
-            return Ok(Ed25519Signer::read_file(&path, words)?);
+        // An operator who retries the rotation must propose the same key again.
+        if !path.exists() {
+            Ed25519Signer::generate().write_file(&path, words)?;
         }
-        let key = Ed25519Signer::generate();
-        key.write_file(&path, words)?;
-        Ok(key)
+        Ok(path)
     };
-    Ok((make(VOTE[1])?, make(TRANSPORT[1])?))
+    Ok((read_vote_key(&make(VOTE_FILES[1])?, words)?, Ed25519Signer::read_file(&make(TRANSPORT[1])?, words)?))
 }
 
 /// Reads the genesis and this node's keys, and finds out which of the members listed in the genesis

@@ -12,12 +12,12 @@ use crate::pipeline::history::HistoryThreads;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
+use crate::pipeline::signer::{CoreSigner, VoteSigner, longest_statement, unless_given_up};
 use crate::pipeline::verify::{self, VerifyQueue};
 use crate::pipeline::{execution, inbound, log_thread, marks, reports, state_server};
 use crate::startup::identity::LocalMember;
 use crate::startup::load::{Loaded, Resume};
 use quorate_codec::Caps;
-use quorate_crypto::Ed25519Signer;
 use quorate_engine::{Host, HostConfig, Output};
 use quorate_ledger::Machine;
 use quorate_network::Network;
@@ -25,6 +25,7 @@ use quorate_pbft::{Config, Outbox, Tuning};
 use quorate_storage::directory::is_sealed;
 use quorate_storage::{DataDirectory, RealDisk, SegmentedLog, lost_votes};
 use quorate_types::Now;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Runtime};
@@ -73,22 +74,32 @@ pub(crate) struct Threads {
     pub(crate) inbound: [tokio::task::JoinHandle<()>; 2],
 }
 
-/// Starts all threads.
+/// Starts all threads. `is_stopping` is set once the process must stop. Call this inside [`unless_given_up`].
 ///
 /// # Errors
 /// If the node is configured to record its inputs but cannot write the recording, or the system
-/// cannot supply random numbers.
+/// cannot supply random numbers, or the vote key cannot sign the longest statement.
 pub(crate) fn start(
     config: &FileConfig,
     loaded: Loaded,
     peers: PeerNetwork,
+    is_stopping: Arc<AtomicBool>,
 ) -> Result<(Threads, Handles), NodeError> {
     let Loaded { member, metrics, activity, directory, log, stores, handovers, transfer, resume, stable } =
         loaded;
     let may_vote = may_vote(&member, &directory);
     let votes = may_vote && !is_primary_with_lost_votes(&member, &directory)?;
     let clocks = Clocks::start();
-    let (mut host, first) = start_host(config, &member, &stores.machine, resume, (votes, clocks.now()))?;
+    let parameters = &member.trust.genesis().parameters;
+    member.vote.check_size(longest_statement(member.trust.members(), parameters))?;
+    let signer = Arc::new(VoteSigner::new(member.vote.clone(), parameters, metrics.clone(), is_stopping));
+    let (mut host, first) = start_host(
+        config,
+        (&member, CoreSigner(signer.clone())),
+        &stores.machine,
+        resume,
+        (votes, clocks.now()),
+    )?;
     host.run_on(directory.store_id());
     activity.begin(member.trust.members(), &host.status());
     let caps = Caps::new(member.trust.members(), &member.trust.genesis().parameters);
@@ -106,6 +117,7 @@ pub(crate) fn start(
         handovers,
         transfer,
         published: Published::first(host.status()),
+        signer,
     }));
     // The queue of the core thread needs no limit of its own. The number of inputs is already
     // bounded by the verify queue, the window of slots and the number of waiting clients.
@@ -135,12 +147,12 @@ pub(crate) fn start(
         quota,
         handed_over: 0,
     };
-    let core_thread = spawn("core", move || core_thread.run(first));
+    let core_thread = spawn("core", move || _ = unless_given_up(|| core_thread.run(first)));
     let history =
         HistoryThreads::start(&shared, (&links.network, &core), config.storage.retain_blocks, stable);
     let state_thread = spawn_state_server(&shared, state_inputs, &core, history);
     let handles = Handles { shared, verify, core, state_server };
-    let inbound = spawn_inbound(&handles, peers.events, links, caps, member.vote);
+    let inbound = spawn_inbound(&handles, peers.events, links, caps);
     let execution = (execution, execution_thread);
     let threads =
         Threads { log: log_thread, core: core_thread, state_server: state_thread, execution, inbound };
@@ -191,11 +203,11 @@ fn is_primary_with_lost_votes(member: &LocalMember, directory: &DataDirectory) -
 /// records and effects that the replica produced at startup.
 fn start_host(
     config: &FileConfig,
-    member: &LocalMember,
+    (member, signer): (&LocalMember, CoreSigner),
     machine: &Machine,
     resume: Resume,
     (may_vote, now): (bool, Now),
-) -> Result<(Host<RecordingSigner<Ed25519Signer>>, Output), NodeError> {
+) -> Result<(Host<RecordingSigner<CoreSigner>>, Output), NodeError> {
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(|error| NodeError::Disk(std::io::Error::other(error)))?;
     let host_config = HostConfig {
@@ -211,7 +223,7 @@ fn start_host(
         admission: machine.state().admission_control(),
     };
     let Resume { recovered, records, fetched_parts } = resume;
-    let mut signer = RecordingSigner { signer: member.vote.clone(), made: None };
+    let mut signer = RecordingSigner { signer, made: None };
     let mut recorder = None;
     if let Some(directory) = &config.node.record {
         let made = signer.made.insert(Arc::default()).clone();
@@ -290,15 +302,20 @@ fn spawn_inbound(
     events: mpsc::Receiver<quorate_network::NetworkEvent>,
     links: PeerLinks,
     caps: Caps,
-    vote: Ed25519Signer,
 ) -> [tokio::task::JoinHandle<()>; 2] {
     let (shared, network) = (handles.shared.clone(), links.network.clone());
     // This task waits for the state's lock, so it stays away from the links' threads.
     let marks = tokio::spawn(async move {
-        let replica = marks::Running { shared: &shared, network: &network, vote: &vote };
+        let replica = marks::Running { shared: &shared, network: &network };
+        // An archive signs nothing, and its key may have been destroyed.
+        let watch = async {
+            if !shared.is_sealed {
+                shared.signer.watch().await;
+            }
+        };
         tokio::select! {
             () = shared.ended() => {}
-            () = shared.marks.run(&replica) => {}
+            _ = async { tokio::join!(shared.marks.run(&replica), watch) } => {}
         }
     });
     let (shared, core, verify) = (handles.shared.clone(), handles.core.clone(), handles.verify.clone());

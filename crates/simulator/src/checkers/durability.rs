@@ -5,7 +5,7 @@
 use super::{Violation, own_statement};
 use quorate_crypto::{HashedBatch, null_batch_digest};
 use quorate_engine::Host;
-use quorate_test_signer::TestSigner;
+use quorate_test_signer::MemberSigner;
 use quorate_types::{Batch, Digest, Message, Record, ReplicaId, Seq, SignedStatement, Statement, View};
 use std::sync::Arc;
 
@@ -173,7 +173,7 @@ fn contradiction(statement: &Statement) -> Option<Statement> {
 pub(crate) fn refuses_to_contradict(
     from: ReplicaId,
     message: &Message,
-    restarted: Option<&Host<TestSigner>>,
+    restarted: Option<&Host<MemberSigner>>,
 ) -> Result<(), Violation> {
     let (Some(signed), Some(host)) = (own_statement(from, message), restarted) else { return Ok(()) };
     // A replica may forget old CHECKPOINTs (K3), because it signs none up to its stable checkpoint.

@@ -71,6 +71,10 @@ pub(crate) struct NewGenesis {
     /// Write https:// addresses into the genesis, for client APIs that use TLS
     #[arg(long)]
     pub(crate) https: bool,
+    /// Allow 8 ms for a signature instead of 1 ms, by more frequent checkpoints. Choose this if any vote key
+    /// will be behind an agent: it cannot be changed later
+    #[arg(long)]
+    pub(crate) slow_signers: bool,
     /// File to write the genesis to
     #[arg(long, default_value = "genesis.toml")]
     pub(crate) out: PathBuf,
@@ -118,7 +122,10 @@ fn new(context: &Context, options: NewGenesis) -> Result {
         app: options.ledger.app,
         faults: options.ledger.faults.unwrap_or(n.saturating_sub(1) / 3),
         allow_crash_only: options.ledger.allow_crash_only || options.ledger.standby,
-        parameters: Parameters::default(),
+        parameters: match options.slow_signers {
+            true => Parameters { checkpoint_every: 16, window: 32, ..Parameters::default() },
+            false => Parameters::default(),
+        },
         approvals: u16::try_from(operators.len() / 2 + 1).unwrap_or(1),
         members,
         clients,

@@ -1,6 +1,6 @@
 //! `quorate key`: creates and shows key files, and signs HTTP tokens.
 
-mod agent;
+pub(crate) mod agent;
 
 use crate::clock::{millis, wall_ms};
 use crate::context::Context;
@@ -12,6 +12,7 @@ use crate::safe_files;
 use crate::schema::Document;
 use clap::Subcommand;
 use quorate_crypto::{Ed25519Signer, KeyError, Signer, public_key_to_text};
+use quorate_custody::{Reference, SigningKey};
 use quorate_proof::AccessToken;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -31,7 +32,7 @@ pub(crate) enum Key {
         #[arg(long)]
         out: PathBuf,
         /// `client` and `operator` create one key. `replica` creates the two keys of a member, and
-        /// writes their public parts to member.toml
+        /// writes their public parts to member.toml. With --agent, only its vote key is the agent's
         #[arg(long, value_parser = ["client", "operator", "replica"], default_value = "client")]
         role: String,
         /// Name of the member in member.toml; by default the name of the directory
@@ -73,7 +74,7 @@ impl MemberFile {
     pub(crate) fn write(
         path: &Path,
         name: &str,
-        vote: &Ed25519Signer,
+        vote: &SigningKey,
         transport: &Ed25519Signer,
     ) -> Result<Self> {
         let mut member = Self {
@@ -84,7 +85,7 @@ impl MemberFile {
             vote_proof: String::new(),
             transport_proof: String::new(),
         };
-        member.vote_proof = vote.sign(&member.signed_bytes()).to_string();
+        member.vote_proof = vote.sign(&member.signed_bytes())?.to_string();
         member.transport_proof = transport.sign(&member.signed_bytes()).to_string();
         let text = toml::to_string(&member).expect("a member must have a TOML form");
         safe_files::write(path, text).map_err(|error| Failure::io(path, &error))?;
@@ -126,26 +127,28 @@ fn new_key(context: &Context, path: &Path) -> Result<Ed25519Signer> {
     Ok(key)
 }
 
+/// Writes `reference` to a new file, or without one a new secret.
+pub(super) fn new_or_referred(
+    context: &Context,
+    path: &Path,
+    reference: Option<Reference>,
+) -> Result<SigningKey> {
+    let Some(reference) = reference else { return Ok(new_key(context, path)?.into()) };
+    create(path, &reference.to_string(), safe_files::PUBLIC)?;
+    Ok(reference.into())
+}
+
 pub(crate) fn run(context: &Context, command: &Key) -> Result {
     match command {
-        Key::New { role, agent, .. } if role == "replica" && agent.is_given() => {
-            Err(Failure::new(quorate_types::ErrorCode::Usage)
-                .what("the keys of a replica cannot be behind an agent")
-                .why("a node signs only with keys in files")
-                .only_fix("leave out --agent, and encrypt the files with --passphrase-file"))
+        Key::New { out, role, name, agent } if role == "replica" => {
+            new_replica(context, out, name.as_deref(), agent.reference(context)?)
         }
-        Key::New { out, role, name, .. } if role == "replica" => new_replica(context, out, name.as_deref()),
         Key::New { out, role, name, agent } => {
             if name.is_some() {
                 context.output.note("warning: --name has no effect: only the keys of a replica have a name");
             }
-            let key = match agent.reference(context)? {
-                Some(reference) => {
-                    create(out, &reference.to_string(), safe_files::PUBLIC).map(|()| reference.key)?
-                }
-                None => new_key(context, out)?.public_key(),
-            };
-            let public = public_key_to_text(&key);
+            let public =
+                public_key_to_text(&new_or_referred(context, out, agent.reference(context)?)?.public_key());
             let document = json!({
                 "schema": "quorate.key.new.v1", "role": role, "files": [out.display().to_string()], "public": public,
             });
@@ -187,7 +190,7 @@ fn token(context: &Context, valid_for: Duration) -> Result {
     Ok(())
 }
 
-fn new_replica(context: &Context, dir: &Path, name: Option<&str>) -> Result {
+fn new_replica(context: &Context, dir: &Path, name: Option<&str>, vote: Option<Reference>) -> Result {
     let absolute = std::path::absolute(dir).map_err(|error| Failure::io(dir, &error))?;
     let from_dir =
         || absolute.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
@@ -198,7 +201,7 @@ fn new_replica(context: &Context, dir: &Path, name: Option<&str>) -> Result {
     if let Some(taken) = files.iter().find(|path| path.exists()) {
         return Err(KeyError::Exists(taken.display().to_string()).into());
     }
-    let (vote, transport) = (new_key(context, &files[0])?, new_key(context, &files[1])?);
+    let (vote, transport) = (new_or_referred(context, &files[0], vote)?, new_key(context, &files[1])?);
     let member = MemberFile::write(&files[2], &name, &vote, &transport)?;
     let document = json!({
         "schema": "quorate.key.new.v1", "role": "replica", "public": member.vote,

@@ -8,6 +8,7 @@ pub(super) mod recovery;
 pub(crate) mod request;
 mod rotation;
 
+use super::key::agent;
 use super::proposal::{self, Group};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -27,7 +28,6 @@ use crate::schema::{Document, Fields};
 use clap::Subcommand;
 use quorate_client::governance::{ReadyFrom, Seating, with_addresses};
 use quorate_client::{Client, Membership, ProvenOutcome};
-use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{AccessChange, Change, ErrorCode, Refusal, Seat, TransactionId};
@@ -55,6 +55,8 @@ pub(crate) enum Command {
         /// Create new keys for a member, and ask to replace its present keys with them
         #[arg(id = "instead", long = "rotate", conflicts_with_all = ["peer", "api", "name"])]
         rotate: bool,
+        #[command(flatten)]
+        agent: agent::Options,
     },
     /// Propose a node as a new member
     ///
@@ -72,10 +74,12 @@ pub(crate) enum Command {
     )]
     Rotate {
         /// File that `member request --rotate` wrote on the member's machine
-        #[arg(conflicts_with = "dir")]
+        #[arg(conflicts_with_all = ["dir", "agent"])]
         request: Option<PathBuf>,
         #[command(flatten)]
         file: NodeFile,
+        #[command(flatten)]
+        agent: agent::Options,
         #[command(flatten)]
         wait: Wait,
     },
@@ -151,19 +155,25 @@ pub(crate) enum Command {
 pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::List => list::run(context).await,
-        Command::Request { node, rotate: false } => joining::request(context, &node),
-        Command::Request { node, rotate: true } => {
+        Command::Request { rotate: false, agent, .. } if agent.is_given() => {
+            Err(Failure::new(ErrorCode::Usage)
+                .what("--agent needs --rotate")
+                .why("a new member has its keys already")
+                .fix("make them with: quorate key new --role replica --agent SOCKET --out DIR"))
+        }
+        Command::Request { node, rotate: false, .. } => joining::request(context, &node),
+        Command::Request { node, rotate: true, agent } => {
             let config = context.config_with_keys(&node.file)?;
-            rotation::request(&context.near(&config, true)?, &config).await
+            rotation::request(&context.near(&config, true)?, &config, &agent).await
         }
         Command::Add(add) => joining::add(context, add).await,
         Command::Ready { file } => ready::print(context, &context.config_with_keys(&file)?).await,
         Command::Rotate { request: Some(path), wait, .. } => {
             rotation::propose_request(&wait.onto(context), &path).await
         }
-        Command::Rotate { request: None, file, wait } => {
+        Command::Rotate { request: None, file, agent, wait } => {
             let config = context.config_with_keys(&file)?;
-            rotation::rotate(&wait.onto(context).near(&config, true)?, &config).await
+            rotation::rotate(&wait.onto(context).near(&config, true)?, &config, &agent).await
         }
         Command::Promote { file, wait } => {
             let config = context.config_with_keys(&file)?;

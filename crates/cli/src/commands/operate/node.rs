@@ -1,6 +1,6 @@
 //! `quorate node`: sets up, runs and recovers one node.
 
-mod check;
+pub(super) mod check;
 
 use super::member;
 use super::reopened_stores::check_replaceable;

@@ -46,7 +46,9 @@ impl Snapshot<'_> {
 
     /// Whether messages between `a` and `b` are missing in at least one direction.
     fn is_silent(&self, a: usize, b: usize) -> bool {
-        self.hears(a, b) == Some(false) || self.hears(b, a) == Some(false)
+        // A replica that waits for its signer sends nothing, however good its links are.
+        let waits = [a, b].into_iter().any(|member| self.state(member) == "no-signer");
+        !waits && (self.hears(a, b) == Some(false) || self.hears(b, a) == Some(false))
     }
 
     /// Reports running members that do not receive each other's messages. Each finding is about an

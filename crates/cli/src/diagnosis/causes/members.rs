@@ -228,6 +228,14 @@ fn advice(kind: &str) -> (&'static str, &'static str) {
             "let NTP set the clocks of both machines: the ledger's time follows the primary's clock, and \
              never goes back",
         ),
+        alarm::SIGNER_AWAY => (
+            "signer",
+            "start the agent, and load the key into it; the replica then votes again without a restart",
+        ),
+        alarm::SLOW_SIGNER => (
+            "signer",
+            "a failover may take many views: move the key to a quicker signer; see docs/operate/hsm.md",
+        ),
         alarm::SLOW_DISK => (
             "disk",
             "move the data directory to a faster disk, or stop other programs that write to this disk",

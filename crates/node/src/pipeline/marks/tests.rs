@@ -30,7 +30,7 @@ impl Replica for Gateway {
         ReplicaId::new(0)
     }
 
-    fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)> {
+    async fn mark(&self, nonce: &Nonce) -> Option<(Seq, Signature)> {
         self.signed.set(self.signed.get() + 1);
         Some((self.height(), self.sign(0, Epoch::ZERO, nonce, self.height())))
     }

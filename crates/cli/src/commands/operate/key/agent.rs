@@ -10,8 +10,6 @@ use quorate_custody::{Reference, SigningKey};
 use quorate_types::ErrorCode;
 use std::path::{Path, PathBuf};
 
-/// What the trial signs. No verifier knows this tag.
-const TRIAL: &[u8] = b"quorate/signer-trial/v1\0";
 /// How many keys an error lists.
 const LISTED: usize = 10;
 
@@ -30,12 +28,12 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    pub(super) const fn is_given(&self) -> bool {
+    pub(crate) const fn is_given(&self) -> bool {
         self.agent.is_some()
     }
 
     /// `None` without `--agent`.
-    pub(super) fn reference(&self, context: &Context) -> Result<Option<Reference>> {
+    pub(crate) fn reference(&self, context: &Context) -> Result<Option<Reference>> {
         let Some(socket) = &self.agent else { return Ok(None) };
         let socket = std::path::absolute(socket).map_err(|error| Failure::io(socket, &error))?;
         let unusable = |error: quorate_custody::SignError| {
@@ -54,7 +52,7 @@ impl Options {
             )?;
         SigningKey::from(reference.clone())
             .with_timeout(context.global.timeout)
-            .sign(TRIAL)
+            .sign(SigningKey::TRIAL)
             .map_err(unusable)?;
         Ok(Some(reference))
     }

@@ -14,7 +14,8 @@ use crate::options::NodeFile;
 use clap::Args;
 use quorate_client::governance::{Request, Seating, joiner};
 use quorate_client::{Client, Membership};
-use quorate_crypto::{Ed25519Signer, public_key_to_text};
+use quorate_crypto::public_key_to_text;
+use quorate_custody::SigningKey;
 use quorate_node::{FileConfig, Keys};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Refusal, rules};
@@ -86,7 +87,8 @@ impl NewNode {
         if let Some(doubt) = unreachable_at(&peer, config.peer.listen) {
             context.output.note(doubt);
         }
-        Ok(joiner(&keys.trust().ledger(), (name, store.id), keys.in_use(), (peer, api)))
+        let (ledger, (vote, transport)) = (keys.trust().ledger(), keys.in_use());
+        Ok(vote.signing(|vote| joiner(&ledger, (name, store.id), (vote, transport), (peer, api)))?)
     }
 }
 
@@ -122,13 +124,18 @@ pub(super) fn check_fields(name: &str, peer: &str, api: &str) -> Result {
 pub(super) fn request(context: &Context, node: &NewNode) -> Result {
     let config = context.config_with_keys(&node.file)?;
     let keys = Keys::load(&config)?;
-    print_request(context, &keys.trust().ledger(), &node.describe(context, &config, &keys)?, keys.in_use().0);
-    Ok(())
+    print_request(context, &keys.trust().ledger(), &node.describe(context, &config, &keys)?, keys.in_use().0)
 }
 
 /// Prints the request for `joiner`, signed with `signer`.
-pub(super) fn print_request(context: &Context, ledger: &LedgerId, joiner: &Joiner, signer: &Ed25519Signer) {
-    let (text, vote) = (Request::write(ledger, joiner, signer), public_key_to_text(&joiner.vote));
+pub(super) fn print_request(
+    context: &Context,
+    ledger: &LedgerId,
+    joiner: &Joiner,
+    signer: &SigningKey,
+) -> Result {
+    let text = signer.signing(|signer| Request::write(ledger, joiner, signer))?;
+    let vote = public_key_to_text(&joiner.vote);
     let document =
         json!({ "schema": "quorate.member.request.v1", "request": text, "name": joiner.name, "vote": vote });
     context.output.data(&document, || text.clone());
@@ -136,6 +143,7 @@ pub(super) fn print_request(context: &Context, ledger: &LedgerId, joiner: &Joine
         "next: keep the node running, and send this request to an operator. Tell each operator the vote key \
          that they will see: {vote}"
     ));
+    Ok(())
 }
 
 /// `member add`.

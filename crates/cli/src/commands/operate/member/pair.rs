@@ -55,12 +55,9 @@ pub(super) async fn promote(context: &Context, config: &FileConfig) -> Result {
         .fix("start the node, and wait until quorate status shows the pair in step"));
     }
     need_in_step(context, &client).await?;
-    let joiner = joiner(
-        &client.trust().ledger(),
-        (name.clone(), store.id),
-        (vote, transport),
-        addresses(&client, own),
-    );
+    let (ledger, addresses) = (client.trust().ledger(), addresses(&client, own));
+    let joiner =
+        vote.signing(|vote| joiner(&ledger, (name.clone(), store.id), (vote, transport), addresses))?;
     let change =
         Change { remove: Some(primary.member.name.clone()), add: Some(joiner), faults: known.set.faults };
     // A node on its original directory signs no READY yet (G3).

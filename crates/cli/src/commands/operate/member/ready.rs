@@ -6,7 +6,6 @@ use crate::failure::{Failure, Result};
 use crate::governance::obstacles::not_following;
 use quorate_client::governance::{Node, ReadyFrom};
 use quorate_client::{Client, ErrorCode, Reason};
-use quorate_crypto::Signer;
 use quorate_node::FileConfig;
 use quorate_storage::directory::has_running_node;
 use quorate_types::{Governance, Ready};
@@ -44,7 +43,7 @@ pub(super) fn of_joiner(context: &Context, given: Option<Ready>) -> Result<Ready
 /// Like [`of_local_node`], but asks once.
 async fn ask_local_node(context: &Context, config: &FileConfig) -> Result<(Ready, ReadyFrom)> {
     let keys = quorate_node::Keys::load(config)?;
-    let votes = keys.vote_keys().iter().map(Signer::public_key).collect();
+    let votes = keys.vote_keys().iter().map(quorate_custody::SigningKey::public_key).collect();
     let node = Node::new(store(&config.node.dir)?.id, votes);
     let (mut context, mut config) = (context.clone(), config.clone());
     config.api.listen = quorate_node::waiting_at(&config.node.dir).unwrap_or(config.api.listen);

@@ -7,7 +7,6 @@ use crate::governance::{submit_call, wait};
 use crate::names::word;
 use quorate_client::Membership;
 use quorate_client::governance::{Node, Seating};
-use quorate_crypto::Signer;
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::{ErrorCode, MemberSet, Refusal};
 use serde_json::json;

@@ -4,26 +4,74 @@
 use super::joining::{check_fields, print_request};
 use super::request;
 use super::{addresses, client, own_seat, propose, ready, store};
-use crate::commands::operate::key::MemberFile;
+use crate::commands::operate::key::{MemberFile, agent, new_or_referred};
+use crate::commands::operate::node::check::try_signer;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::{current, outdated};
 use crate::names::word;
 use quorate_client::governance::{Node, ReadyFrom, Request, joiner};
 use quorate_client::{Client, Membership};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_custody::SigningKey;
 use quorate_node::{FileConfig, Keys};
 use quorate_types::{Change, Joiner, PublicKey, Seat};
 use std::path::Path;
 
 /// Creates the next keys of the member in `seat`, unless they exist. Returns the member as it will be,
 /// and its next vote key.
-fn prepare(client: &Client, config: &FileConfig, seat: &Seat) -> Result<(Joiner, Ed25519Signer)> {
+fn prepare(
+    context: &Context,
+    client: &Client,
+    (config, agent): (&FileConfig, &agent::Options),
+    seat: &Seat,
+) -> Result<(Joiner, SigningKey)> {
     let (name, store) = (seat.member.name.clone(), store(&config.node.dir)?);
+    choose_custody(context, client, config, agent)?;
     let (vote, transport) = quorate_node::make_next_keys(config)?;
     MemberFile::write(&config.node.keys.join(quorate_node::MEMBER_FILES[1]), &name, &vote, &transport)?;
     let addresses = addresses(client, seat);
-    Ok((joiner(&client.trust().ledger(), (name, store.id), (&vote, &transport), addresses), vote))
+    let ledger = client.trust().ledger();
+    Ok((vote.signing(|vote| joiner(&ledger, (name, store.id), (vote, &transport), addresses))?, vote))
+}
+
+/// With `--agent`, makes the agent's key the next vote key. Without it, refuses to take the member's vote out of
+/// an agent.
+fn choose_custody(context: &Context, client: &Client, config: &FileConfig, agent: &agent::Options) -> Result {
+    let (path, keys) = (config.node.keys.join(quorate_node::VOTE_FILES[1]), Keys::load(config)?.vote_keys());
+    let (present, next) = (&keys[0], keys.get(1).map(SigningKey::public_key));
+    let Some(reference) = agent.reference(context)? else {
+        if present.is_in_memory() || next.is_some() {
+            return Ok(());
+        }
+        return Err(Failure::input(
+            format!("the vote key is in {}", present.name()),
+            "the next one would be in a file",
+        )
+        .only_fix("make a key in the device, and name it: --agent SOCKET --label LABEL")
+        .fix(format!("or, to leave the agent, first run: quorate key new --out {}", path.display())));
+    };
+    if reference.key == present.public_key() {
+        return Err(Failure::input(
+            "this is the member's present vote key",
+            "the next key must differ from it",
+        )
+        .only_fix("make another key in the device, and name it: --label LABEL"));
+    }
+    if next.is_some_and(|next| next != reference.key) {
+        return Err(Failure::input(
+            format!("{} has another key", path.display()),
+            "an earlier rotation has made it",
+        )
+        .only_fix("to finish that rotation, leave out --agent")
+        .fix("or withdraw its proposal, if there is one, delete that file and restart the node"));
+    }
+    if let Some(Err(too_slow)) = try_signer(&reference.clone().into(), &client.trust())? {
+        context.output.loud().note(format!("warning: {}", too_slow.sentence()));
+    }
+    if next.is_none() {
+        new_or_referred(context, &path, Some(reference))?;
+    }
+    Ok(())
 }
 
 fn advise_backup(context: &Context, config: &FileConfig) {
@@ -38,18 +86,18 @@ fn change_to(joiner: Joiner, known: &Membership) -> Change {
 }
 
 /// `member rotate`, on the machine that has both the node's keys and an operator's key.
-pub(super) async fn rotate(context: &Context, config: &FileConfig) -> Result {
+pub(super) async fn rotate(context: &Context, config: &FileConfig, agent: &agent::Options) -> Result {
     let client = client(context).await?;
     let known = current(context, &client).await?.membership().await?;
     let own = own_seat(config, &known)?;
-    let (joiner, vote) = prepare(&client, config, own)?;
+    let (joiner, vote) = prepare(context, &client, (config, agent), own)?;
     advise_backup(context, config);
     let node = Node::new(joiner.store, vec![own.member.vote, joiner.vote]);
     propose(context, &client, &known, change_to(joiner, &known), &ReadyFrom::Key(vote, node)).await
 }
 
 /// `member request --rotate`. The members are public, so this needs no registered key.
-pub(super) async fn request(context: &Context, config: &FileConfig) -> Result {
+pub(super) async fn request(context: &Context, config: &FileConfig, agent: &agent::Options) -> Result {
     let client = context.client(None).await?;
     let known = client.access().membership().await?;
     let own = own_seat(config, &known)?;
@@ -62,8 +110,8 @@ pub(super) async fn request(context: &Context, config: &FileConfig) -> Result {
         )
         .fix("start the node, and wait until quorate status shows it as normal"));
     }
-    let (joiner, _) = prepare(&client, config, own)?;
-    print_request(context, &client.trust().ledger(), &joiner, present);
+    let (joiner, _) = prepare(context, &client, (config, agent), own)?;
+    print_request(context, &client.trust().ledger(), &joiner, present)?;
     advise_backup(context, config);
     Ok(())
 }

@@ -6,8 +6,10 @@ use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
 use crate::names::word;
 use crate::output::time;
-use quorate_crypto::Signer;
-use quorate_node::check::{check_certificates, check_log_level, unknown_peer};
+use quorate_custody::SigningKey;
+use quorate_node::check::{
+    check_certificates, check_log_level, check_signer, slowest_signature, unknown_peer,
+};
 use quorate_node::{FileConfig, Keys, NodeError, certificate_warning, store_at};
 use quorate_proof::TrustRoot;
 use quorate_storage::DataDirectory;
@@ -113,6 +115,11 @@ fn member(checks: &mut Checks, config: &FileConfig, first: TrustRoot) -> Option<
         }
         Err(error) => checks.add("keys", Err(error.into())),
     }
+    for key in keys.vote_keys().iter().filter(|_| !quorate_node::is_sealed(dir)) {
+        if let Some(found) = try_signer(key, &trust).transpose() {
+            checks.add("signer", found.flatten());
+        }
+    }
     let found = DataDirectory::inspect(dir, &keys.identities()).map_err(|error| {
         match has_unfinished_restore(dir) || has_unfinished_opening(dir) {
             true => crate::commands::operate::backup::not_initialised(dir),
@@ -132,6 +139,26 @@ fn member(checks: &mut Checks, config: &FileConfig, first: TrustRoot) -> Option<
         .flatten()
         .find(|api| !api.is_empty())
         .cloned()
+}
+
+/// Fails if the agent of a vote key cannot sign. Otherwise says how quick it is, or that it is too slow. `None` for
+/// a key in memory.
+pub(in crate::commands::operate) fn try_signer(
+    key: &SigningKey,
+    trust: &TrustRoot,
+) -> Result<Option<Result<String>>> {
+    let (parameters, name) = (&trust.genesis().parameters, key.name());
+    let (every, slowest) = (parameters.checkpoint_every, slowest_signature(parameters));
+    Ok(check_signer(key, trust)?.map(|usual| {
+        let text = format!("{name} signs in {usual:.1?}; checkpoint-every = {every} allows {slowest:.1?}");
+        if usual <= slowest {
+            return Ok(text);
+        }
+        Err(Failure::new(ErrorCode::BadKey)
+            .what(text)
+            .why("the node would run, but a failover signs twice for each block since the last checkpoint, and could take many views")
+            .fix("use a quicker signer, or a ledger from: quorate genesis new --slow-signers"))
+    }))
 }
 
 /// Checks the TLS files, and whether they fit `api`, the address at which clients look for the node.

@@ -16,6 +16,7 @@ use crate::names::word;
 use crate::options::NodeFile;
 use crate::text_files;
 use quorate_crypto::{Ed25519Signer, Signer, header_hash, read_passphrase};
+use quorate_custody::SigningKey;
 use quorate_ledger::reopen::has_opening;
 use quorate_node::{FileConfig, Keys, NodeError, is_initialised};
 use quorate_proof::genesis_file;
@@ -34,7 +35,7 @@ pub(super) struct NewNode {
     pub(super) dir: PathBuf,
     pub(super) config: FileConfig,
     pub(super) member: GenesisMember,
-    vote: Ed25519Signer,
+    vote: SigningKey,
     /// Keeps a second command from signing another plan with these keys at the same time.
     _lock: File,
 }
@@ -122,10 +123,9 @@ impl NewNode {
         let own = node.key_passphrase_file.as_ref().filter(|_| !context.global.has_passphrase_option);
         let words =
             own.or(context.global.passphrase_file.as_ref()).map(|file| read_passphrase(file)).transpose()?;
-        let read = |name| {
-            Ed25519Signer::read_file(&node.keys.join(name), words.as_ref().map(|words| words.as_str()))
-        };
-        let (vote, transport) = (read(KEYS[0])?, read(KEYS[1])?);
+        let words = words.as_ref().map(|words| words.as_str());
+        let vote = SigningKey::read_file(&node.keys.join(KEYS[0]), words)?;
+        let transport = Ed25519Signer::read_file(&node.keys.join(KEYS[1]), words)?;
         let is_own = |member: &&GenesisMember| {
             (member.vote, member.transport) == (vote.public_key(), transport.public_key())
         };
@@ -205,7 +205,7 @@ impl NewNode {
         // The standby of a pair signs no statement (P3).
         let members = successor.trust.members();
         if members.by_vote_key(&member.vote).is_some_and(|id| members.counts(id)) {
-            plan.signatures.insert(member.name.clone(), self.vote.sign(&successor.checkpoint_bytes()));
+            plan.signatures.insert(member.name.clone(), self.vote.sign(&successor.checkpoint_bytes())?);
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::output::to_stderr;
 use quorate_crypto::{Ed25519Signer, KeyError, Signer};
+use quorate_custody::SigningKey;
 use quorate_node::{FileConfig, NodeError};
 use quorate_proof::genesis_file;
 use quorate_types::{ErrorCode, GenesisMember};
@@ -213,7 +214,7 @@ impl Whole<'_> {
             for (name, key) in KEYS.iter().zip(keys) {
                 key.write_file(&dir.join(name), words)?;
             }
-            MemberFile::write(&dir.join("member.toml"), &member.name, &keys[0], &keys[1])?;
+            MemberFile::write(&dir.join("member.toml"), &member.name, &keys[0].clone().into(), &keys[1])?;
             let genesis = if self.is_testnet { "../genesis.toml" } else { GENESIS };
             // The settings of the original name its certificates and logs, which a clone must not use.
             let model = old.model_for(member, &last).filter(|_| choices.clone.is_none() || self.is_testnet);
@@ -232,6 +233,13 @@ impl Whole<'_> {
             context
                 .output
                 .note("warning: the old keys are encrypted; to encrypt the new ones: --passphrase-file FILE");
+        }
+        let vote = |config: &FileConfig| SigningKey::read_file(&config.node.keys.join(KEYS[0]), None).ok();
+        if old.places.iter().filter_map(|place| vote(place.config.as_ref()?)).any(|key| !key.is_in_memory()) {
+            context.output.loud().note(
+                "warning: an old vote key is behind an agent, but the new ones will be secrets in files. To avoid \
+                 that, use quorate reopen plan with the members of: quorate key new --role replica --agent SOCKET",
+            );
         }
         if choices.clone.is_some() && self.members.is_empty() {
             context

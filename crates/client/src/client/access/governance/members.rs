@@ -2,7 +2,7 @@
 
 use super::ready::{is_early, retry};
 use super::{ChangeError, Node, ReadyFrom, Result, Seating};
-use crate::{Access, Ed25519Signer, Membership, Outcome};
+use crate::{Access, Membership, Outcome, SigningKey};
 use quorate_types::access::counted_approvals;
 use quorate_types::{Change, Governance, PublicKey, Refusal, TransactionId};
 use std::time::Duration;
@@ -89,7 +89,8 @@ impl Access<'_> {
     ///
     /// # Errors
     /// Fails in the same cases as [`Access::send_proposal`].
-    pub async fn recover_member(&self, vote: &Ed25519Signer, node: &Node) -> Result<Outcome> {
+    pub async fn recover_member(&self, vote: impl Into<SigningKey>, node: &Node) -> Result<Outcome> {
+        let vote = &vote.into();
         let attempt = || async {
             let ready = retry(self.client.timeout, is_early, || self.sign_ready(vote, node)).await?;
             self.send(Governance::Recover { ready }).await

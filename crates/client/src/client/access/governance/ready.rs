@@ -2,8 +2,10 @@
 //! READY before it admits a new member, new keys for a member, or a new data directory (G3).
 
 use super::{ChangeError, Result};
+use crate::signing::QueuedKey;
 use crate::{Access, Builder, Client, v1};
-use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_crypto::Signer;
+use quorate_custody::SigningKey;
 use quorate_types::{Change, ErrorCode, LedgerId, PublicKey, Ready, Seq, Signature, StoreId};
 use std::time::{Duration, Instant};
 
@@ -20,7 +22,7 @@ pub enum ReadyFrom {
     /// The node at this address.
     Address(Builder, String, Node),
     /// This vote key signs it, for a member's node that is among the client's gateways.
-    Key(Ed25519Signer, Node),
+    Key(SigningKey, Node),
     /// The node's organisation has sent it.
     Given(Ready),
 }
@@ -128,7 +130,7 @@ impl Access<'_> {
     }
 
     /// Signs a READY with the height that `node` reports, since only the node knows how far it has caught up.
-    pub(super) async fn sign_ready(&self, vote: &Ed25519Signer, node: &Node) -> Result<Ready> {
+    pub(super) async fn sign_ready(&self, vote: &SigningKey, node: &Node) -> Result<Ready> {
         let known = Seq::new(self.newest().await?.height);
         let (trust, answers) = (self.client.trust(), answers_for(self.client, node.store).await);
         let ledger = &trust.ledger();
@@ -147,7 +149,9 @@ impl Access<'_> {
         }
         let ready =
             Ready { vote: vote.public_key(), store: node.store, height, signature: Signature([0; 64]) };
-        Ok(Ready { signature: vote.sign(&ready.signed_bytes(ledger)), ..ready })
+        let bytes = ready.signed_bytes(ledger);
+        let signed = QueuedKey::new(vote).lend(move |vote| vote.sign(&bytes)).await;
+        Ok(Ready { signature: signed.map_err(crate::ClientError::from)?, ..ready })
     }
 
     /// Whether a gateway says that it runs on the data directory `store`.

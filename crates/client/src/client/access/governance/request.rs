@@ -2,7 +2,7 @@
 //! The file holds no secret, and a signature covers all of it, so it may travel by any route.
 
 use quorate_crypto::{
-    Claim, Ed25519Signer, Ed25519Verifier, Rule, Signer, Verifier, public_key_from_text, public_key_to_text,
+    Claim, Ed25519Verifier, Rule, Signer, Verifier, public_key_from_text, public_key_to_text,
 };
 use quorate_types::layout::Writer;
 use quorate_types::{Joiner, LedgerId, PublicKey, Signature, StoreId};
@@ -81,7 +81,7 @@ pub enum RequestError {
 pub fn joiner(
     ledger: &LedgerId,
     (name, store): (String, StoreId),
-    (vote, transport): (&Ed25519Signer, &Ed25519Signer),
+    (vote, transport): (&impl Signer, &impl Signer),
     (peer, api): (String, String),
 ) -> Joiner {
     let unsigned = Signature([0; 64]);
@@ -106,7 +106,7 @@ impl Request {
     pub const MAX_BYTES: u64 = 16 * 1024;
 
     /// Writes a request. `signer` is the vote key of `joiner`, or for a rotation the present vote key.
-    pub fn write(ledger: &LedgerId, joiner: &Joiner, signer: &Ed25519Signer) -> String {
+    pub fn write(ledger: &LedgerId, joiner: &Joiner, signer: &impl Signer) -> String {
         let replaces = Some(signer.public_key()).filter(|key| *key != joiner.vote);
         let file = File {
             format: FORMAT,

@@ -158,7 +158,7 @@ pub(super) struct Standing {
     ledger: String,
     name: String,
     version: String,
-    /// One of: normal, view-change, catching-up, starting, learner, halted, standby.
+    /// One of: normal, view-change, catching-up, starting, learner, halted, standby, no-signer.
     state: String,
     /// What the replica waits for before it can vote. Empty if it is already voting.
     why: String,
