@@ -119,10 +119,14 @@ def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(ledge
 def test_a_rotation_signs_only_the_reader_key_that_it_is_given(ledger):
     for old, options in [("alice", ""), ("carol", "--open carol.reader")]:
         ledger.new_key(f"{old}2")
+        assert "nothing was changed" in refused(
+            ledger, old, f"client rotate --to {ledger.key(f'{old}2')} --open bob.reader"
+        )
         code, _, notes = said(ledger, old, f"client rotate --to {ledger.key(f'{old}2')} {options}")
         assert code == 0 and ("nobody can seal" in notes) == (not options), notes
     assert "has not signed" in refused(ledger, "bob", "kv put next x --for alice")
     run(ledger, "bob", "kv put next x --for carol")
+    assert run(ledger, "bob", "reader show carol") == run(ledger, "bob", "reader show @carol.reader.pub")
 
 
 def test_no_file_has_a_sealed_marker_or_a_reader_key_but_a_plain_marker_is_found(ledger):

@@ -105,6 +105,7 @@ def test_the_error_names_an_agent_that_fails_and_nothing_is_sent(call, ledger, o
 
 
 @pytest.mark.parametrize("call", SDKS, indirect=True)
+@pytest.mark.long
 def test_numbers_that_an_agent_has_refused_block_no_later_write(call, ledger, other, name):
     """A session's window has 1,024 numbers."""
     refusals = iter([FAILURE, None, FAILURE, FAILURE])
@@ -114,6 +115,7 @@ def test_numbers_that_an_agent_has_refused_block_no_later_write(call, ledger, ot
     assert set(other.keys(name)) == {f"{name}{at}".encode() for at, one in enumerate(found) if one == "committed"}
 
 
+@pytest.mark.long
 def test_a_writer_keeps_to_the_limit_of_a_small_device(call, ledger, other, name):
     with Watched(ledger, name[:-1], "--max-bytes", "2019") as agent:
         assert call(ledger, "write", name, 10_000, key=agent.key).value is None
@@ -128,7 +130,7 @@ def test_a_reference_reads_as_people_edit_it_or_is_refused(call, ledger, name):
         (file.parent / f"{agent.key}.sock").symlink_to(agent.path)
         for same in [
             text.replace("\n", " \r\n").encode("utf-8-sig"),
-            text.replace("max-bytes: 10000", "# Ann's").encode("utf-16"),
+            text.replace("max-bytes: 10000", "# Ann's").replace("\n", "\r").encode("utf-16"),
             text.replace(agent.path, f"{agent.key}.sock").encode(),
         ]:
             file.write_bytes(same)

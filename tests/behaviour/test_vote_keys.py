@@ -160,16 +160,26 @@ def test_node_check_says_when_a_signer_is_too_slow_too_small_or_away(members):
     device, file = devices[3], ledger.folder / "node3/vote.pem"
     device.delay_s = 0.02
     checked = said(ledger, "node check --dir node3")
-    assert checked.returncode == 8 and re.search(r"FAIL +signer .* signs in .* allows 8.0ms", checked.stdout), checked
+    assert checked.returncode == 8 and re.search(r"FAIL +signer .* signs in .* allows 8ms", checked.stdout), checked
     with closing(ledger.client()) as client:
         until(lambda: client.put("a", "").committed() and "quick failover" in page(ledger, 3, "/v1/status"))
-    assert "a quick failover allows 8.0ms" in said(ledger, "why").stdout
+    assert "a quick failover allows 8ms" in said(ledger, "why").stdout
     device.delay_s, text = 0.0, file.read_text()
-    for wrong, why in [(text.replace("10000", "1000"), "at most 1000 bytes"), (text.replace("/3\n", "/9\n"), "/9 has")]:
+    for wrong, why in [(text.replace("10000", "1210"), "at most 1210 bytes"), (text.replace("/3\n", "/9\n"), "/9 has")]:
         file.write_text(wrong)
         checked = said(ledger, "node check --dir node3")
         assert checked.returncode == 8 and why in checked.stdout, checked
     file.write_text(text)
+
+
+def test_no_change_counts_on_a_member_without_a_signer(tmp_path):
+    with with_devices(tmp_path, "--checkpoint-every", "16", "--faults", "0", "--allow-crash-only") as (ledger, devices):
+        devices[1].refuses = True
+        ledger.run("kv", "put", "a", "b")
+        until(lambda: blames(ledger, [devices[1]]) and said(ledger, "why").returncode == 10)
+        ledger.run("member", "remove", "node3")
+        with pytest.raises(AssertionError, match=r"(?s)node1.*cannot sign"):
+            ledger.run("member", "remove", "node2")
 
 
 def test_a_member_rotates_within_its_agent_and_leaves_it_only_on_request(members):
@@ -237,4 +247,4 @@ def test_node_check_fails_with_5_ms_and_the_default_genesis(members, tmp_path):
         file.unlink()
         ledger.run("key", "new", "--agent", device.path, "--out", str(file))
         checked = said(ledger, f"node check --dir {file.parent}")
-    assert re.search(r"FAIL +signer .* checkpoint-every = 128 allows 1.0ms", checked.stdout), checked
+    assert re.search(r"FAIL +signer .* checkpoint-every = 128 allows 1ms", checked.stdout), checked

@@ -1108,7 +1108,7 @@ pub struct Status {
     #[prost(string, tag = "13")]
     pub quorum_text: ::prost::alloc::string::String,
     /// What the replica is doing. One of: starting, normal, view-change, catching-up, learner, halted,
-    /// standby.
+    /// standby, no-signer.
     #[prost(string, tag = "14")]
     pub state: ::prost::alloc::string::String,
     /// Why the replica does not vote; empty if it does.
@@ -1221,7 +1221,7 @@ pub struct Status {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alarm {
     /// One of: disk-space, slow-disk, fork, kept-ahead, history-gap, old-entries-damaged, old-entries-
-    /// missing, primary-clock, clock-leap.
+    /// missing, primary-clock, clock-leap, signer-away, slow-signer.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]

@@ -347,15 +347,18 @@ impl From<KeyError> for Failure {
                 failure.why("the file is not text").fix("check that this is the right file")
             }
             KeyError::NotAKeyFile(_) => failure
-                .why("the file has no line with BEGIN PRIVATE KEY")
+                .why("the file has no line with BEGIN PRIVATE KEY, and none that begins with agent:")
                 .fix("name a key file, such as one that quorate key new created"),
+            KeyError::OtherFormat(_, label) if label.starts_with("OPENSSH") => failure
+                .why("only an agent can sign with such a key")
+                .fix("load it with ssh-add, and refer to it: quorate key new --agent SOCKET --out FILE"),
             KeyError::OtherFormat(path, _) => failure.why("only PKCS#8 files are supported").fix(format!(
                 "convert it: openssl pkcs8 -topk8 -in {} -out NEW",
                 shell_word(path.as_bytes())
             )),
             KeyError::OtherAlgorithm(_) => failure
-                .why("members, clients and operators have Ed25519 keys")
-                .fix("create a key: quorate key new"),
+                .why("members, clients and operators have Ed25519 keys; a reader key serves only for --open")
+                .fix("name another file, or create a key: quorate key new"),
             KeyError::Damaged(_) => failure
                 .why("a part of the file's text is missing or was changed")
                 .fix("restore the file from a backup"),
@@ -386,7 +389,10 @@ impl From<NodeError> for Failure {
                     .fix("create it as in docs/operate/one-organisation.md, or name another file: --config FILE")
             }
             NodeError::Signer(cause) => {
-                failure.why("vote.pem refers to the key of an agent").only_fix(cause.fault.fix())
+                failure.why("vote.pem refers to the key of an agent").only_fix(match cause.fault {
+                    quorate_client::SignFault::TooLong { .. } => "raise `max-bytes` there, or use another signer",
+                    ref other => other.fix(),
+                })
             }
             NodeError::Tls(_) => failure
                 .why("the node's TLS settings are incomplete, or a file that they name is missing or unusable")

@@ -65,7 +65,6 @@ mod progress;
 mod runtime;
 mod safe_files;
 mod schema;
-mod sealing;
 mod text_files;
 mod transaction_file;
 mod values;

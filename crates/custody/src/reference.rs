@@ -54,7 +54,8 @@ impl Reference {
     /// # Errors
     /// If it is a malformed reference. The error quotes no line, since the file could hold a secret.
     pub fn parse(text: &str) -> Result<Option<Self>, ReferenceError> {
-        let head = text.split("-----BEGIN ").next().unwrap_or_default();
+        let head =
+            text.split("-----BEGIN ").next().unwrap_or_default().replace("\r\n", "\n").replace('\r', "\n");
         let lines = (1..)
             .zip(head.lines().map(str::trim))
             .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));

@@ -57,7 +57,9 @@ pub fn check_signer(key: &SigningKey, trust: &TrustRoot) -> Result<Option<Durati
     if key.is_in_memory() {
         return Ok(None);
     }
-    key.check_size(longest_statement(trust.members(), &trust.genesis().parameters))?;
+    // The next change of members must not raise the quorum beyond what the key can sign.
+    let quorum = usize::from(trust.members().count()) + 1;
+    key.check_size(longest_statement(quorum, &trust.genesis().parameters))?;
     let time = |_| {
         let begun = Instant::now();
         key.sign(SigningKey::TRIAL).map(|_| begun.elapsed())

@@ -13,7 +13,6 @@ use crate::pipeline::dispatch::Outgoing;
 use crate::pipeline::execution::Stores;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::shared::Shared;
-use crate::pipeline::signer::unless_given_up;
 use crate::pipeline::{disk_space, rules};
 use crate::signals::notify_started;
 use crate::startup::identity::{Keys, LocalMember};
@@ -122,9 +121,7 @@ pub async fn run_with(
             let listener = listener.try_clone().map_err(|error| NodeError::Listen(listen, error))?;
             Ok::<_, NodeError>(ApiSocket { listener, tls: tls.clone(), log: log.clone() })
         };
-        let (api, is_stopping) = (socket()?, is_stopping.clone());
-        let started = || start(&config, keys, &mut previous, api, outgoing.clone(), is_stopping);
-        let Some(started) = unless_given_up(started) else { return Ok(()) };
+        let started = start(&config, keys, &mut previous, socket()?, outgoing.clone(), is_stopping.clone());
         if let Err(NodeError::Recovery(error)) = &started
             && std::mem::take(&mut previous.was_taken_over)
             && error.is_damage()

@@ -46,7 +46,7 @@ pub enum ReaderFileError {
     )]
     NoSecret(String),
     /// The file with this name has something else than a public reader key.
-    #[error("{0} has no public reader key; that is in the file whose name ends in .pub")]
+    #[error("{0} has no public reader key, but a secret, a signing key or something else")]
     NoPublic(String),
     /// The key in the file with this name is unsafe.
     #[error("the reader key in {0} is malformed or weak")]

@@ -106,8 +106,9 @@ fn the_first_seeds_keep_their_traces() {
 
 /// A device may draw its nonces, so a replica that restarts can sign the same vote in another way.
 #[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_pass_with_a_signer_that_never_repeats_a_signature() {
-    let seeds = Vec::from_iter(0..std::env::var("SEEDS").map_or(12, |count| count.parse().unwrap()));
+    let seeds = Vec::from_iter(0..24);
     let signed = parallel::map(&seeds, |seed| quorate_test_signer::never_repeating(|| must_pass(*seed)).1);
     assert!(signed.iter().all(|count| *count > 0));
 }

@@ -75,8 +75,8 @@ fn operations(mut receipt: Receipt, bytes: &[u8]) {
         _ => OperationOutput::Done { existed: false },
     };
     let output = OperationOutput::list_to_bytes(&Vec::from_iter(operations.iter().map(output)));
-    receipt.transaction.transaction.payload = bytes.to_vec().into();
-    receipt.result = TransactionResult::Committed { output: output.into() };
+    receipt.transaction.transaction.payload = bytes.to_vec();
+    receipt.result = TransactionResult::Committed { output };
     if let Ok(only) = stored_in(&receipt, None) {
         assert!(Stored::parse(&only.2).is_ok());
         assert_eq!(stored_in(&receipt, Some(only.0)), Ok(only));

@@ -43,7 +43,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("model", "types crypto pbft test-signer"),
     (
         "fuzz-targets",
-        "types crypto codec pbft sandbox ledger storage engine proof api network node proxy cli test-signer",
+        "types crypto custody sealed codec pbft sandbox ledger storage engine proof api network node proxy cli test-signer",
     ),
 ];
 

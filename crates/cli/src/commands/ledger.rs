@@ -11,6 +11,7 @@ mod kv;
 mod leases;
 pub(crate) mod reader;
 mod receipt;
+mod sealing;
 mod sql;
 mod topic;
 mod tx;
@@ -115,6 +116,7 @@ impl Command {
             Self::Kv(Kv::Get(get)) => get.key_use(),
             Self::History(_)
             | Self::Sql(_)
+            | Self::Reader(reader::Command::Show { .. })
             | Self::App(App::Get { .. } | App::List)
             | Self::Contract(Contract::List | Contract::Show { .. } | Contract::Watch { .. })
             | Self::Kv(Kv::History { .. } | Kv::List { .. } | Kv::Watch { .. })

@@ -39,12 +39,12 @@ impl From<ChangeError> for Failure {
                 .what(text)
                 .why("only the node itself knows how far it has caught up with the ledger")
                 .fix("start the node, and add its client API address to --endpoint HOST:PORT,...")
-                .fix("if the node runs, check that it can read all key files in its directory"),
+                .fix("if the node runs, check that it can read its key files, and sign: quorate node check --dir DIR"),
             ChangeError::NodeBehind { .. } => {
                 failure.what("the node that uses this directory has not caught up yet").why(text).fix(
                     "wait until quorate status shows the same height for all nodes, then run this command \
                      again",
-                )
+                ).fix("a node in the state no-signer cannot catch up; if its key is lost: quorate member add --replace NAME")
             }
             ChangeError::NoReady { joiner: None, url, why } => not_following("the node", &url, &why),
             ChangeError::NoReady { joiner: Some(name), url, why } => silent_joiner(&name, &url, &why),
@@ -206,6 +206,7 @@ fn presence(presence: Presence) -> &'static str {
         Presence::Behind => "is starting or catching up",
         Presence::CutOff => "hears no other member",
         Presence::Learner => "is a learner",
+        Presence::NoSigner => "cannot sign",
         Presence::Halted => "has halted",
         _ => "does not answer",
     }

@@ -91,7 +91,7 @@ class AgentKey:
 def read_key(path: str | Path) -> Key | AgentKey:
     """Reads any key file that `quorate key new` writes without a passphrase. This does not ask an agent."""
     text = key_file_text(path)
-    lines = [line.strip() for line in text.partition("-----BEGIN ")[0].split("\n")]
+    lines = [line.strip() for line in re.split("\r\n?|\n", text.partition("-----BEGIN ")[0])]
     if not any(line.startswith("agent:") for line in lines):
         return Key._from_pem(text, path)
 

@@ -19,6 +19,7 @@ const STATES = new Map([
   ["view-change", "View change"],
   ["catching-up", "Catching up"],
   ["learner", "Learner"],
+  ["no-signer", "No signer"],
 ]);
 
 /** @param {Source} replica @param {number} now @returns {Condition} */

@@ -220,6 +220,9 @@ impl<S: Signer> CoreThread<S> {
     /// Handles `turn`, the output of the core. Effects that need not wait for a log write are
     /// performed at once. The log records and all other effects go to the log thread.
     fn hand_over(&mut self, turn: Output) {
+        if self.dispatcher.shared.signer.has_given_up() {
+            return;
+        }
         let Output { mut outbox, actions, .. } = turn;
         let status = self.host.status();
         self.dispatcher.shared.set_read_index(&status);

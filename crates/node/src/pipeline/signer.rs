@@ -9,9 +9,8 @@ use quorate_api::condition::alarm;
 use quorate_api::v1;
 use quorate_crypto::Signer;
 use quorate_custody::{SignError, SigningKey};
-use quorate_types::{Members, Parameters, PublicKey, Signature};
+use quorate_types::{Parameters, PublicKey, Signature};
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -37,8 +36,8 @@ pub fn slowest_signature(parameters: &Parameters) -> Duration {
 }
 
 /// The size of the longest statement that a member signs, which is a NEW-VIEW.
-pub(crate) fn longest_statement(members: &Members, parameters: &Parameters) -> usize {
-    84 + 34 * members.quorums().strong() + 32 * usize::try_from(parameters.window).unwrap_or(usize::MAX / 64)
+pub(crate) fn longest_statement(quorum: usize, parameters: &Parameters) -> usize {
+    84 + 34 * quorum + 32 * usize::try_from(parameters.window).unwrap_or(usize::MAX / 64)
 }
 
 /// Who asks for a signature that is no vote. The two lanes alternate, so a flood in one leaves the other half.
@@ -62,6 +61,13 @@ struct Queue {
     places: Semaphore,
     /// Only the first in the lane asks for the turn.
     head: tokio::sync::Mutex<()>,
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Queue {
+    fn new(turn: Arc<tokio::sync::Mutex<()>>) -> Self {
+        Self { places: Semaphore::new(PLACES), head: tokio::sync::Mutex::default(), turn }
+    }
 }
 
 #[derive(Default)]
@@ -80,9 +86,11 @@ pub(crate) struct VoteSigner {
     metrics: Arc<Metrics>,
     observed: Mutex<Observed>,
     lanes: [Queue; 2],
-    turn: Arc<tokio::sync::Mutex<()>>,
+    /// For the next key of a rotation, whose agent may hang while this run's works.
+    of_next_key: Queue,
     changes_view: AtomicBool,
     has_ended: AtomicBool,
+    has_given_up: AtomicBool,
     /// Set once the process must stop.
     is_stopping: Arc<AtomicBool>,
 }
@@ -95,16 +103,17 @@ impl VoteSigner {
         is_stopping: Arc<AtomicBool>,
     ) -> Self {
         metrics.signer(false, None);
+        let turn = Arc::<tokio::sync::Mutex<()>>::default();
         Self {
             key,
             slowest: slowest_signature(parameters),
             metrics,
             observed: Mutex::default(),
-            lanes: [(); 2]
-                .map(|()| Queue { places: Semaphore::new(PLACES), head: tokio::sync::Mutex::default() }),
-            turn: Arc::default(),
+            lanes: [Queue::new(turn.clone()), Queue::new(turn)],
+            of_next_key: Queue::new(Arc::default()),
             changes_view: AtomicBool::new(false),
             has_ended: AtomicBool::new(false),
+            has_given_up: AtomicBool::new(false),
             is_stopping,
         }
     }
@@ -122,6 +131,12 @@ impl VoteSigner {
         self.has_ended.store(true, Ordering::Relaxed);
     }
 
+    /// Whether the run has ended while the core waited for a vote. The core has then got zeros in place of that
+    /// signature, so nothing of that turn or a later one may be logged or sent, as after a crash.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.has_given_up.load(Ordering::Relaxed)
+    }
+
     /// Why the agent gives no signatures, if it does not.
     pub(crate) fn why_away(&self) -> Option<String> {
         let observed = lock(&self.observed);
@@ -137,7 +152,7 @@ impl VoteSigner {
         let usual = usual(&lock(&self.observed).times).filter(|usual| *usual > self.slowest)?;
         let (name, slowest) = (self.key.name(), self.slowest);
         let text =
-            format!("{name} takes {usual:.1?} for a signature, but a quick failover allows {slowest:.1?}");
+            format!("{name} takes {usual:.2?} for a signature, but a quick failover allows {slowest:?}");
         Some(v1::Alarm::new(alarm::SLOW_SIGNER, text))
     }
 
@@ -153,16 +168,18 @@ impl VoteSigner {
         if key.is_in_memory() {
             return key.sign(&bytes).map_err(away);
         }
-        let check = || match self.why_away().filter(|_| key.public_key() == self.key.public_key()) {
+        let is_next = key.public_key() != self.key.public_key();
+        let check = || match self.why_away() {
+            _ if is_next => Ok(()),
             Some(why) => Err(Unsigned::Away(why)),
             None if self.changes_view.load(Ordering::Relaxed) => Err(Unsigned::Busy),
             None => Ok(()),
         };
         check()?;
-        let queue = &self.lanes[lane as usize];
+        let queue = if is_next { &self.of_next_key } else { &self.lanes[lane as usize] };
         let _place = queue.places.try_acquire().map_err(|_| Unsigned::Busy)?;
         let head = queue.head.lock().await;
-        let turn = self.turn.clone().lock_owned().await;
+        let turn = queue.turn.clone().lock_owned().await;
         drop(head);
         check()?;
         let (signer, key, (answer, answered)) = (self.clone(), key.clone(), oneshot::channel());
@@ -217,19 +234,19 @@ impl VoteSigner {
         signed
     }
 
-    /// Asks until the agent signs. If the run ends first, unwinds to [`unless_given_up`].
+    /// Asks until the agent signs, or the run ends.
     fn vote(&self, bytes: &[u8]) -> Signature {
         lock(&self.observed).core_since = Some(Instant::now());
-        loop {
+        while !self.has_given_up() {
             if let Ok(signature) = self.attempt(&self.key, bytes) {
                 lock(&self.observed).core_since = None;
                 return signature;
             }
-            if self.has_ended.load(Ordering::Relaxed) || self.is_stopping.load(Ordering::Relaxed) {
-                resume_unwind(Box::new(GivenUp));
-            }
             std::thread::sleep(RETRY_PAUSE);
+            let must_end = self.has_ended.load(Ordering::Relaxed) || self.is_stopping.load(Ordering::Relaxed);
+            self.has_given_up.store(must_end, Ordering::Relaxed);
         }
+        Signature([0; Signature::LEN])
     }
 }
 
@@ -239,20 +256,7 @@ fn usual(times: &VecDeque<Duration>) -> Option<Duration> {
     (times.len() >= TIMES_NEEDED).then(|| times[times.len() / 2])
 }
 
-struct GivenUp;
-
-/// Runs `work`, which owns a [`CoreSigner`]. `None` if that has given up on the agent.
-///
-/// The protocol cannot go on without a signature, so its turn is dropped whole, with the protocol's state. Nothing
-/// of that turn was logged or sent, as after a crash.
-pub(crate) fn unless_given_up<T>(work: impl FnOnce() -> T) -> Option<T> {
-    match catch_unwind(AssertUnwindSafe(work)) {
-        Err(cause) if !cause.is::<GivenUp>() => resume_unwind(cause),
-        ended => ended.ok(),
-    }
-}
-
-/// Signs the core's votes. Use it only inside [`unless_given_up`].
+/// Signs the core's votes. Check [`VoteSigner::has_given_up`] before using any of them.
 pub(crate) struct CoreSigner(pub(crate) Arc<VoteSigner>);
 
 impl Signer for CoreSigner {

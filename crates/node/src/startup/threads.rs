@@ -12,7 +12,7 @@ use crate::pipeline::history::HistoryThreads;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
 use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
-use crate::pipeline::signer::{CoreSigner, VoteSigner, longest_statement, unless_given_up};
+use crate::pipeline::signer::{CoreSigner, VoteSigner, longest_statement};
 use crate::pipeline::verify::{self, VerifyQueue};
 use crate::pipeline::{execution, inbound, log_thread, marks, reports, state_server};
 use crate::startup::identity::LocalMember;
@@ -74,7 +74,7 @@ pub(crate) struct Threads {
     pub(crate) inbound: [tokio::task::JoinHandle<()>; 2],
 }
 
-/// Starts all threads. `is_stopping` is set once the process must stop. Call this inside [`unless_given_up`].
+/// Starts all threads. `is_stopping` is set once the process must stop.
 ///
 /// # Errors
 /// If the node is configured to record its inputs but cannot write the recording, or the system
@@ -91,7 +91,7 @@ pub(crate) fn start(
     let votes = may_vote && !is_primary_with_lost_votes(&member, &directory)?;
     let clocks = Clocks::start();
     let parameters = &member.trust.genesis().parameters;
-    member.vote.check_size(longest_statement(member.trust.members(), parameters))?;
+    member.vote.check_size(longest_statement(member.trust.members().quorums().strong(), parameters))?;
     let signer = Arc::new(VoteSigner::new(member.vote.clone(), parameters, metrics.clone(), is_stopping));
     let (mut host, first) = start_host(
         config,
@@ -147,7 +147,7 @@ pub(crate) fn start(
         quota,
         handed_over: 0,
     };
-    let core_thread = spawn("core", move || _ = unless_given_up(|| core_thread.run(first)));
+    let core_thread = spawn("core", move || core_thread.run(first));
     let history =
         HistoryThreads::start(&shared, (&links.network, &core), config.storage.retain_blocks, stable);
     let state_thread = spawn_state_server(&shared, state_inputs, &core, history);

@@ -1,19 +1,22 @@
 //! `quorate reader`: makes and publishes the keys that open sealed values.
 
 use crate::checks::has_keys;
+use crate::commands::ledger::sealing::look_up;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::key_names::KeyNames;
 use crate::outcome::with_progress;
 use crate::runtime::online;
 use crate::safe_files::{self, PUBLIC, SECRET};
 use crate::schema::Document;
 use clap::Subcommand;
 use quorate_client::roles::{DEFAULT, Grant, KeyRange, Rights};
-use quorate_client::sealed::{Publication, ReaderKey};
-use quorate_client::{Client, ClientError, KeyError, Operation, public_key_to_text};
+use quorate_client::sealed::{Publication, Reader, ReaderKey};
+use quorate_client::{Client, ClientError, ErrorCode, KeyError, Operation, public_key_to_text};
 use quorate_types::operation;
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
@@ -33,12 +36,18 @@ pub(crate) enum Command {
         /// The reader key. Only its public half leaves this machine
         file: PathBuf,
     },
+    /// Print the fingerprint of the reader key for which --for would seal
+    Show {
+        /// A client's name or key, or @FILE.pub
+        reader: String,
+    },
 }
 
 pub(super) fn run(context: &Context, command: &Command) -> Result {
     match command {
         Command::New { out } => new(context, out),
         Command::Publish { file } => online(publish(context, &ReaderKey::read_file(file)?)),
+        Command::Show { reader } => online(show(context, reader)),
     }
 }
 
@@ -65,6 +74,14 @@ fn new(context: &Context, out: &Path) -> Result {
     Ok(())
 }
 
+async fn show(context: &Context, text: &str) -> Result {
+    let fingerprint = look_up(context, &context.client(None).await?, text).await?.fingerprint().to_string();
+    context.output.data(&json!({ "schema": "quorate.reader.show.v1", "fingerprint": fingerprint }), || {
+        fingerprint.clone()
+    });
+    Ok(())
+}
+
 async fn publish(context: &Context, key: &ReaderKey) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
@@ -74,20 +91,21 @@ async fn publish(context: &Context, key: &ReaderKey) -> Result {
          quorate role --help",
         place.prefix()
     );
-    let done = with_progress(context, client.publish_reader(&key.public())).await.map_err(|failure| {
-        let failure = failure.with_default_fix().fix("run this command again, which is safe");
-        if failure.code == quorate_types::ErrorCode::ApplicationFailed {
-            failure.only_fix(&grants)
-        } else {
-            failure
-        }
+    let done = with_progress(context, client.publish_reader(&key.public())).await;
+    let done = done.map_err(|failure| match failure.code {
+        ErrorCode::ApplicationFailed => failure.only_fix(&grants),
+        ErrorCode::Unknown => failure.only_fix("run this command again, which is safe"),
+        _ => failure,
     })?;
     let (fingerprint, height) = (key.public().fingerprint().to_string(), done.verified.height.get());
     let document = json!({
         "schema": "quorate.reader.publish.v1", "client": public_key_to_text(&place.first),
         "fingerprint": fingerprint, "height": height,
     });
-    context.output.data(&document, || format!("published  block {height}  fingerprint {fingerprint}"));
+    let name = KeyNames::of(&client, [place.first]).await.author(&place.first);
+    context
+        .output
+        .data(&document, || format!("published for {name}  block {height}  fingerprint {fingerprint}"));
     if anybody_may_write(&client, &place, height).await {
         context.output.note(format!(
             "warning: every client may overwrite this key, and so stop others from sealing for it. To prevent \
@@ -107,32 +125,69 @@ async fn anybody_may_write(client: &Client, place: &Publication, height: u64) ->
     })
 }
 
-/// A rotation voids the signature on a reader key. `context` has the new key. It signs only a `key` of the
-/// user's, because a thief of the old signing key may have published the one in the ledger.
-pub(crate) async fn after_rotation(context: &Context, key: Option<ReaderKey>) -> Result {
-    const AGAIN: &str = "with the new key, run: quorate reader publish FILE";
-    if let Some(key) = key {
-        let published = async { Ok(context.client(None).await?.publish_reader(&key.public()).await?) };
-        published.await.map_err(|failure: Failure| {
-            let why = failure.sentence();
-            failure.what("the key is replaced, but the reader key is not signed").why(why).only_fix(AGAIN)
-        })?;
-        context.output.note("the new key has signed the reader key");
-        return Ok(());
+/// What becomes of a client's reader key when the client replaces its signing key, which voids the signature.
+pub(crate) enum Rotation {
+    NonePublished,
+    Voids,
+    SignsAnew(Reader),
+}
+
+impl Rotation {
+    const PUBLISH: &str = "with the new key, run: quorate reader publish FILE";
+
+    /// The new key signs only a reader key whose `file` the user has, because a thief of the old key may have
+    /// published the one in the ledger.
+    pub(crate) async fn plan(client: &Client, file: Option<&Path>) -> Result<Self> {
+        let published = async {
+            let [name, _] = client.publication(client.public_key().ok_or(ClientError::NoKey)?).await?.keys();
+            client.kv().value(name).await
+        };
+        let Some(file) = file else {
+            // A rotation needs no current read, so it must not fail or wait long for a warning.
+            let found = tokio::time::timeout(Duration::from_secs(2), published).await;
+            return Ok(if matches!(found, Ok(Ok(Some(_)))) { Self::Voids } else { Self::NonePublished });
+        };
+        let reader = ReaderKey::read_file(file)?.public();
+        if published.await? == Some(reader.to_bytes()) {
+            return Ok(Self::SignsAnew(reader));
+        }
+        Err(Failure::new(ErrorCode::BadKey)
+            .what(format!(
+                "{} is not this client's published reader key, so nothing was changed",
+                file.display()
+            ))
+            .why("it is another client's or an earlier one, or somebody has overwritten the published key")
+            .only_fix(format!("name the right file; or leave out --open, and then, {}", Self::PUBLISH)))
     }
-    let published = async {
-        let client = context.client(None).await.ok()?;
-        let [name, _] = client.publication(client.public_key()?).await.ok()?.keys();
-        client.kv().value(name).await.ok()?
-    };
-    if tokio::time::timeout(std::time::Duration::from_secs(2), published).await.is_ok_and(|key| key.is_some())
-    {
-        context.output.loud().note(format!("warning: nobody can seal for this client now; {AGAIN}"));
+
+    /// Call this after the rotation. `context` has the new key.
+    pub(crate) async fn finish(self, context: &Context) -> Result {
+        match self {
+            Self::NonePublished => {}
+            Self::Voids => {
+                context
+                    .output
+                    .loud()
+                    .note(format!("warning: nobody can seal for this client now; {}", Self::PUBLISH));
+            }
+            Self::SignsAnew(reader) => {
+                let published = async { Ok(context.client(None).await?.publish_reader(&reader).await?) };
+                published.await.map_err(|failure: Failure| {
+                    let why = failure.sentence();
+                    failure
+                        .what("the key is replaced, but the reader key is not signed")
+                        .why(why)
+                        .only_fix(Self::PUBLISH)
+                })?;
+                context.output.note("the new key has signed the reader key");
+            }
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[
     ("reader.new", &[("file", "string"), ("public_file", "string"), ("fingerprint", "hash")], &[]),
+    ("reader.show", &[("fingerprint", "hash")], &[]),
     ("reader.publish", &[("client", "string"), ("fingerprint", "hash"), ("height", "integer")], &[]),
 ];

@@ -3,6 +3,7 @@
 mod disclosure;
 mod notary;
 
+use crate::commands::ledger::sealing::{Open, SealedOn};
 use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
@@ -14,7 +15,6 @@ use crate::outcome::{document, lease_document};
 use crate::output::{bytes, time};
 use crate::safe_files;
 use crate::schema::{Document, Fields, RIGHTS, WRITTEN};
-use crate::sealing::{Open, SealedOn};
 use crate::text_files;
 use clap::Subcommand;
 use notary::{Claim, Found};
@@ -122,7 +122,7 @@ fn read(path: &Path) -> Result<Proof> {
     let kind: Kind = serde_json::from_str(&text).unwrap_or_default();
     if kind.schema == Disclosure::SCHEMA {
         let read = Disclosure::from_json(&text).map(Proof::Disclosure);
-        return read.map_err(|error| unreadable(path, &error.to_string()));
+        return read.map_err(|error| unreadable(path, &error.to_string()).fix(disclosure::ASK_AGAIN));
     }
     if kind.receipt.is_some() {
         let words = match path.as_os_str().as_bytes() {

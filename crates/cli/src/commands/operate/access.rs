@@ -2,12 +2,13 @@
 
 mod add;
 pub(crate) mod file;
-pub(crate) mod keys;
+pub(in crate::commands) mod keys;
 mod show;
 mod taken_names;
 
 use super::proposal::{self, Group};
 use crate::clock::millis;
+use crate::commands::ledger::reader;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{self, Council};
@@ -91,7 +92,7 @@ pub(crate) enum Access {
         /// Revoke the old key immediately
         #[arg(long)]
         at_once: bool,
-        /// The client's reader key, which the new key then publishes. Without this, nobody can seal values for
+        /// The client's published reader key, which the new key then signs. Without this, nobody can seal values for
         /// the client until it publishes again
         #[arg(long, value_name = "FILE")]
         open: Option<PathBuf>,
@@ -340,7 +341,6 @@ async fn change_client(
 }
 
 async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>) -> Result {
-    let reader = open.map(quorate_client::sealed::ReaderKey::read_file).transpose()?;
     let client = context.client(None).await?;
     council::need_rules(client.access().settings().await?.rules)?;
     let next = context.read_key(to).map_err(|failure| match to.exists() {
@@ -355,6 +355,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>
         )
         .fix("create the next key: quorate key new --out FILE"));
     }
+    let reader = reader::Rotation::plan(&client, open).await?;
     let done = submit_call(context, client.access().rotate_to(&next, at_once)).await?;
     let height = done.verified.height;
     settle(context, &client, height.get()).await;
@@ -368,7 +369,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>
     });
     let mut with_next = context.clone();
     with_next.global.key = Some(to.to_owned());
-    crate::commands::ledger::reader::after_rotation(&with_next, reader).await
+    reader.finish(&with_next).await
 }
 
 pub(super) const DOCUMENTS: &[Document] = &[

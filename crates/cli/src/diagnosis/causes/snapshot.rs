@@ -179,7 +179,9 @@ impl<'n> Snapshot<'n> {
         // Ignore non-voting replicas. They report pending work even when the ledger is not blocked.
         let takes_part = |snapshot: &Self, member| {
             let is_bypassed = self.pair.is_some() && member == 1 && snapshot.waits(0).is_some();
-            !is_bypassed && !["halted", "learner"].contains(&snapshot.state(member))
+            // What waits at a replica without a signer is stale if the others can do without it.
+            let is_stale = snapshot.state(member) == "no-signer" && snapshot.voting() >= self.quorum;
+            !is_bypassed && !is_stale && !["halted", "learner"].contains(&snapshot.state(member))
         };
         let something_waits = |snapshot: &Self| {
             let mut waiting = snapshot.answered().filter(|(member, _)| takes_part(snapshot, *member));

@@ -94,7 +94,7 @@ function signatureIn(answer) {
 export function parseReference(text, directory) {
   const lines = text
     .split("-----BEGIN ")[0]
-    .split("\n")
+    .split(/\r\n?|\n/)
     .map((line) => line.trim());
   if (!lines.some((line) => line.startsWith("agent:"))) return null;
   // No line is quoted, since the file could hold a secret.

@@ -2,6 +2,7 @@ use super::*;
 use crate::pipeline::rules::version_text;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::{Epoch, Genesis, GenesisMember, LedgerTime, Message, operation};
 use std::cell::Cell;
 use std::pin::pin;

@@ -38,7 +38,7 @@ fn plugged() -> (Arc<Device>, Arc<VoteSigner>) {
 async fn a_flood_gets_a_quarter_of_the_time_and_delays_a_peer_by_two_turns() {
     let (device, signer) = plugged();
     // While the test has the turn, all requests line up.
-    let turn = signer.turn.lock().await;
+    let turn = signer.lanes[0].turn.lock().await;
     let flood = join_all((0..100).map(|_| signer.sign(Lane::Anybody, signer.key(), b"flood".into())));
     let (flood, peer, ()) = tokio::join!(biased; tokio::task::unconstrained(flood), signer.sign(Lane::Known, signer.key(), b"peer".into()), async { drop(turn) });
     assert!(peer.is_ok());
@@ -55,13 +55,23 @@ async fn a_flood_gets_a_quarter_of_the_time_and_delays_a_peer_by_two_turns() {
     assert!(matches!(signer.sign(Lane::Known, signer.key(), Vec::new()).await, Err(Unsigned::Busy)));
 }
 
+#[tokio::test]
+async fn the_next_key_of_a_rotation_waits_for_nothing_of_the_present_one() {
+    let (metrics, device) = (Arc::new(Metrics::new("alice", "ledger", "id")), Arc::<Device>::default());
+    let present = Ed25519Signer::from_seed(&[2; 32]).into();
+    let signer = Arc::new(VoteSigner::new(present, &Parameters::default(), metrics, Arc::default()));
+    let _turn = signer.lanes[0].turn.lock().await;
+    signer.set_changes_view(true);
+    assert!(signer.sign(Lane::Anybody, &SigningKey::external(Plugged(device)), Vec::new()).await.is_ok());
+}
+
 #[test]
 fn the_core_waits_for_its_signer_until_the_run_ends() {
     for comes_back in [true, false] {
         let (device, signer) = plugged();
         device.is_away.store(true, Ordering::SeqCst);
         let core = CoreSigner(signer.clone());
-        let voting = std::thread::spawn(move || unless_given_up(|| core.sign(b"vote")));
+        let voting = std::thread::spawn(move || core.sign(b"vote"));
         while !signer.why_away().is_some_and(|why| why.contains("unplugged")) {
             std::thread::yield_now();
         }
@@ -71,7 +81,8 @@ fn the_core_waits_for_its_signer_until_the_run_ends() {
         } else {
             signer.end_run()
         }
-        assert_eq!(voting.join().unwrap().is_some(), comes_back);
+        assert_eq!(voting.join().unwrap() == Ed25519Signer::from_seed(&[1; 32]).sign(b"vote"), comes_back);
+        assert_eq!(signer.has_given_up(), !comes_back);
         assert_eq!(signer.why_away().is_none(), comes_back);
     }
 }

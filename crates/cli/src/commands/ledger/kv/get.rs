@@ -3,6 +3,7 @@
 use crate::checks::has_keys;
 use crate::clock::wall_ms;
 use crate::commands::ledger::receipt::write_proof;
+use crate::commands::ledger::sealing::{Item, Open, Opening, does_not_open};
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
@@ -10,7 +11,6 @@ use crate::key_names::KeyNames;
 use crate::options::{KeyUse, duration};
 use crate::outcome::{Write, revision, write_with};
 use crate::output::{bytes, time};
-use crate::sealing::{Item, Open, Opening, does_not_open};
 use clap::Args;
 use quorate_client::sealed::{Name, is_sealed};
 use quorate_client::v1::read_local_request::Query;

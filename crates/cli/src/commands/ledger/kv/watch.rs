@@ -1,13 +1,13 @@
 //! `quorate kv watch`: finds the changes to the watched keys.
 
 use crate::checks::has_keys;
+use crate::commands::ledger::sealing::{Item, Open};
 use crate::context::Context;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::outcome::revision;
 use crate::output::{Output, bytes};
-use crate::sealing::{Item, Open};
 use crate::watch::{Event, Feed, Place, Watch};
 use quorate_client::sealed::Name;
 use quorate_client::{BlockChanges, Change, PublicKey};

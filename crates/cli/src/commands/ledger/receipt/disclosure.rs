@@ -2,6 +2,7 @@
 
 use super::notary::Claim;
 use super::{Proof, Signed, read, refused};
+use crate::commands::ledger::sealing::{Open, does_not_open};
 use crate::context::Context;
 use crate::escape::{for_terminal, quoted};
 use crate::failure::{Failure, Result};
@@ -9,13 +10,15 @@ use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::{bytes, time};
 use crate::schema::Document;
-use crate::sealing::{Open, does_not_open};
 use quorate_client::sealed::{Disclosure, DisclosureError, SealError};
 use quorate_client::{ErrorCode, LedgerId, TrustRoot, public_key_to_text};
 use serde_json::{Value, json};
 use std::path::Path;
 
-const GET_ONE: &str = "get the receipt of a read, and disclose that: quorate kv get KEY --receipt FILE";
+pub(super) const ASK_AGAIN: &str =
+    "do not trust it; ask its sender for a new one from: quorate receipt disclose";
+const GET_ONE: &str =
+    "use the receipt of a sealed value's write, or that of a read: quorate kv get KEY --receipt FILE";
 
 pub(super) fn disclose(context: &Context, path: &Path, open: &Open, operation: Option<u32>) -> Result {
     let trust = context.trust()?;
@@ -56,9 +59,10 @@ pub(super) fn verify(
     let proven = disclosure.verify(trust, sealed_on).map_err(|error| {
         let failure = refused(path, receipt.header.ledger, trust, &error.to_string());
         match error {
-            DisclosureError::Sealed(SealError::Signature) => failure.with_default_fix().fix(
+            DisclosureError::Sealed(SealError::Signature) => failure.only_fix(ASK_AGAIN).fix(
                 "if you know that this ledger was reopened from another, name that: --sealed-on LEDGER_ID",
             ),
+            _ if receipt.header.ledger == trust.ledger() => failure.only_fix(ASK_AGAIN),
             _ => failure,
         }
     })?;

@@ -1,12 +1,12 @@
 //! `quorate topic read`: lists the entries of a topic, with or without a proof.
 
+use crate::commands::ledger::sealing::{Item, Opening};
 use crate::context::Context;
 use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::output::{Format, List, Output, bytes};
 use crate::pages::{Pages, end, source};
-use crate::sealing::{Item, Opening};
 use quorate_client::sealed::Name;
 use quorate_client::v1::read_local_request::{Query, TopicRead};
 use quorate_client::{Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, v1};

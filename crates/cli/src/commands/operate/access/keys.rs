@@ -54,7 +54,7 @@ pub(super) async fn client(context: &Context, access: Access<'_>, text: &str) ->
 }
 
 /// Resolves `text` to the key of a client or an operator. A name that both have is refused.
-pub(crate) async fn client_or_operator(
+pub(in crate::commands) async fn client_or_operator(
     context: &Context,
     access: Access<'_>,
     operators: &[OperatorKey],

@@ -150,7 +150,7 @@ pub(in crate::commands::operate) fn try_signer(
     let (parameters, name) = (&trust.genesis().parameters, key.name());
     let (every, slowest) = (parameters.checkpoint_every, slowest_signature(parameters));
     Ok(check_signer(key, trust)?.map(|usual| {
-        let text = format!("{name} signs in {usual:.1?}; checkpoint-every = {every} allows {slowest:.1?}");
+        let text = format!("{name} signs in {usual:.2?}; checkpoint-every = {every} allows {slowest:?}");
         if usual <= slowest {
             return Ok(text);
         }

@@ -28,6 +28,8 @@ pub enum Presence {
     CutOff,
     /// It follows the ledger without a vote.
     Learner,
+    /// The agent of its vote key gives no signatures.
+    NoSigner,
     /// It has halted.
     Halted,
     /// It does not answer, and nobody hears it.
@@ -42,6 +44,7 @@ impl Presence {
             match own.state.as_str() {
                 "learner" => Self::Learner,
                 "halted" => Self::Halted,
+                "no-signer" => Self::NoSigner,
                 "starting" | "catching-up" => Self::Behind,
                 _ if needs_peers && !own.peers.iter().any(|peer| peer.connected) => Self::CutOff,
                 _ => Self::Votes,

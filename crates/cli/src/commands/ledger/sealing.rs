@@ -6,4 +6,4 @@ mod seal;
 
 pub(crate) use failures::does_not_open;
 pub(crate) use open::{Item, Open, Opening, SEALED, SealedOn, UNOPENED};
-pub(crate) use seal::Seal;
+pub(crate) use seal::{Seal, look_up};

@@ -44,7 +44,7 @@ impl From<ReaderFileError> for Failure {
             other => Self::new(ErrorCode::BadKey)
                 .what("the file has no usable reader key")
                 .why(other.to_string())
-                .only_fix("name a file that this command has made: quorate reader new --out FILE"),
+                .only_fix("use the files of quorate reader new --out FILE: FILE to open and publish, and --for @FILE.pub to seal"),
         }
     }
 }

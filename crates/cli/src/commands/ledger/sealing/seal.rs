@@ -8,6 +8,7 @@ use crate::names::word;
 use crate::outcome::{Committed, Write, write_with};
 use crate::{safe_files, values};
 use clap::Args;
+use futures_util::future::try_join_all;
 use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Reader, Recipient, is_sealed};
 use quorate_client::{Client, Error, ErrorCode, Operations, public_key_from_text};
 use std::ffi::OsString;
@@ -65,7 +66,7 @@ impl Seal {
         if self.readers.is_empty() {
             return write_with(context, &client, how, operations(value)?).await;
         }
-        let readers = self.look_up(context, &client).await?;
+        let readers = try_join_all(self.readers.iter().map(|text| look_up(context, &client, text))).await?;
         let recipients = Vec::from_iter(readers.iter().cloned().map(Recipient::Reader));
         let stored = match &self.detached {
             Some(path) => {
@@ -75,9 +76,15 @@ impl Seal {
             None => client.seal(&value, &name, &recipients).await?,
         };
         let written = write_with(context, &client, how, operations(stored)?).await;
-        let committed = written.map_err(|failure| match failure.code {
-            ErrorCode::TooLarge => failure.fix("keep the encrypted value in a file: --detached FILE"),
-            _ => failure,
+        let committed = written.map_err(|failure| match &self.detached {
+            // A refusal is no proof, so the command must not delete the box.
+            Some(path) => failure
+                .with_default_fix()
+                .fix(format!("once it is certain that the write has failed, delete {}", path.display())),
+            None if failure.code == ErrorCode::TooLarge => {
+                failure.fix("keep the encrypted value in a file: --detached FILE")
+            }
+            None => failure,
         })?;
         if let Some(own) = client.public_key()
             && !client.with_timeout(OWN_READER_WAIT).reader(own).await.is_ok_and(|own| readers.contains(&own))
@@ -86,34 +93,31 @@ impl Seal {
         }
         Ok(committed)
     }
+}
 
-    async fn look_up(&self, context: &Context, client: &Client) -> Result<Vec<Reader>> {
-        let one = async |text: &String| {
-            if let Some(path) = text.strip_prefix('@') {
-                return Ok(Reader::read_file(path)?);
-            }
-            let key = match public_key_from_text(text.trim()) {
-                Ok(key) => key,
-                Err(_) => {
-                    let access = client.access().since(client.current_height().await?);
-                    let found = client_or_operator(context, access, &access.operators().await?, text).await;
-                    found.map_err(|failure| match Path::new(text).is_file() {
-                        true => {
-                            failure.only_fix(format!("a reader's file needs an @: --for @{}", word(text)))
-                        }
-                        false => failure,
-                    })?
-                }
-            };
-            client.reader(key).await.map_err(|error| match error {
-                Error::NoReader(_) => {
-                    Failure::from(error).what(format!("nothing can be sealed for {}", word(text)))
-                }
-                other => other.into(),
-            })
-        };
-        futures_util::future::try_join_all(self.readers.iter().map(one)).await
+/// The reader key that `text` stands for: a client's name or key, or `@FILE`.
+pub(crate) async fn look_up(context: &Context, client: &Client, text: &str) -> Result<Reader> {
+    if let Some(path) = text.strip_prefix('@') {
+        return Ok(Reader::read_file(path)?);
     }
+    let key = match public_key_from_text(text.trim()) {
+        Ok(key) => key,
+        Err(_) => {
+            let access = client.access().since(client.current_height().await?);
+            let found = client_or_operator(context, access, &access.operators().await?, text).await;
+            found.map_err(|failure| match () {
+                () if Path::new(text).is_file() => {
+                    failure.only_fix(format!("a reader's file needs an @: --for @{}", word(text)))
+                }
+                () if text.contains(',') => failure.fix("for several readers, repeat --for"),
+                () => failure,
+            })?
+        }
+    };
+    client.reader(key).await.map_err(|error| match error {
+        Error::NoReader(_) => Failure::from(error).what(format!("nothing can be sealed for {}", word(text))),
+        other => other.into(),
+    })
 }
 
 /// The box is on disk before the ledger names it.
