@@ -97,7 +97,6 @@ def test_a_member_rotates_from_a_file_to_the_token_and_within_it(agents, tmp_pat
             net.run("testnet", "kill", "0")
             net.run("kv", "put", "signed by", label)
             net.run("testnet", "start", "0")
-        print(net.run("node", "check", "--dir", "node1"))
 
 
 def test_an_operator_raises_the_rules_deploys_200_kb_and_approves(agents, tmp_path):

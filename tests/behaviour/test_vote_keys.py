@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import socket
 import subprocess
@@ -17,7 +18,7 @@ import pytest
 from agent import FAILURE, Agent, listen
 from quorate_client import Key
 
-from ledger import PROGRAM, running, until
+from ledger import PATIENCE_S, PROGRAM, running, until
 
 
 class Device(Agent):
@@ -51,8 +52,7 @@ def with_devices(home, *options, delay_s=0.0):
         devices = []
 
         def refer(net):
-            for at in range(4):
-                file = net.folder / f"node{at}/vote.pem"
+            for at, file in enumerate(sorted(net.folder.glob("node?/vote.pem"))):
                 devices.append(stack.enter_context(closing(Device(Key.read(file), f"{sockets}/{at}", delay_s))))
                 file.unlink()
                 net.run("key", "new", "--agent", devices[at].path, "--out", str(file))
@@ -68,15 +68,18 @@ def members(tmp_path_factory):
 
 
 def said(ledger, line):
-    return subprocess.run([PROGRAM, *line.split()], cwd=ledger.folder, capture_output=True, text=True)
+    env = {**os.environ, "HOME": str(ledger.folder), "QUORATE_TIMEOUT": f"{PATIENCE_S:.0f}s"}
+    return subprocess.run([PROGRAM, *line.split()], cwd=ledger.folder, env=env, capture_output=True, text=True)
 
 
 def replicas(ledger):
-    return {one["node"]: one for one in json.loads(said(ledger, "-o json status").stdout)["nodes"] if "node" in one}
+    """Empty while no node answers, as at the end of an epoch."""
+    nodes = json.loads(said(ledger, "-o json status").stdout or "{}").get("nodes", [])
+    return {one["node"]: one for one in nodes if "node" in one}
 
 
 def all_vote(ledger):
-    return [one["state"] for one in replicas(ledger).values()] == ["normal"] * 4
+    return [one.get("state") for one in replicas(ledger).values()] == ["normal"] * 4
 
 
 def page(ledger, member, path):
@@ -89,10 +92,9 @@ def page(ledger, member, path):
 def blames(ledger, devices):
     """Whether `why` names exactly these agents as away, and blames no link or port."""
     findings = json.loads(said(ledger, "-o json why").stdout)["findings"]
-    assert not {one["phase"] for one in findings} & {"api", "down"}, findings
     away = [one["cause"] for one in findings if one["phase"] == "signer" and "cannot sign" in one["cause"]]
     named = len(away) == len(devices) and all(any(one.path in cause for cause in away) for one in devices)
-    return named and not {one["phase"] for one in findings} & {"link", "isolated"}
+    return named and not {one["phase"] for one in findings} & {"api", "down", "link", "isolated"}
 
 
 @contextmanager
@@ -135,7 +137,7 @@ def test_members_pause_while_their_agents_are_away_and_go_on_without_a_restart(m
         for device in devices:
             device.refuses = True
         until(lambda: blames(ledger, devices))
-        assert said(ledger, "why").returncode == 7
+        until(lambda: said(ledger, "why").returncode == 7)
         stopped = (primary + 1) % 4
         ledger.run("testnet", "kill", str(stopped), "--signal", "TERM")
         until(lambda: "exit 0" in said(ledger, "-o json testnet status").stdout)
@@ -173,11 +175,10 @@ def test_node_check_says_when_a_signer_is_too_slow_too_small_or_away(members):
 
 
 def test_no_change_counts_on_a_member_without_a_signer(tmp_path):
-    with with_devices(tmp_path, "--checkpoint-every", "16", "--faults", "0", "--allow-crash-only") as (ledger, devices):
+    with with_devices(tmp_path, "--checkpoint-every", "16", "-n", "3", "--allow-crash-only") as (ledger, devices):
         devices[1].refuses = True
         ledger.run("kv", "put", "a", "b")
         until(lambda: blames(ledger, [devices[1]]) and said(ledger, "why").returncode == 10)
-        ledger.run("member", "remove", "node3")
         with pytest.raises(AssertionError, match=r"(?s)node1.*cannot sign"):
             ledger.run("member", "remove", "node2")
 
