@@ -89,6 +89,24 @@ fn every_command_runs_against_a_live_testnet() {
     // a lease named `job`.
     net.succeed(&["lock", "job", "--", env!("CARGO_BIN_EXE_quorate"), "lease", "end", "job"]);
     run.insert("lease end".to_owned());
+    for line in [
+        "reader new --out reader.pem",
+        "reader publish reader.pem",
+        "reader show client",
+        "kv put sealed 1 --for client",
+        "kv get sealed --open reader.pem --receipt read.json",
+        "topic append sealed plain",
+        "topic append sealed 1 --for client",
+        "topic read sealed --consistency current --open reader.pem",
+    ] {
+        let words = Vec::from_iter(line.split(' '));
+        check(&place, &net.json(&words));
+        run.insert(words[..2].join(" "));
+    }
+    let disclosure = net.run(&["receipt", "disclose", "read.json", "--open", "reader.pem"]).stdout;
+    std::fs::write(net.dir().join("disclosure.json"), disclosure).unwrap();
+    check(&place, &net.json(&["receipt", "verify", "disclosure.json"]));
+    run.insert("receipt disclose".to_owned());
     for (command, arguments) in [
         ("dev", "--port 0 --address 127.77.26.1 -- true"),
         ("tx submit", "--file operations.json"),
