@@ -21,7 +21,7 @@ use tokio::runtime::Runtime;
 const OTHERS: &str = "app get, app keys, app list, backup, block, client list, client show, completions, \
     console, contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
-    node check, node downgrade, node init, node run, node set-aside, node status, password, proxy, receipt, \
+    node check, node downgrade, node init, node run, node set-aside, node status, password, proxy, reader new, receipt, \
     reopen, role list, role show, rules show, schema, sql, status, testnet, tls, topic history, topic list, topic read, \
     topic watch, tx show, verify, version, why";
 const FIRST: &str = "--key net/keys/operator.pem";
@@ -216,6 +216,7 @@ fn every_command_that_signs_does_right_beside_a_liar() {
     let net = Net::start();
     rules(&net);
     writes(&net);
+    sealing(&net);
     clients(&net);
     roles(&net);
     contracts(&net);
@@ -232,6 +233,14 @@ fn every_command_that_signs_does_right_beside_a_liar() {
     assert!(commands.contains("member rotate"), "{commands:?}");
     let untested: Vec<_> = commands.iter().filter(|command| !is_tested(command)).collect();
     assert!(untested.is_empty(), "{untested:?}");
+}
+
+fn sealing(net: &Net) {
+    let made = net.truth("reader new --out reader.pem")["fingerprint"].take();
+    assert_eq!(net.json(&format!("reader publish reader.pem {CLIENT}"))["fingerprint"], made);
+    assert_eq!(net.json("reader show client")["fingerprint"], made);
+    net.said(&format!("kv put sealed 40 --for client {CLIENT}"));
+    assert_eq!(net.truth("kv get sealed --open reader.pem")["value"], "40");
 }
 
 fn rules(net: &Net) {
