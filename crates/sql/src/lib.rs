@@ -8,7 +8,7 @@
 //! The database is the only durable thing. It holds all leaves of the state, from which each start
 //! builds a temporary tree. So no two stores can disagree, and an old backup just catches up.
 //!
-//! The crate talks to no gateway, and its calls block. `docs/develop/sql.md` describes the tables.
+//! The crate talks to no gateway, and its calls block. `docs/reference/sql.md` describes the tables.
 
 #![warn(missing_docs)]
 

@@ -153,7 +153,7 @@ fn bad_requests_change_nothing_and_a_proxy_without_a_key_only_reads() {
     let metrics = ask(consul, "GET /metrics", "").body;
     let count = |name: &str| scrape::value(&metrics, &format!("quorate_proxy_{name}_total"), "");
     assert!((1.0..=1.0 + count("probes")).contains(&count("requests")), "only the put was sent: {metrics}");
-    let page = include_str!("../../../docs/develop/proxy.md");
+    let page = include_str!("../../../docs/reference/proxy.md");
     for name in metrics.lines().filter(|line| !line.starts_with('#')).map(|line| words(line)[0]) {
         let name = name.strip_prefix("quorate_proxy_").unwrap();
         assert!(page.contains(&format!("`{name}`")), "the manual lacks the metric {name}");

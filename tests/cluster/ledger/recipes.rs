@@ -7,7 +7,7 @@ use crate::support::harness::Place;
 fn the_commands_of_the_recipes_run() {
     let place = Place::beside_others(101);
     let net = place.testnet(&[]);
-    run_page(&net, include_str!("../../../docs/develop/recipes.md"), 17);
+    run_page(&net, include_str!("../../../docs/develop/recipes.md"), 18);
     let read = |name| std::fs::read_to_string(net.dir().join(name)).unwrap();
     assert_eq!(read("reports.txt").lines().count(), 1);
     assert_eq!(read("stored.txt"), "from the second holder\n");

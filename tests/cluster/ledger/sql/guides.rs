@@ -30,8 +30,9 @@ fn the_tracker_is_built_as_printed() {
             }
         }
     }
-    // The queries of the other page must at least fit the tables.
-    let queries = pages::blocks_in(include_str!("../../../../docs/develop/sql.md"), "sql");
+    // The queries of the other pages must at least fit the tables.
+    let mut queries = pages::blocks_in(include_str!("../../../../docs/develop/sql.md"), "sql");
+    queries.extend(pages::blocks_in(include_str!("../../../../docs/reference/sql.md"), "sql"));
     assert!(queries.len() >= 3);
     for query in queries {
         place.succeed(&[
