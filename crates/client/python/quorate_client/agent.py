@@ -8,11 +8,11 @@ from __future__ import annotations
 import base64
 import re
 import socket
-import struct
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from . import system
 from .errors import SignerError
 from .keys import Key, KeyFileError, check_public_key, key_file_text, public_key_to_text
 from .layout import LayoutError, Reader, long, u8, u32
@@ -59,7 +59,7 @@ class AgentKey:
 
     def _exchange(self, request: bytes) -> bytes:
         end = time.monotonic() + self.timeout
-        with socket.socket(socket.AF_UNIX) as link:
+        with system.connect_unix(self.agent, self.timeout) as link:
 
             def timed() -> socket.socket:
                 if (left := end - time.monotonic()) <= 0:
@@ -75,10 +75,6 @@ class AgentKey:
                     found += piece
                 return bytes(found)
 
-            # With Python's own timeout, `connect` would not wait for room in the agent's backlog.
-            microseconds = max(int(self.timeout * 1e6), 1)
-            link.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", *divmod(microseconds, 10**6)))
-            link.connect(str(self.agent))
             timed().sendall(long(request))
             if (length := int.from_bytes(receive(4), "big")) > _MAX_ANSWER_BYTES:
                 raise LayoutError("the answer is too long")

@@ -11,7 +11,7 @@ from concurrent.futures import CancelledError, Future
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
-from . import forks
+from . import forks, system
 from .aio import AsyncClient
 from .blocks import Block, Blocks, Change, Changes, Entry
 from .changes import AccessProposal, KeyRights, LedgerChange
@@ -125,6 +125,7 @@ class _Loop:
             work.close()
             raise
         try:
+            system.wait_for(future)
             future.result()
         except CancelledError:
             raise ClientError("the client was closed") from None
@@ -447,12 +448,15 @@ class Client:
         held = Held(self._client, as_bytes(name, "the lease's name"), lasts, about)
         self._loop.run(held.take(wait))
         keeping = self._loop.start(held.keep(lambda until: None))
+        # A wall clock that is set back must be seen before the next suspension, or the two would cancel out.
+        watching = self._loop.start(held.notice_suspensions(lambda until: None))
         try:
             yield held
             if not held.holds():
                 raise held._lost("was lost before the body ended")
         finally:
             keeping.cancel()
+            watching.cancel()
             self._loop.run(held.give_back())
 
     def blocks(self, start: int = 1, *, look_back: int | None = None) -> StreamIterator[Block]:

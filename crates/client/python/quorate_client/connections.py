@@ -37,7 +37,10 @@ _FAILURE_PAUSE_S = 0.25
 # Nothing probes a connection for streams. Without streams, it is reused only for this long.
 _IDLE_S = 1.0
 # How gRPC describes a broken connection. A call can fail a moment before its channel shows that.
-_BREAKS = ("Stream removed", "Socket closed", "recvmsg", "sendmsg", "Connection reset", "Broken pipe", "GOAWAY")
+_BREAKS = (
+    *("Stream removed", "Socket closed", "recvmsg", "sendmsg", "Connection reset", "Broken pipe", "GOAWAY"),
+    *("IOCP/Socket", "WSA", "End of TCP stream"),  # On Windows.
+)
 _Found = TypeVar("_Found")
 
 

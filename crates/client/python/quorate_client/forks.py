@@ -10,15 +10,13 @@ then, every client in the child raises an exception immediately instead of hangi
 
 from __future__ import annotations
 
-import contextlib
 import gc
-import os
 import threading
 import time
-from pathlib import Path
 from typing import Protocol
 from weakref import WeakSet
 
+from . import system
 from .errors import ClientError
 
 
@@ -67,12 +65,7 @@ def _is_running() -> bool:
 
 def _core_threads() -> set[str]:
     """The ids of the threads of gRPC's core. Only Linux lists them."""
-    found = set()
-    for task in Path("/proc/self/task").glob("*"):
-        with contextlib.suppress(OSError):
-            if (task / "comm").read_text(errors="replace").startswith(_CORE_THREADS):
-                found.add(task.name)
-    return found
+    return {thread for thread, name in system.thread_names().items() if name.startswith(_CORE_THREADS)}
 
 
 def _await_core() -> None:
@@ -110,4 +103,4 @@ def _in_child() -> None:
     LOCK.release()
 
 
-os.register_at_fork(before=_before, after_in_parent=_in_parent, after_in_child=_in_child)
+system.around_forks(_before, _in_parent, _in_child)

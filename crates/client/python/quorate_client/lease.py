@@ -6,12 +6,12 @@ then watch its own clock, and stop that work before the ledger grants the lease 
 The holder is safe if it stops no later than `Held.until`, provided that clocks differ by less than
 the ledger's `max-clock-skew`.
 
-A lease can also end while the holder's machine is suspended. On Linux, the holder notices the
-suspension. But a process that was stopped, or whose virtual machine was paused, may keep working
-after its lease has expired. Only a fencing token can stop that process from doing harm. The token
-is a number that grows with each new holder. The protected resource remembers the highest token so
-far, and refuses lower ones. If the resource is the ledger itself, `Held.guard` makes the ledger
-check the token.
+A lease can also end while the holder's machine is suspended. The holder notices the suspension.
+But a process that was stopped, or whose virtual machine was paused, may keep working after its
+lease has expired. Only a fencing token can stop that process from doing harm. The token is a number
+that grows with each new holder. The protected resource remembers the highest token so far, and
+refuses lower ones. If the resource is the ledger itself, `Held.guard` makes the ledger check the
+token.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from typing import TYPE_CHECKING
 
+from . import system
 from .checks import check_operations, milliseconds
 from .errors import InputError, QuorateError
 from .genesis import Genesis
@@ -43,9 +44,8 @@ _RETRY_DELAY_S, _MAX_REFUSALS = 0.2, 3
 _RENEWALS, _RELEASE_WAIT_S = 6, 1.0
 _MAX_ABOUT_BYTES = 255
 # Every `_CLOCK_INTERVAL_S`, the holder of a lease checks whether the machine was suspended. It
-# compares two clocks, of which only one keeps running during a suspension. It cannot read both at
-# the same instant, and the delay between the readings looks like a short suspension. The holder
-# therefore ignores differences below `_SHORTEST_SUSPENSION_S`.
+# compares two clocks, of which only one keeps running during a suspension. The clocks tick at
+# different moments, so the holder ignores differences below `_SHORTEST_SUSPENSION_S`.
 _CLOCK_INTERVAL_S, _SHORTEST_SUSPENSION_S = 0.2, 0.05
 
 
@@ -83,23 +83,28 @@ class LeaseRefusedError(QuorateError, ValueError):
     """The ledger refuses to grant the lease to this client, or the gateways refuse its connections."""
 
 
-_known_suspended_s = 0.0
+# How far the clock with suspensions is known to be ahead of `time.monotonic`, and the sum of its jumps forward.
+# They form one value, so that threads which notice the same jump count it once.
+_known = (system.clock_with_suspensions() - time.monotonic(), 0.0)
 
 
 def _suspended() -> float:
-    """The total time that this machine has spent suspended since boot, in seconds.
+    """The total time that this machine has spent suspended since the import of this module, in seconds.
 
-    A holder needs this figure because `time.monotonic` stands still during a suspension, while the
-    lease's time keeps running. Only Linux has a clock that measures suspensions; elsewhere the
-    result is 0. Jitter is filtered out, so the result changes only after another suspension.
+    A holder needs this figure because `time.monotonic` can stand still during a suspension, while the
+    lease's time keeps running. Only Linux has a clock that measures suspensions. Elsewhere, every jump
+    forward of the wall clock counts as one, and a jump back takes nothing away. Jitter is filtered out,
+    so the result changes only after another suspension.
     """
-    global _known_suspended_s
-    clock = getattr(time, "CLOCK_BOOTTIME", None)
-    awake = time.monotonic()
-    reading = 0.0 if clock is None else time.clock_gettime(clock) - awake
-    if reading - _known_suspended_s > _SHORTEST_SUSPENSION_S:
-        _known_suspended_s = reading
-    return _known_suspended_s
+    global _known
+    ahead, total = _known
+    # The thread may be delayed between two readings, so they give only bounds.
+    before, reading, after = time.monotonic(), system.clock_with_suspensions(), time.monotonic()
+    least, most = reading - after, reading - before
+    if least > ahead + _SHORTEST_SUSPENSION_S or most < ahead - _SHORTEST_SUSPENSION_S:
+        total += max(least - ahead, 0.0)
+        _known = least, total
+    return total
 
 
 class Held:
@@ -124,7 +129,7 @@ class Held:
     def until(self) -> float:
         """The `time.monotonic` deadline by which the holder must stop acting, unless it renews the lease.
 
-        On Linux, each suspension of the machine makes this time earlier.
+        Each suspension of the machine makes this time earlier. Except on Linux, so does a wall clock that is set forward.
         """
         return self._until - max(0.0, _suspended() - self._suspended_before)
 

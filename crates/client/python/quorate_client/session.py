@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import bisect
 import contextlib
-import fcntl
 import itertools
 import json
 import os
@@ -19,6 +18,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+from . import system
 from .errors import QuorateError
 from .transaction import SignedTransaction, Transaction
 
@@ -78,8 +78,7 @@ class StoredSession(Session):
 
         Returns the session id and the next number as they were before the change.
         """
-        with open(os.open(self._path, os.O_RDWR | os.O_CREAT, 0o644), "r+", encoding="utf-8") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
+        with system.open_locked(self._path) as descriptor, open(descriptor, "r+", encoding="utf-8", closefd=False) as file:
             text = file.read()
             try:
                 fresh = {**self._owner, "session": secrets.randbits(64), "next": 0}
@@ -96,7 +95,7 @@ class StoredSession(Session):
                 file.write(new)
                 file.truncate()
                 file.flush()
-                os.fsync(file.fileno())
+                system.sync(file.fileno())
             return before
 
     def take(self) -> tuple[int, int]:
@@ -121,10 +120,10 @@ class StoredSession(Session):
         with path.open("w", encoding="ascii") as file:
             file.write((signed.transaction.signed_bytes() + signed.signature).hex())
             file.flush()
-            os.fsync(file.fileno())
+            system.sync(file.fileno())
 
     def forget(self, txid: bytes) -> None:
-        self._file(txid).unlink(missing_ok=True)
+        system.discard(self._file(txid))
 
     def pending(self) -> list[SignedTransaction]:
         """The stored transactions of this ledger and sender.

@@ -12,6 +12,7 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 from weakref import WeakKeyDictionary
 
+from . import system
 from .checks import as_bytes, check_operations, milliseconds
 from .errors import InputError
 from .joining import Joiner, is_interrupt
@@ -69,6 +70,7 @@ class PendingWrite(_Pending, Future[Written]):
     def exception(self, timeout: float | None = None) -> BaseException | None:
         if timeout is None and not self.done():
             self._loop.check_may_wait()
+            system.wait_for(self)
         error = super().exception(timeout)
         if error is not None:
             self._report()

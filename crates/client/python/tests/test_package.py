@@ -47,6 +47,13 @@ def test_packages_have_what_users_need(tmp_path: Path) -> None:
     assert done.stdout.strip() == quorate_client.__version__
 
 
+def test_the_licences_are_copies() -> None:
+    """On Windows, git may check out a symbolic link as a file that holds only the path."""
+    for name in ("LICENSE-MIT", "LICENSE-APACHE"):
+        assert not (PROJECT / name).is_symlink()
+        assert (PROJECT / name).read_bytes() == (PROJECT.parents[2] / name).read_bytes()
+
+
 def test_the_readme_has_no_link_that_only_works_in_the_repository() -> None:
     text = (PROJECT / "README.md").read_text(encoding="utf-8")
     assert [link for link in re.findall(r"\]\(([^)]*)\)", text) if not link.startswith(("https://", "#"))] == []
