@@ -52,6 +52,20 @@ for (const [name, clock] of Object.entries({ "the time of day": Date, "the monot
   });
 }
 
+test("a time of day that is set back neither lengthens the lease nor hides a sleep", async (t) => {
+  let now = Date.now();
+  t.mock.method(Date, "now", () => now);
+  const seen = [];
+  const body = (guard) => {
+    for (const stepMs of [500_000, -2_000_000, 310_000]) {
+      now += stepMs;
+      seen.push(guard.isHeld());
+    }
+  };
+  await assert.rejects(lock(scripted(granted(1_000_000)), "job", body, { lastsMs: 1_000_000 }), LeaseLostError);
+  assert.deepEqual(seen, [true, true, false]);
+});
+
 test("the signal fires after a sleep of the machine, although no timer was due", async (t) => {
   const body = async (guard, signal) => {
     const woken = Date.now() + 86_400_000;

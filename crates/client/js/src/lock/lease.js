@@ -16,6 +16,8 @@ const SKEW_FACTOR = 4;
 const MAX_ABOUT_BYTES = 255;
 const MAX_LASTS_MS = 86_400_000;
 const RELEASE_TIMEOUT_MS = 1_000;
+// A smaller difference between the clocks may come from their resolution, which some browsers lower to 100 ms.
+const JUMP_MS = 250;
 
 export class Lease {
   fence = 0n;
@@ -52,7 +54,13 @@ export class Lease {
 
   /** For how long the holder may still rely on the lease; 0 if it may not. */
   get leftMs() {
-    return Math.max(Math.min(this.#until.monotonic - performance.now(), this.#until.wall - Date.now()), 0);
+    const [monotonic, wall] = [performance.now(), Date.now()];
+    const [byMonotonic, byWall] = [this.#until.monotonic - monotonic, this.#until.wall - wall];
+    const leftMs = Math.min(byMonotonic, byWall);
+    // After a jump, both deadlines become the earlier one. So setting the time of day back neither undoes a sleep nor
+    // hides the next.
+    if (Math.abs(byMonotonic - byWall) > JUMP_MS) this.#until = { monotonic: monotonic + leftMs, wall: wall + leftMs };
+    return Math.max(leftMs, 0);
   }
 
   /**

@@ -21,13 +21,14 @@ const AT_ONCE = 4;
 const QUEUE_MS = 60_000;
 const [LEAST_LIMIT, DEFAULT_LIMIT, HIGHEST_LIMIT] = [512, 10_000, 262_080];
 const BEFORE_PUBLIC_KEY = fromHex("302a300506032b6570032100");
+const NAMED_PIPE = /^[\\/]{2}[.?][\\/]pipe[\\/]/i;
 
-/** A key of the SSH agent at a Unix socket. */
+/** A key of the SSH agent at a Unix socket or, on Windows, at a named pipe. */
 export class AgentKey extends Key {
   #turns = new Turns(AT_ONCE);
 
   /**
-   * @param {string} agent The path of the socket.
+   * @param {string} agent The path of the socket or pipe.
    * @param {Uint8Array | string} publicKey
    * @param {{ maxBytes?: number, timeoutMs?: number }} [options]
    */
@@ -66,6 +67,11 @@ export class AgentKey extends Key {
 
 /** @param {string} path @param {Uint8Array} request @param {AbortSignal} signal */
 async function exchange(path, request, signal) {
+  if (process.platform === "win32" && !NAMED_PIPE.test(path)) {
+    throw new Error(
+      "Node.js has no Unix sockets on Windows: name the agent's pipe, such as \\\\.\\pipe\\openssh-ssh-agent",
+    );
+  }
   const link = createConnection({ path, signal });
   link.write(long(request));
   let received = Buffer.alloc(0);

@@ -2,13 +2,24 @@
 //
 // Node.js cannot lock files, and a lock file would outlive a crash. So the session's id and next number are the name
 // of an empty file, and taking a number renames it. Of several processes that try the same rename, only one succeeds.
+//
+// Windows differs. It renames a file by opening it first, so two processes can both succeed. But there Node.js can
+// open a file exclusively, which is a lock that ends with the process.
+import { constants } from "node:fs";
 import { mkdir, open, readFile, readdir, rename, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { InputError } from "../errors.js";
 import { fromHex, hex } from "../format/bytes.js";
 import { randomSession } from "../ledger/session.js";
 
 /** @import { SessionNumber, Sessions } from "../ledger/session.js" */
+
+/** libuv's `UV_FS_O_EXLOCK` on Windows, for which Node.js has no name. */
+const EXCLUSIVE = 0x1000_0000;
+const RETRY_MS = 2;
+/** How long another program, such as a virus scanner, may keep a file from the client on Windows. */
+const IN_USE_MS = 2_000;
 
 /** @param {string} directory It is created if it is missing. @returns {Sessions} */
 export function fileSessions(directory) {
@@ -39,28 +50,62 @@ const fresh = () => ({ session: randomSession(), number: 0n });
  * @param {(now: SessionNumber) => SessionNumber} change
  */
 async function update(directory, change) {
-  const path = (/** @type {SessionNumber} */ { session, number }) => join(directory, `${session}-${number}.next`);
   await mkdir(directory, { recursive: true });
+  const lock = isWindows() ? await openExclusively(join(directory, "lock")) : null;
+  try {
+    return await advance(directory, change);
+  } finally {
+    await lock?.close();
+  }
+}
+
+/** Waits for as long as another holder has the file open. @param {string} path */
+async function openExclusively(path) {
+  for (; ; await sleep(RETRY_MS)) {
+    try {
+      return await open(path, constants.O_RDWR | constants.O_CREAT | EXCLUSIVE);
+    } catch (error) {
+      if (/** @type {any} */ (error).code !== "EBUSY") throw error;
+    }
+  }
+}
+
+/** Repeats a call that Windows refuses because the file is in use. @template T @param {() => Promise<T>} call */
+async function patiently(call) {
+  for (const end = performance.now() + IN_USE_MS; ; await sleep(RETRY_MS)) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!isWindows() || !mayBeInUse(error) || performance.now() > end) throw error;
+    }
+  }
+}
+
+/** @param {string} directory @param {(now: SessionNumber) => SessionNumber} change */
+async function advance(directory, change) {
+  const path = (/** @type {SessionNumber} */ { session, number }) => join(directory, `${session}-${number}.next`);
   for (;;) {
     // Processes that begin at the same moment may each create a file. Every one is a valid session.
     const names = (await readdir(directory)).sort();
     const found = names.map((name) => /^(0|[1-9]\d{0,19})-(0|[1-9]\d{0,17})\.next$/.exec(name)).find(Boolean);
     const now = found ? { session: BigInt(found[1]), number: BigInt(found[2]) } : fresh();
     if (!found) await sync(path(now), "wx", "");
+    const next = path(change(now));
     try {
-      await rename(path(now), path(change(now)));
+      await patiently(() => rename(path(now), next));
     } catch (error) {
       if (isMissing(error)) continue;
       throw error;
     }
-    if (process.platform !== "win32") await sync(directory, "r");
+    // Windows cannot sync a directory that is open for reading. A sync of the file covers its name there.
+    await (isWindows() ? sync(next, "r+") : sync(directory, "r"));
     return now;
   }
 }
 
 /** @param {string} path @param {string} flags @param {string} [text] */
 async function sync(path, flags, text) {
-  const file = await open(path, flags);
+  const file = await patiently(() => open(path, flags));
   try {
     if (text) await file.writeFile(text);
     await file.sync();
@@ -75,7 +120,7 @@ async function readPending(directory) {
   const found = [];
   for (const name of (await readdir(directory)).filter((one) => one.endsWith(".tx")).sort()) {
     try {
-      found.push(fromHex((await readFile(join(directory, name), "utf8")).trim()));
+      found.push(fromHex((await patiently(() => readFile(join(directory, name), "utf8"))).trim()));
     } catch (error) {
       // Another process has just deleted the file, or crashed while writing it and so never sent the transaction.
       if (!isMissing(error) && !(error instanceof InputError)) throw error;
@@ -86,3 +131,6 @@ async function readPending(directory) {
 
 /** @param {any} error */
 const isMissing = (error) => error.code === "ENOENT";
+/** @param {any} error */
+const mayBeInUse = (error) => ["EBUSY", "EPERM", "EACCES"].includes(error.code);
+const isWindows = () => process.platform === "win32";
