@@ -14,6 +14,7 @@ PROXY = block("proxy:\n")
 SECURE = PROXY + block("tlsSecret")
 HTTP = PROXY.replace("etcd: 2379, consul: 8500", "http: 7300")
 BACKUP = block("backup: {")
+DATED_TASKS = block("tasksUntil", "../reference/helm-chart")
 ALL_PODS = PROXY + "backup: {schedule: '@daily', shell: true}\ntasks: {bob: node recover, carol: shell}\n"
 
 
@@ -186,7 +187,7 @@ def test_argo_cd_gets_another_job_for_another_task():
         recover,
         "tasks: {bob: node init}",
         recover + "image: {tag: b}",
-        block("tasksUntil").replace("2027", "2127"),
+        DATED_TASKS.replace("2027", "2127"),
     ]
     jobs = {name for changes in [recover, *different] for name in render(changes) if name.startswith("Job")}
     assert len(jobs) == len(different)
@@ -222,7 +223,7 @@ def test_a_release_needs_members():
         ("tasks: {eve: node init}", "no such member"),
         ("maxUnavailable: 2", "at most 1"),
         ("maxUnavailable: 1\nquorum: 5", "at most 0"),
-        (block("tasksUntil").replace("2027", "2020"), "tasksUntil has passed"),
+        (DATED_TASKS.replace("2027", "2020"), "tasksUntil has passed"),
         ("backup: {schedule: hourly}", "/backup/schedule"),
         ("backup: {shell: true}", "no backups to show"),
         ("extraVolumes: [{name: keys}]", "the name keys is taken"),
