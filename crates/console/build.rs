@@ -15,6 +15,10 @@ const UNUSED: [&str; 4] = ["/sdk/node.js", "/sdk/node", "/sdk/sealed.js", "/sdk/
 
 fn main() {
     println!("cargo:rerun-if-changed=page");
+    assert!(
+        Path::new("page/sdk/index.js").is_file(),
+        "page/sdk must be a symbolic link to the JavaScript client: clone with `git -c core.symlinks=true`"
+    );
     let mut entries = Vec::new();
     add_files("", &mut entries);
     entries.sort();

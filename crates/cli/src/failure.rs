@@ -427,9 +427,9 @@ pub(crate) fn unreachable_fix(why: &str) -> &'static str {
 }
 
 /// Says which process already listens on `port`. Returns a generic text if that process cannot be
-/// found in /proc.
+/// found.
 fn holder(protocol: &str, port: u16) -> String {
-    let found = quorate_testnet::process::holder_of_port(protocol, port);
+    let found = quorate_system::holder_of_port(protocol, port);
     found.unwrap_or_else(|| "another process listens on it".to_owned())
 }
 

@@ -6,19 +6,21 @@
 //! by becoming a daemon or by running under `setsid` or `timeout`. When this process ends, even by
 //! SIGKILL, the guard terminates the whole tree. If the guard is killed, the kernel kills the
 //! command.
+//!
+//! Only Linux gives both guarantees. Elsewhere, the guard finds an orphan only by its process group or from
+//! an earlier look, and the command outlives a guard that is killed.
 
-mod tree;
 mod turn;
 
 use crate::failure::{Failure, Result};
 use crate::output::to_stderr;
 use crate::parent::die_with;
-use nix::sys::prctl::{set_child_subreaper, set_pdeathsig};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, getpgid, getpgrp};
-use quorate_testnet::process::read_text;
+use quorate_system::{adopt_orphans, signal_when_parent_ends, this_program, tree};
 use quorate_types::ErrorCode;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt, parent_id};
 use std::path::{Path, PathBuf};
@@ -26,12 +28,9 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-pub(crate) use tree::{children, reap_orphans};
 use turn::Turn;
 pub(crate) use turn::open_lock;
 
-/// A path to the running executable. It works even if the file on disk was replaced.
-const SELF: &str = "/proc/self/exe";
 /// The delay between SIGTERM and SIGKILL for a command started by a watch or `dev`.
 const GRACE: Duration = Duration::from_secs(5);
 /// The guard repeats SIGKILL until all descendants are gone, and doubles the pause each time. These
@@ -39,6 +38,7 @@ const GRACE: Duration = Duration::from_secs(5);
 const KILL_PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_secs(1));
 /// How long a process may survive SIGKILL before it is reported to the user.
 const KILL_LIMIT: Duration = Duration::from_secs(2);
+const FOREIGN: &str = "it belongs to another user, so quorate cannot stop it; ask that user to stop it";
 
 /// What happens to descendants that are still running when the command exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ pub(crate) fn guarded_in_turn(command: &[String], lock: &Path) -> tokio::process
 }
 
 fn guard_for(rest: Rest) -> tokio::process::Command {
-    let mut guard = tokio::process::Command::new(SELF);
+    let mut guard = tokio::process::Command::new(this_program());
     guard.arg("guard").arg(std::process::id().to_string());
     if rest == Rest::Stays {
         guard.arg("--rest-stays");
@@ -154,23 +154,26 @@ async fn watch_over(parent: u32, rest: Rest, command: &[String]) -> Result<u8> {
     // Find out whether the guard and its parent are in different process groups. `quorate lock`
     // starts the guard in a new process group, except when it runs on a terminal.
     let own_group = i32::try_from(parent).is_ok_and(|pid| getpgid(Some(Pid::from_raw(pid))) != Ok(getpgrp()));
-    set_child_subreaper(true).map_err(io)?;
-    // Ask the kernel for a signal when the parent ends. SIGTERM is an arbitrary choice among the
+    adopt_orphans().map_err(io)?;
+    // Ask for a signal when the parent ends. SIGTERM is an arbitrary choice among the
     // signals that the guard catches: it only has to wake the loop below.
-    set_pdeathsig(Signal::SIGTERM).map_err(io)?;
+    signal_when_parent_ends(Signal::SIGTERM).map_err(io)?;
     // The parent may ignore some signals, for example under `nohup`. If the command shares the
     // parent's process group, it receives the signals sent to that group, so it must ignore the
     // same ones. The command inherits this setting through the guard, unless the guard has already
     // installed handlers for those signals. So in a shared group, start the command first and
     // install the handlers afterwards.
     let caught = own_group.then(catch_signals).transpose()?;
-    let mut below = std::process::Command::new(SELF);
+    let mut below = std::process::Command::new(this_program());
     below.arg("below").arg(std::process::id().to_string()).arg("--").args(command);
     if own_group {
         below.process_group(0);
     }
     let mut child = below.spawn().map_err(io)?;
     let pid = Pid::from_raw(i32::try_from(child.id()).map_err(io)?);
+    if own_group {
+        tree::adopt_group(pid);
+    }
     let mut signals = caught.map_or_else(catch_signals, Ok)?;
     let mut ended = signal(SignalKind::child()).map_err(io)?;
     loop {
@@ -201,12 +204,9 @@ fn pass_on(what: Signal, command: Pid, own_group: bool) {
     match what {
         _ if of_terminal && !own_group => {}
         Signal::SIGTERM | Signal::SIGINT | Signal::SIGQUIT => {
-            for pid in tree::signal_below(Pid::this(), what, &[]) {
-                report(
-                    pid,
-                    "it belongs to another user, so quorate cannot stop it; ask that user to stop it",
-                );
-            }
+            tree::signal_below(Pid::this(), what, &[])
+                .into_iter()
+                .for_each(|process| report(process, FOREIGN));
         }
         // Ignore a failure to send the signal: it only means that the command has just ended.
         _ => {
@@ -228,15 +228,15 @@ pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
     while tree::has_children(spared) {
         if start.elapsed() >= grace {
             let refused = tree::signal_below(Pid::this(), Signal::SIGKILL, spared);
-            for pid in refused.into_iter().filter(|pid| reported.insert(*pid)) {
-                report(
-                    pid,
-                    "it belongs to another user, so quorate cannot stop it; ask that user to stop it",
-                );
+            for process in refused.into_iter().filter(|(pid, _)| reported.insert(*pid)) {
+                report(process, FOREIGN);
             }
             if start.elapsed() > grace + KILL_LIMIT && reported.is_empty() {
                 reported.insert(Pid::this());
-                report(Pid::this(), "it waits for processes that do not end after SIGKILL");
+                report(
+                    (Pid::this(), "quorate".to_owned()),
+                    "it waits for processes that do not end after SIGKILL",
+                );
             }
             pause = (pause * 2).min(KILL_PAUSES.1);
         }
@@ -246,11 +246,21 @@ pub(crate) async fn end_rest(grace: Duration, spared: &[Pid]) {
 
 /// Reports that `pid` is still running. Writes from a separate thread, so that a stopped terminal
 /// or a full pipe cannot block the guard.
-fn report(pid: Pid, why: &'static str) {
-    std::thread::spawn(move || {
-        let name = read_text(format!("/proc/{pid}/comm")).unwrap_or_default();
-        to_stderr(format_args!("quorate: process {pid} ({}) still runs: {why}", name.trim()));
-    });
+fn report((pid, name): (Pid, String), why: &'static str) {
+    std::thread::spawn(move || to_stderr(format_args!("quorate: process {pid} ({name}) still runs: {why}")));
+}
+
+/// Reaps adopted orphans, so that they do not remain zombies. A process adopts orphans if it is a
+/// subreaper or PID 1 of a container. This function never returns. It does not reap the child
+/// `own`, because the caller waits for that child.
+pub(crate) async fn reap_orphans(own: Option<Pid>) -> Infallible {
+    let Ok(mut ended) = signal(SignalKind::child()) else { return std::future::pending().await };
+    loop {
+        tree::reap_ended_orphans(own);
+        if ended.recv().await.is_none() {
+            return std::future::pending().await;
+        }
+    }
 }
 
 /// Runs in a child of the guard process, and replaces that child with `command` (`exec`). The

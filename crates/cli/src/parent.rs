@@ -3,11 +3,12 @@
 use crate::failure::{Failure, Result};
 use quorate_types::ErrorCode;
 
-/// Makes the kernel kill this process when the thread that spawned it exits. `parent` is the id of
+/// Kills this process when the thread that spawned it exits. `parent` is the id of
 /// the parent process. Returns an error if the parent has already ended.
 pub(crate) fn die_with(parent: u32) -> Result {
-    nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)
-        .map_err(|error| Failure::new(ErrorCode::Io).what(format!("prctl: {error}")))?;
+    quorate_system::signal_when_parent_ends(nix::sys::signal::Signal::SIGKILL).map_err(|error| {
+        Failure::new(ErrorCode::Io).what(format!("cannot watch the parent process: {error}"))
+    })?;
     if std::os::unix::process::parent_id() == parent {
         Ok(())
     } else {

@@ -95,7 +95,7 @@ const HINTS: [(LinkFault, &str); 7] = [
 ];
 
 /// The errors of libraries and of the system that need no hint, in lower case.
-const PLAIN: [(LinkFault, &str); 13] = [
+const PLAIN: [(LinkFault, &str); 15] = [
     (LinkFault::Untrusted, "peer certificate: unknownissuer"),
     (LinkFault::Untrusted, "peer certificate: badsignature"),
     (LinkFault::OtherHost, "not valid for name"),
@@ -104,6 +104,9 @@ const PLAIN: [(LinkFault, &str); 13] = [
     (LinkFault::Closed, "connection closed"),
     (LinkFault::Closed, "connection reset"),
     (LinkFault::Closed, "broken pipe"),
+    // Windows translates the texts of an abort and a reset.
+    (LinkFault::Closed, "os error 10053"),
+    (LinkFault::Closed, "os error 10054"),
     (LinkFault::Silent, "tcp connect error"),
     (LinkFault::Silent, "dns error"),
     (LinkFault::Silent, "timed out"),
@@ -144,7 +147,9 @@ fn hint(has_tls: bool, text: &str) -> Option<LinkFault> {
         true if says(&["received fatal alert"]) => Some(LinkFault::IdentityRefused),
         // The gateway sends its reason in a TLS alert, but the connection can close before the
         // client has read the alert. So this hint can only guess the reason.
-        true if says(&["broken pipe", "reset", "canceled"]) => Some(LinkFault::PerhapsNoIdentity),
+        true if says(&["broken pipe", "reset", "canceled", "os error 10053", "os error 10054"]) => {
+            Some(LinkFault::PerhapsNoIdentity)
+        }
         false if says(&[USES_TLS, "frame with invalid size"]) => Some(LinkFault::NeedsTls),
         _ => None,
     }

@@ -5,6 +5,7 @@
 //! is known, so that it can resubmit exactly the same bytes. Several processes may share the file,
 //! since each process locks the file while taking a number.
 
+use quorate_crypto::keys::owner_only;
 use quorate_types::{
     LedgerId, Number, PublicKey, SessionId, Signature, SignedTransaction, Transaction, TransactionId,
 };
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -280,7 +280,10 @@ impl Session {
 /// Creates `directory` and any missing parents. Only the owner may read the new directories,
 /// because they may hold transactions of a private ledger.
 fn create_private(directory: &Path) -> std::io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(directory)
 }
 
 /// Replaces the contents of the file in place, and makes them durable.
@@ -311,8 +314,7 @@ impl PendingFile {
         let path = self.path(&id);
         let io = |error| SessionError::Io(path.clone(), error);
         create_private(&self.directory).map_err(io)?;
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path).map_err(io)?;
+        let mut file = owner_only().create(true).truncate(true).open(&path).map_err(io)?;
         let bytes = [&transaction.transaction.signed_bytes()[..], &transaction.signature.0[..]].concat();
         file.write_all(hex::encode(bytes).as_bytes()).and_then(|()| file.sync_data()).map_err(io)
     }

@@ -160,9 +160,8 @@ impl Ed25519Signer {
     /// # Errors
     /// If the file exists or cannot be written.
     pub fn write_file(&self, path: &Path, passphrase: Option<&str>) -> Result<(), KeyError> {
-        use std::os::unix::fs::OpenOptionsExt;
         let name = path.display().to_string();
-        let opened = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+        let opened = owner_only().create_new(true).open(path);
         let mut file = opened.map_err(|error| match error.kind() {
             std::io::ErrorKind::AlreadyExists => KeyError::Exists(name.clone()),
             _ => KeyError::Io(name.clone(), error),
@@ -181,6 +180,16 @@ impl Ed25519Signer {
     pub fn read_file(path: &Path, passphrase: Option<&str>) -> Result<Self, KeyError> {
         Self::from_pem(&read_secret(path)?, &path.display().to_string(), passphrase)
     }
+}
+
+/// Options that write a file, and let only its owner read a new one. Windows has no modes: there a file gets the
+/// rights of its folder.
+pub fn owner_only() -> std::fs::OpenOptions {
+    let mut options = std::fs::OpenOptions::new();
+    options.write(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
 }
 
 /// Reads the text of a file with a private key of any algorithm.
@@ -210,20 +219,23 @@ fn has_private_key(path: &Path) -> bool {
 /// may have access. But Kubernetes and systemd mount secrets as root-owned files, which the process
 /// reads through group permissions. So a root-owned file may also be group-readable, provided that
 /// its mode grants no write or execute permission.
+#[cfg(unix)]
 fn is_private(mode: u32, owner: u32) -> bool {
     const ROOT: u32 = 0;
     mode & 0o077 == 0 || (owner == ROOT && mode & 0o337 == 0)
 }
 
-/// Reads a file if [`is_private`] accepts its mode and owner.
+/// Reads a file, on Unix only if its mode and owner are private.
 fn read_private(path: &Path) -> Result<Zeroizing<String>, KeyError> {
-    use std::os::unix::fs::MetadataExt;
     let name = path.display().to_string();
-    let io = |error| KeyError::Io(name.clone(), error);
-    let metadata = std::fs::metadata(path).map_err(io)?;
-    let mode = metadata.mode() & 0o777;
-    if !is_private(mode, metadata.uid()) {
-        return Err(KeyError::Permissions(name, mode));
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::MetadataExt;
+        let metadata = std::fs::metadata(path).map_err(|error| KeyError::Io(name.clone(), error))?;
+        let mode = metadata.mode() & 0o777;
+        if !is_private(mode, metadata.uid()) {
+            return Err(KeyError::Permissions(name, mode));
+        }
     }
     text_file::read(path, text_file::MAX_BYTES).map(Zeroizing::new).map_err(|error| match error {
         TextFileError::Io(error) => KeyError::Io(name, error),

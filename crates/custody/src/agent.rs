@@ -114,7 +114,11 @@ fn exchange(path: &Path, request: &[u8], limit: Duration) -> Result<Vec<u8>, Sig
         let left = limit.checked_sub(begun.elapsed()).ok_or(SignFault::Late(limit))?;
         // A timeout of zero would mean none.
         let left = Some(left.clamp(Duration::from_millis(1), Duration::from_secs(86_400)));
-        socket.set_write_timeout(left).and_then(|()| socket.set_read_timeout(left))?;
+        match socket.set_write_timeout(left).and_then(|()| socket.set_read_timeout(left)) {
+            // macOS says so once the agent has closed the connection. Its answer may still be unread.
+            Err(error) if error.kind() == ErrorKind::InvalidInput => {}
+            other => other?,
+        }
         match step(&socket) {
             Ok(0) => return Err(SignFault::Failed("it has closed the connection".to_owned())),
             Err(error) if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}

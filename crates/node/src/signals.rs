@@ -56,7 +56,7 @@ fn send_ready(socket: &OsStr) -> io::Result<usize> {
     UnixDatagram::unbound()?.send_to_addr(b"READY=1", &address)
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
     use std::os::linux::net::SocketAddrExt;

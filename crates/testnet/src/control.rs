@@ -7,7 +7,6 @@ use crate::links::{LinkState, Rule};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Seek, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -69,8 +68,7 @@ pub struct NodeState {
     pub ended: String,
 }
 
-/// The lock that a supervisor holds on its directory. The file contains the supervisor's pid and
-/// start time.
+/// The lock that a supervisor holds on its directory. The file contains the supervisor's pid.
 pub(crate) struct Lock {
     _file: File,
 }
@@ -80,7 +78,7 @@ fn lock_path(dir: &Path) -> PathBuf {
 }
 
 impl Lock {
-    /// Locks `dir`, and writes this process's pid and start time to the lock file.
+    /// Locks `dir`, and writes this process's pid to the lock file.
     pub(crate) fn take(dir: &Path) -> Result<Self> {
         let path = lock_path(dir);
         let io = |error: std::io::Error| Error::io(&path, error);
@@ -92,10 +90,8 @@ impl Lock {
                 supervisor: holder(dir).unwrap_or_default(),
             });
         }
-        let pid = std::process::id();
-        let started = crate::process::start_time(pid).unwrap_or_default();
         file.set_len(0).and_then(|()| file.rewind()).map_err(io)?;
-        write!(file, "{pid} {started}").and_then(|()| file.sync_all()).map_err(io)?;
+        write!(file, "{}", std::process::id()).and_then(|()| file.sync_all()).map_err(io)?;
         Ok(Self { _file: file })
     }
 }
@@ -116,17 +112,8 @@ fn holder(dir: &Path) -> Option<String> {
     text.split_whitespace().next().map(ToOwned::to_owned)
 }
 
-/// Calls `work` with a short path to the testnet's socket. Unix socket paths are limited to about
-/// 100 bytes, but `dir` can be longer. So this function opens `dir` and builds a path through
-/// /proc/self/fd.
-pub(crate) fn with_socket_path<R>(dir: &Path, work: impl FnOnce(&Path) -> R) -> std::io::Result<R> {
-    let handle = File::open(dir)?;
-    let path = PathBuf::from(format!("/proc/self/fd/{}/control.sock", handle.as_raw_fd()));
-    Ok(work(&path))
-}
-
 fn connect(dir: &Path) -> std::io::Result<UnixStream> {
-    with_socket_path(dir, |path| UnixStream::connect(path))?
+    quorate_system::with_short_path(dir, |dir| UnixStream::connect(dir.join("control.sock")))
 }
 
 /// Sends `request` to the supervisor of the testnet in `dir`, and returns the answer.

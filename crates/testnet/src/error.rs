@@ -49,7 +49,7 @@ pub enum Error {
     /// The plan's first port is too high.
     #[error("there are not enough ports")]
     OutOfPorts,
-    /// Another process listens on a replica's port. `holder` describes it, if /proc shows it.
+    /// Another process listens on a replica's port. `holder` describes it, if the system shows it.
     #[error("{} port {port} is taken", protocol.to_uppercase())]
     PortTaken { protocol: &'static str, port: u16, holder: Option<String> },
     /// The system refuses a replica's address for another reason.

@@ -124,7 +124,7 @@ fn bind_pair(address: SocketAddr) -> Result<(TcpListener, UdpSocket, SocketAddr)
             return Error::Listen { protocol, address, source };
         }
         let port = address.port();
-        Error::PortTaken { protocol, port, holder: crate::process::holder_of_port(protocol, port) }
+        Error::PortTaken { protocol, port, holder: quorate_system::holder_of_port(protocol, port) }
     };
     for _ in 0..TRIES {
         let tcp = TcpListener::bind(address).map_err(|error| refused("tcp", error))?;

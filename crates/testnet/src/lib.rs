@@ -24,15 +24,9 @@
 //!
 //! The supervisor starts a replica by running the current executable with `node run`, and a chaos
 //! run checks files by running it with `verify`. So only a program that calls `quorate::main_with`
-//! can use these two parts; any program can create a testnet, or control one that is up. The crate
-//! needs Linux, where [`process`] reads /proc.
+//! can use these two parts; any program can create a testnet, or control one that is up.
 
 #![deny(clippy::print_stderr, clippy::print_stdout)]
-
-// The command line needs Linux too, and depends on this crate. So its build ends here, with one
-// clear error instead of many about missing system calls.
-#[cfg(not(target_os = "linux"))]
-compile_error!("the quorate program runs on Linux only; elsewhere, use a container or a virtual machine");
 
 pub mod chaos;
 mod clock;
@@ -41,7 +35,6 @@ mod error;
 mod gateways;
 mod layout;
 pub mod links;
-pub mod process;
 mod ready;
 pub mod supervisor;
 

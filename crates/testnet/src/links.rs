@@ -8,7 +8,6 @@
 mod rules;
 
 use crate::layout::Testnet;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 pub use rules::{Counts, LinkState, Rule};
 use rules::{Fate, PACKET_BYTES, Table};
 use std::collections::{BTreeMap, HashMap};
@@ -40,8 +39,7 @@ impl Links {
     /// Opens a socket for each pair of replicas, and starts forwarding packets.
     pub(crate) async fn start(testnet: &Testnet) -> io::Result<Self> {
         // Each pair needs up to four sockets, so 31 replicas exceed the usual limit of 1,024 files.
-        let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
-        let _ = setrlimit(Resource::RLIMIT_NOFILE, most, most);
+        quorate_system::raise_file_limit();
         let places = &testnet.node;
         let all = || 0..places.len();
         let table = Arc::new(Mutex::new(Table::new(places.len(), fastrand::Rng::new())));

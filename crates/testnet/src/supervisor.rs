@@ -7,7 +7,7 @@
 //! after reaping it, because another process may have reused the pid.
 
 use crate::clock::millis;
-use crate::control::{Lock, NodeState, Reply, Request, with_socket_path};
+use crate::control::{Lock, NodeState, Reply, Request};
 use crate::error::{Error, Result};
 use crate::layout::Testnet;
 use crate::links::Links;
@@ -74,8 +74,8 @@ impl Supervisor {
         let path = dir.join("control.sock");
         let io = |error: std::io::Error| Error::io(&path, error);
         let _ = std::fs::remove_file(&path);
-        let socket =
-            with_socket_path(dir, |path| UnixListener::bind(path)).and_then(|bound| bound).map_err(io)?;
+        let socket = quorate_system::with_short_path(dir, |dir| UnixListener::bind(dir.join("control.sock")))
+            .map_err(io)?;
         let replica = |name: &str| Replica {
             name: name.to_owned(),
             child: None,
@@ -158,11 +158,13 @@ impl Supervisor {
                 _ = terminate.recv() => break Err(Ended::Signal(15)),
                 _ = hang_up.recv() => break Err(Ended::Signal(1)),
                 _ = child.recv() => self.reap(),
-                Ok((stream, _)) = self.socket.accept() => {
-                    if self.answer(stream).await {
+                accepted = self.socket.accept() => match accepted {
+                    Ok((stream, _)) => if self.answer(stream).await {
                         break Err(Ended::Asked);
-                    }
-                }
+                    },
+                    // Perhaps too many files are open.
+                    Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+                },
             }
         };
         tokio::select! {
@@ -293,8 +295,8 @@ impl Supervisor {
 /// The executable from which to start a replica. Normally returns `path`, so a replica that
 /// restarts after a rebuild runs the new build. If the file is missing, returns the executable that
 /// this process is running.
-fn program_at(path: &Path) -> &Path {
-    if path.exists() { path } else { Path::new("/proc/self/exe") }
+fn program_at(path: &Path) -> PathBuf {
+    if path.exists() { path.to_owned() } else { quorate_system::this_program() }
 }
 
 /// Asks `replica` to exit. Also sends SIGCONT, because a paused replica cannot handle SIGTERM.

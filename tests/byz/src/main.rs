@@ -117,10 +117,10 @@ fn run(command: Command) -> Result<(), ByzError> {
     Ok(())
 }
 
-/// Asks the kernel to kill this process when its parent dies, and checks that the parent has not
+/// Lets this process die when its parent dies, and checks that the parent has not
 /// died already.
 fn die_with(parent: u32) -> Result<(), ByzError> {
-    nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).map_err(std::io::Error::from)?;
+    quorate_system::signal_when_parent_ends(nix::sys::signal::Signal::SIGKILL)?;
     if std::os::unix::process::parent_id() == parent { Ok(()) } else { Err(ByzError::ParentEnded) }
 }
 

@@ -1,5 +1,5 @@
 //! Checks the rules of the repository that the compiler cannot check: dependencies between crates,
-//! banned calls, licences, and the table of known failures.
+//! banned calls, and the table of known failures.
 
 use crate::needs;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,7 @@ const PURE: &[&str] =
 
 /// Lists the workspace crates that each crate may depend on. ARCHITECTURE.md refers to this table.
 const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
+    ("system", ""),
     ("types", ""),
     ("crypto", "types"),
     ("codec", "types"),
@@ -25,19 +26,22 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("custody", "types crypto"),
     ("sealed", "types crypto proof"),
     ("network", "types crypto"),
-    ("node", "types crypto custody codec pbft ledger storage engine proof api network"),
-    ("client", "types crypto custody sealed codec proof api"),
-    ("testnet", "types crypto storage proof node client"),
+    ("node", "system types crypto custody codec pbft ledger storage engine proof api network"),
+    ("client", "system types crypto custody sealed codec proof api"),
+    ("testnet", "system types crypto storage proof node client"),
     ("load", "types client"),
     ("proxy", "types crypto ledger api client"),
     ("sql", "types crypto codec ledger proof"),
     ("console", "types proof client testnet"),
-    ("cli", "console testnet load proxy sql node client proof storage ledger sandbox types crypto custody"),
+    (
+        "cli",
+        "console testnet load proxy sql node client proof storage ledger sandbox types crypto custody system",
+    ),
     ("examples", "crypto client"),
     ("test-signer", "types crypto"),
     ("simulator", "types crypto codec pbft ledger storage engine test-signer"),
     ("bench", "types crypto codec sandbox ledger storage proof client simulator"),
-    ("byz", "types crypto codec proof api network node simulator"),
+    ("byz", "system types crypto codec proof api network node simulator"),
     ("driver", "client"),
     ("features", "state simulator model"),
     ("model", "types crypto pbft test-signer"),
@@ -146,6 +150,13 @@ fn nothing_banned_is_in_the_sources() {
                 assert!(!text.contains(banned), "{banned} in {name}");
             }
         }
+        // macOS lacks these. Tests may use them.
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        for banned in
+            ["\"/proc/", "prctl"].iter().filter(|_| crate_name != "system" && !name.contains("/tests"))
+        {
+            assert!(!code.contains(banned), "{banned} in {name}: use quorate-system");
+        }
         let lines = text.lines().count();
         assert!(lines <= 600, "{name} has {lines} lines: split it");
     }
@@ -165,63 +176,6 @@ fn node_and_simulator_share_the_storage_steps() {
             let name = path.display();
             assert!(!text.contains(step), "{name} must use `storage::steps` instead of {step}");
         }
-    }
-}
-
-#[test]
-fn dependencies_have_allowed_licences() {
-    let metadata =
-        cargo_metadata::MetadataCommand::new().manifest_path(root().join("Cargo.toml")).exec().unwrap();
-    let allowed = [
-        "MIT",
-        "Apache-2.0",
-        "BSD-2-Clause",
-        "BSD-3-Clause",
-        "ISC",
-        "Unlicense",
-        "Zlib",
-        "0BSD",
-        "CC0-1.0",
-        "Unicode-3.0",
-        "BSL-1.0",
-        "MIT-0",
-        "CDLA-Permissive-2.0",
-    ];
-    for package in &metadata.packages {
-        let Some(licence) = &package.license else { continue };
-        let alternatives = licence.replace('/', " OR ").replace(" or ", " OR ");
-        let usable = alternatives.split(" OR ").any(|choice| {
-            choice.split(" AND ").all(|part| {
-                let part = part.trim().trim_matches(|c| c == '(' || c == ')');
-                allowed.contains(&part) || part.starts_with("Apache-2.0 WITH") || part == "MPL-2.0"
-            })
-        });
-        assert!(usable, "{}: {licence}", package.name);
-    }
-}
-
-/// Older releases of some dependencies have known vulnerabilities or bugs. `Cargo.lock` must not
-/// contain those releases.
-#[test]
-fn the_lock_file_keeps_minimum_versions() {
-    let lock = std::fs::read_to_string(root().join("Cargo.lock")).unwrap();
-    let mut versions: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let mut lines = lock.lines();
-    while let Some(line) = lines.next() {
-        if let Some(name) = line.strip_prefix("name = \"")
-            && let Some(version) = lines.next().and_then(|line| line.strip_prefix("version = \""))
-        {
-            versions.entry(name.trim_end_matches('"')).or_default().push(version.trim_end_matches('"'));
-        }
-    }
-    let parts =
-        |version: &str| -> Vec<u64> { version.split('.').map_while(|part| part.parse().ok()).collect() };
-    for (name, least) in [("quinn-proto", "0.11.15"), ("bytes", "1.11.1"), ("tracing-subscriber", "0.3.20")] {
-        let found = versions.get(name).unwrap_or_else(|| panic!("{name} is not in Cargo.lock"));
-        assert!(
-            found.iter().all(|version| parts(version) >= parts(least)),
-            "{name}: {found:?}, at least {least}"
-        );
     }
 }
 

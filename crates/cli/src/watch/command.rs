@@ -166,6 +166,7 @@ mod tests {
     use super::{MAX_VARIABLE_BYTES, VALUE, misfit, with_input};
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "other systems limit only the sum of all variables")]
     fn a_variable_has_the_size_that_the_system_takes() {
         let longest = "x".repeat(MAX_VARIABLE_BYTES - VALUE.len() - 2);
         assert_eq!(misfit(b"a", longest.as_bytes()), None);

@@ -9,7 +9,7 @@ use quorate_proof::{KeyRights, ProvenState};
 use quorate_sealed::{Publication, Reader};
 use quorate_types::{KeyRecord, PublicKey, StateKey};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// How long a reader stays in use after the read that has proven it began.
@@ -52,9 +52,23 @@ pub enum ReaderFault {
 
 /// The readers that were looked up lately. Unlike `Instant`, their clock goes on while the machine sleeps.
 #[derive(Debug, Default)]
-pub(super) struct KnownReaders(Mutex<BTreeMap<PublicKey, (SystemTime, Reader)>>);
+pub(super) struct KnownReaders(Mutex<Arc<Known>>);
 
 impl KnownReaders {
+    fn current(&self) -> Arc<Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// A look-up that is under way may have read an old key. It keeps the old list, which nobody asks again.
+    fn forget(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::default();
+    }
+}
+
+#[derive(Debug, Default)]
+struct Known(Mutex<BTreeMap<PublicKey, (SystemTime, Reader)>>);
+
+impl Known {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PublicKey, (SystemTime, Reader)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -100,7 +114,7 @@ impl Client {
         let (place, bytes) = (Publication { ledger: self.trust().ledger(), first }, reader.to_bytes());
         let [of_key, of_signature] = place.keys();
         let written = self.kv().put(of_key, bytes.clone()).await?.committed()?;
-        self.known_readers.lock().clear();
+        self.known_readers.forget();
         let signed = place.signed_bytes(written.verified.height.get(), &bytes);
         let signature = own.lend(move |own| own.sign(&signed)).await.map_err(ClientError::from)?;
         Ok(self.kv().put(of_signature, signature.0).await?.committed()?)
@@ -113,7 +127,8 @@ impl Client {
     /// [`Error::NoReader`] if the client has no valid one. Also fails like [`Client::read_current`]: with a
     /// weaker read, a gateway could bring back a stolen key.
     pub async fn reader(&self, client: PublicKey) -> Result<Reader, Error> {
-        if let Some(reader) = self.known_readers.get(&client) {
+        let known = self.known_readers.current();
+        if let Some(reader) = known.get(&client) {
             return Ok(reader);
         }
         let (asked, refused) = (SystemTime::now(), |fault| NoReader { client, fault });
@@ -146,7 +161,7 @@ impl Client {
                 _ => Err(ReaderFault::Unsigned),
             };
             let reader = found.map_err(refused)?;
-            self.known_readers.insert(client, asked, reader.clone());
+            known.insert(client, asked, reader.clone());
             return Ok(reader);
         }
         Err(refused(ReaderFault::Unsigned).into())
@@ -181,10 +196,19 @@ mod tests {
 
     #[test]
     fn a_reader_is_kept_for_less_than_a_minute_whatever_the_clock_does() {
-        let (known, client, now) = (KnownReaders::default(), PublicKey([1; 32]), SystemTime::now());
+        let (known, client, now) = (Known::default(), PublicKey([1; 32]), SystemTime::now());
         for (asked, is_kept) in [(now, true), (now - KEPT_FOR, false), (now + 60 * KEPT_FOR, false)] {
             known.insert(client, asked, ReaderKey::generate().public());
             assert_eq!(known.get(&client).is_some(), is_kept);
         }
+    }
+
+    #[test]
+    fn a_look_up_that_began_before_a_publication_brings_no_old_key_back() {
+        let (known, client) = (KnownReaders::default(), PublicKey([1; 32]));
+        let look_up = known.current();
+        known.forget();
+        look_up.insert(client, SystemTime::now(), ReaderKey::generate().public());
+        assert!(known.current().get(&client).is_none());
     }
 }

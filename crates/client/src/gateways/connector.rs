@@ -98,9 +98,9 @@ impl Connector {
 /// Says so if a TLS handshake ended without an alert. A node gives a reason when it refuses a client,
 /// but a port forwarder whose node is down just closes the connection.
 fn unanswered(error: io::Error) -> io::Error {
-    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     match error.kind() {
-        BrokenPipe | ConnectionReset | UnexpectedEof => {
+        BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {
             io::Error::other(format!("the TLS handshake got {NO_ANSWER}: connection closed"))
         }
         _ => error,

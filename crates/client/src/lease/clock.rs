@@ -48,12 +48,12 @@ async fn suspension_by(suspended: impl Fn() -> Duration) {
     }
 }
 
-/// The total time that this machine has spent suspended since boot. This function filters out the
+/// The total time that this machine has spent suspended. This function filters out the
 /// noise of the clock readings, so the result changes only after a suspension.
 fn suspended() -> Duration {
     static KNOWN: Mutex<Duration> = Mutex::new(Duration::ZERO);
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    *known = without_noise(*known, read_suspended());
+    *known = without_noise(*known, quorate_system::suspended());
     *known
 }
 
@@ -61,20 +61,6 @@ fn suspended() -> Duration {
 /// increase of less than [`SHORTEST_SUSPENSION`] counts as noise and is ignored.
 fn without_noise(known: Duration, reading: Duration) -> Duration {
     if reading.saturating_sub(known) < SHORTEST_SUSPENSION { known } else { reading }
-}
-
-#[cfg(target_os = "linux")]
-fn read_suspended() -> Duration {
-    use nix::time::{ClockId, clock_gettime};
-    let read = |clock| clock_gettime(clock).map_or(Duration::ZERO, Duration::from);
-    let awake = read(ClockId::CLOCK_MONOTONIC);
-    read(ClockId::CLOCK_BOOTTIME).saturating_sub(awake)
-}
-
-/// On systems other than Linux, the client does not notice suspensions.
-#[cfg(not(target_os = "linux"))]
-fn read_suspended() -> Duration {
-    Duration::ZERO
 }
 
 #[cfg(test)]

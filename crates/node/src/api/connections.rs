@@ -3,7 +3,6 @@
 
 use crate::api::access_log::{AccessLog, Caller};
 use axum::serve::Listener;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::SocketAddr;
@@ -38,10 +37,7 @@ const KEEP_ALIVE_TRIES: u32 = 4;
 /// Raises the limit on open files as far as the system allows. Returns how many connections to the
 /// client API may be open: half of the limit on open files, but at most [`MAX_CONNECTIONS`].
 pub(crate) fn max_connections() -> usize {
-    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((1_024, 1_024));
-    let raised = setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok();
-    let descriptors = if raised { hard } else { soft };
-    usize::try_from((descriptors / 2).min(MAX_CONNECTIONS))
+    usize::try_from((quorate_system::raise_file_limit() / 2).min(MAX_CONNECTIONS))
         .expect("the limit must be at most MAX_CONNECTIONS")
 }
 

@@ -520,45 +520,8 @@ fn number(count: usize) -> f64 {
     u32::try_from(count).map_or(f64::MAX, f64::from)
 }
 
-/// CPU seconds and resident bytes of this process, from /proc. Both are zero on systems without
-/// /proc.
+/// CPU seconds and resident bytes of this process. The bytes are zero where the system does not tell them.
 pub fn process_usage() -> (f64, i64) {
-    // Both files hold the program's name, which need not be UTF-8.
-    let read = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
-    let stat = read("/proc/self/stat");
-    // Spaces separate the fields of /proc/self/stat, but the program's name, which is in
-    // parentheses, can contain spaces too. So count the fields from the last ')'. The 12th is then
-    // the user CPU time (utime), and the 13th is the system CPU time (stime).
-    let fields: Vec<u64> = stat
-        .rsplit(')')
-        .next()
-        .unwrap_or_default()
-        .split_whitespace()
-        .map(|field| field.parse().unwrap_or(0))
-        .collect();
-    let field = |at: usize| fields.get(at).copied().unwrap_or(0);
-    // The kernel reports CPU time in ticks. A tick is 10 ms, because USER_HZ is 100 on all
-    // supported Linux systems.
-    let ticks = Duration::from_millis((field(11) + field(12)) * 10);
-    let status = read("/proc/self/status");
-    (ticks.as_secs_f64(), resident_bytes(&status))
-}
-
-/// Returns the process's resident memory in bytes. `status` is the text of /proc/self/status, which
-/// gives the amount in KiB. /proc/self/stat is not used, because it counts pages, and the page size
-/// varies between systems.
-fn resident_bytes(status: &str) -> i64 {
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-    resident.and_then(|kib| kib.trim().parse::<i64>().ok()).map_or(0, |kib| kib.saturating_mul(1_024))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::resident_bytes;
-
-    #[test]
-    fn resident_memory_does_not_depend_on_the_page_size() {
-        assert_eq!(resident_bytes("VmHWM:\t   70000 kB\nVmRSS:\t   65536 kB\nThreads:\t9\n"), 64 << 20);
-        assert_eq!(resident_bytes("Name:\tkthreadd\n"), 0);
-    }
+    let resident = quorate_system::resident_bytes().and_then(|bytes| bytes.try_into().ok());
+    (quorate_system::cpu_time().as_secs_f64(), resident.unwrap_or(0))
 }

@@ -88,9 +88,7 @@ impl Run<'_> {
     }
 
     fn verify(&self, arguments: &[&str]) -> Result {
-        // Run `verify` with this same program. Its usual path is unreliable, because a rebuild may
-        // have replaced the file there. /proc/self/exe always refers to the running program.
-        let mut command = std::process::Command::new("/proc/self/exe");
+        let mut command = std::process::Command::new(quorate_system::this_program());
         command.args(["-q", "--genesis"]).arg(self.dir.join("genesis.toml")).arg("verify").args(arguments);
         let output = command.output().map_err(|error| Error::io(self.dir, error))?;
         match output.status.success() {

@@ -199,8 +199,7 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
 }
 
 fn host() -> String {
-    quorate_testnet::process::read_text("/proc/sys/kernel/hostname")
-        .map_or_else(|| "?".to_owned(), |name| name.trim().to_owned())
+    quorate_system::host_name().unwrap_or_else(|| "?".to_owned())
 }
 
 fn failure(error: LeaseError) -> Failure {

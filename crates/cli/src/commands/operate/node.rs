@@ -181,15 +181,6 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     member::recovery::recover(&context.near(&config, true)?, &config).await
 }
 
-/// Turns transparent huge pages off for this process. Huge pages speed up access to a large cache,
-/// but cost a varying amount of extra resident memory, up to 40 MiB. The node calls this function
-/// if the operator has reduced the cache size, since that operator probably values low and steady
-/// memory use over speed.
-fn avoid_huge_pages() {
-    // Ignore an error: the node still works with huge pages, and only uses more memory.
-    let _ = nix::sys::prctl::set_thp_disable(true);
-}
-
 /// Runs a node until a signal stops it.
 pub(crate) fn run(
     context: &Context,
@@ -215,7 +206,9 @@ pub(crate) fn run(
     }
     crate::panics::report_to(&config.node.dir);
     if config.storage.cache_mib < FileConfig::default().storage.cache_mib {
-        avoid_huge_pages();
+        // Huge pages speed up a large cache, but cost up to 40 MiB. Whoever reduces the cache probably values
+        // low and steady memory use over speed.
+        quorate_system::avoid_huge_pages();
     }
     crate::runtime::run(crate::runtime::new(config.threads.runtime)?, async move {
         if std::process::id() == 1 {

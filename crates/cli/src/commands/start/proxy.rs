@@ -167,6 +167,7 @@ impl Running {
 }
 
 pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
+    quorate_system::raise_file_limit();
     options.ports.check(context, &options.protocols)?;
     let log = tracing_subscriber::fmt().with_ansi(context.output.colours_stderr()).with_target(false);
     drop(log.with_writer(std::io::stderr).try_init());

@@ -43,6 +43,7 @@ fn the_writer_follows_its_path_when_logrotate_has_moved_the_file() {
 
 /// Simulates a full disk with `/dev/full`, where every write fails with "no space left on device".
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn a_full_disk_loses_lines_and_nothing_else() {
     let place = tempfile::tempdir().unwrap();
     let path = place.path().join("access.jsonl");

@@ -1,6 +1,6 @@
 //! Restarts with a cache: sound, damaged, foreign or outdated.
 
-use super::{eventually, metric, put, value};
+use super::{metric, put, value};
 use crate::testing::Memory;
 use crate::{Address, Cache, Compacted, Item, Options, Store};
 use quorate_types::LedgerId;
@@ -256,7 +256,7 @@ async fn a_full_disk_stops_only_the_cache_and_only_for_a_while() {
             tokio::time::sleep(Duration::from_secs(61)).await;
         }
         let height = memory.execute(&put("a", "2"));
-        eventually(|| metric(&store, "height") == height).await;
+        super::eventually(|| metric(&store, "height") == height).await;
         site.stop(store).await;
 
         memory.switch(|now| now.pruned = height);

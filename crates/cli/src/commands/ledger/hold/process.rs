@@ -3,8 +3,7 @@
 
 use super::Hold;
 use crate::failure::{Failure, Result};
-use crate::guarded::{Rest, changes_user, children, end_rest, guarded, kill_below, reap_orphans};
-use nix::sys::prctl::set_child_subreaper;
+use crate::guarded::{Rest, changes_user, end_rest, guarded, kill_below, reap_orphans};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use quorate_client::lease::HeldLease;
@@ -33,10 +32,9 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn start(hold: &Hold, held: &HeldLease) -> std::io::Result<Self> {
-        // Become a subreaper, so that this process adopts the command's descendants if someone
-        // kills the guard.
-        set_child_subreaper(true)?;
-        let others = children();
+        // On Linux, this process then finds the command's descendants if someone kills the guard.
+        quorate_system::adopt_orphans()?;
+        let others = quorate_system::tree::children(Pid::this()).unwrap_or_default();
         let own_group = !std::io::stdin().is_terminal();
         let mut command = guarded(&hold.command, Rest::Ends);
         command

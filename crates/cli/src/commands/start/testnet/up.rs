@@ -31,7 +31,7 @@ pub(crate) struct UpTestnet {
     /// `testnet chaos` can disturb them
     #[arg(long)]
     pub(crate) links: bool,
-    /// Leave the rules and applications to the process that has started this one
+    /// Leave the terminal, and leave the rules and applications to the process that has started this one
     #[arg(long, hide = true)]
     pub(crate) supervise_only: bool,
 }
@@ -40,6 +40,10 @@ pub(crate) struct UpTestnet {
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
+    if options.supervise_only {
+        // This fails only for the leader of a process group, and `detached` starts none.
+        let _ = nix::unistd::setsid();
+    }
     let testnet = Testnet::load(dir)?;
     if options.detach {
         detached(context, dir, options)?;
@@ -114,8 +118,8 @@ fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
 fn spawn_supervisor(dir: &Path, log_path: &Path, options: &UpTestnet) -> Result<Child> {
     let log = std::fs::File::create(log_path).map_err(|error| Failure::io(log_path, &error))?;
     let program = std::env::current_exe().map_err(|error| Failure::io(dir, &error))?;
-    let mut command = std::process::Command::new("setsid");
-    command.arg(program).args(["testnet", "up"]).arg(dir).arg("--supervise-only");
+    let mut command = std::process::Command::new(&program);
+    command.args(["testnet", "up"]).arg(dir).arg("--supervise-only");
     if !options.only.is_empty() {
         let only: Vec<String> = options.only.iter().map(ToString::to_string).collect();
         command.arg("--only").arg(only.join(","));
@@ -124,12 +128,7 @@ fn spawn_supervisor(dir: &Path, log_path: &Path, options: &UpTestnet) -> Result<
         command.arg("--links");
     }
     command.env_remove("CLICOLOR_FORCE").stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-    command.spawn().map_err(|error| {
-        Failure::new(ErrorCode::Io)
-            .what("the supervisor cannot be started in the background")
-            .why(format!("setsid cannot be run: {error}"))
-            .fix("install setsid (util-linux), or leave --detach out")
-    })
+    command.spawn().map_err(|error| Failure::io(&program, &error))
 }
 
 fn wait_for_supervisor(dir: &Path, log: &Path, supervisor: &mut Child, limit: Duration) -> Result {

@@ -1,0 +1,24 @@
+//! The system calls that differ between operating systems. `linux.rs` and `portable.rs` have the same
+//! functions. The portable ones work on every Unix, so the feature `portable` lets Linux test them.
+//!
+//! Windows has only [`suspended`], which is all that the client needs.
+
+mod suspension;
+#[cfg(unix)]
+pub mod tree;
+#[cfg(unix)]
+mod unix;
+
+#[cfg(unix)]
+#[cfg_attr(all(target_os = "linux", not(feature = "portable")), path = "linux.rs")]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "portable.rs")]
+mod os;
+
+#[cfg(unix)]
+pub use os::{
+    adopt_orphans, avoid_huge_pages, holder_of_port, resident_bytes, signal_when_parent_ends, this_program,
+    with_short_path,
+};
+pub use suspension::suspended;
+#[cfg(unix)]
+pub use unix::{cpu_time, host_name, raise_file_limit};
