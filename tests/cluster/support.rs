@@ -12,6 +12,7 @@ pub(crate) mod pair;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod prometheus;
+pub(crate) mod readme;
 pub(crate) mod register;
 pub(crate) mod relay;
 pub(crate) mod scrape;

@@ -13,4 +13,6 @@ mod locks;
 mod memory;
 mod outage;
 mod pair_alerts;
+#[cfg(feature = "portable")]
+mod portable;
 mod unseen;

@@ -3,10 +3,18 @@
 use crate::support::harness::{Place, appears, is_alive, signal, until};
 use std::process::{Child, Stdio};
 
-fn dev(place: &Place, address: &str) -> Child {
+fn dev(place: &Place) -> Child {
     let ready = place.path("ready");
     let mut child = place
-        .command(&["dev", "--port", "0", "--address", address, "--ready-file", ready.to_str().unwrap()])
+        .command(&[
+            "dev",
+            "--port",
+            "0",
+            "--address",
+            &place.address,
+            "--ready-file",
+            ready.to_str().unwrap(),
+        ])
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
@@ -16,9 +24,9 @@ fn dev(place: &Place, address: &str) -> Child {
 
 #[test]
 fn dev_is_four_processes_that_end_with_it_and_leave_no_file() {
-    for (name, address) in [("INT", "127.77.1.2"), ("TERM", "127.77.1.3")] {
+    for name in ["INT", "TERM"] {
         let place = Place::beside_others(1);
-        let mut child = dev(&place, address);
+        let mut child = dev(&place);
         let replicas = children(child.id());
         assert_eq!(replicas.len(), 4, "four child processes");
         let committed = place.succeed(&["-o", "json", "kv", "put", "hello", "world"]);
@@ -34,7 +42,7 @@ fn dev_is_four_processes_that_end_with_it_and_leave_no_file() {
 #[test]
 fn replicas_end_with_a_killed_supervisor_and_the_next_dev_cleans_up() {
     let place = Place::beside_others(2);
-    let mut child = dev(&place, "127.77.2.2");
+    let mut child = dev(&place);
     let replicas = children(child.id());
     child.kill().unwrap();
     child.wait().unwrap();
@@ -42,7 +50,7 @@ fn replicas_end_with_a_killed_supervisor_and_the_next_dev_cleans_up() {
     let cache = place.path("home/.cache/quorate");
     assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1, "a killed process leaves its files");
     until("the next `dev` removes the old files", || {
-        let output = place.run(&["dev", "--port", "0", "--address", "127.77.2.3", "--", "true"]);
+        let output = place.run(&["dev", "--port", "0", "--address", &place.address, "--", "true"]);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         std::fs::read_dir(&cache).unwrap().count() == 0
     });
@@ -52,7 +60,7 @@ fn replicas_end_with_a_killed_supervisor_and_the_next_dev_cleans_up() {
 fn dev_runs_a_command_and_returns_its_exit_code() {
     let place = Place::beside_others(3);
     let quorate = env!("CARGO_BIN_EXE_quorate");
-    let arguments = ["dev", "--port", "0", "--address", "127.77.3.2", "--"];
+    let arguments = ["dev", "--port", "0", "--address", &place.address, "--"];
     let put = place.run(&[&arguments[..], &[quorate, "kv", "put", "a", "b"]].concat());
     assert!(put.status.success(), "{}", String::from_utf8_lossy(&put.stderr));
     let missing = place.run(&[&arguments[..], &[quorate, "kv", "get", "missing"]].concat());
@@ -61,7 +69,6 @@ fn dev_runs_a_command_and_returns_its_exit_code() {
 
 /// The process ids of the children of `parent`.
 fn children(parent: u32) -> Vec<u64> {
-    let path = format!("/proc/{parent}/task/{parent}/children");
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    text.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
+    let children = quorate_system::tree::children(nix::unistd::Pid::from_raw(parent.try_into().unwrap()));
+    children.unwrap().iter().map(|pid| pid.as_raw().try_into().unwrap()).collect()
 }

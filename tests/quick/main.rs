@@ -10,6 +10,7 @@ mod support {
     pub(crate) mod console;
     pub(crate) mod harness;
     pub(crate) mod pages;
+    pub(crate) mod readme;
     pub(crate) mod turns;
     pub(crate) mod writes;
 }

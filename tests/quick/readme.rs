@@ -1,51 +1,16 @@
 //! Runs the session and the Rust code of README.md. The tests of the Python client run its Python
 //! code.
 
-use crate::support::console::{Console, steps};
-use crate::support::harness::{Place, signal, until};
+use crate::support::harness::Place;
 use crate::support::pages;
+use crate::support::readme::{README, run_session};
 use quorate_client::Client;
 use std::error::Error;
 use std::path::Path;
-use std::process::Child;
-
-const README: &str = include_str!("../../README.md");
-
-/// A running `quorate dev`, which gets Ctrl-C when this value is dropped.
-struct Dev(Child);
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        if self.0.try_wait().unwrap().is_none() {
-            signal(&self.0, "-INT");
-            self.0.wait().unwrap();
-        }
-    }
-}
 
 #[test]
 fn the_session_prints_what_the_readme_shows() {
-    let (place, address) = (Place::new(204), "127.77.204.1");
-    let first = pages::blocks(README)[0].split('#').next().unwrap();
-    let arguments = first.strip_prefix("cargo run --bin quorate -- ").unwrap();
-    let mut dev = place.command(&arguments.split_whitespace().collect::<Vec<_>>());
-    let log = std::fs::File::create(place.path("dev.log")).unwrap();
-    dev.args(["--port", "0", "--address", address]).stdout(log.try_clone().unwrap()).stderr(log);
-    let mut dev = Dev(dev.spawn().unwrap());
-    let printed = || std::fs::read_to_string(place.path("dev.log")).unwrap();
-    until("dev is ready", || {
-        assert!(dev.0.try_wait().unwrap().is_none(), "{}", printed());
-        printed().contains("ready in")
-    });
-
-    let mut console = Console::new(&place, address);
-    let steps = steps(README);
-    assert!(steps.len() >= 6, "{steps:?}");
-    for step in &steps {
-        console.run(step);
-    }
-    drop(dev);
-    assert_eq!(console.difference(pages::blocks_in(README, "text")[0], &printed()), None);
+    run_session(&Place::new(204));
 }
 
 async fn example(genesis: &Path, key: &Path) -> Result<(String, Option<Vec<u8>>), Box<dyn Error>> {

@@ -16,6 +16,8 @@ from pathlib import Path
 
 # The runners of other languages find tests by file name. Each row has those names, and the command of a part.
 RUNNERS = [
+    # Only a build with the feature `portable` has these.
+    (r"tests/cluster/waiting/portable\.rs|crates/system/src/portable\.rs", "--features quorate/portable"),
     (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && apart"),
     (r"crates/client/python/tests/test_\w+\.py \[long\]", "pytest -m long"),
     (r"tests/tiers/test_\w+\.py", "cd tests/tiers && python_checks"),
@@ -51,8 +53,8 @@ def output(*command: str) -> str:
 
 def parts() -> Iterator[tuple[str, str]]:
     """The name and the commands of each part that a script runs by default."""
-    for script in (".ci/run", ".ci/full"):
-        text = re.sub(r"(?m)^ *#.*\n|\\\n", "", Path(script).read_text(encoding="utf-8"))
+    for script in filter(Path.exists, map(Path, (".ci/run", ".ci/full", ".ci/platforms"))):
+        text = re.sub(r"(?m)^ *#.*\n|\\\n", "", script.read_text(encoding="utf-8"))
         bodies = dict(re.findall(r"(?ms)^(\w+)\(\) \{\n(.*?)^\}", text))
         for name in re.findall(r"(?m)^PARTS=\((.*)\)", text)[0].split():
             yield f"{script} {name}", bodies[name]
@@ -93,7 +95,8 @@ def programs_without_harness() -> Iterator[str]:
 
 def cargo_programs(commands: str) -> Iterator[tuple[str, str, list[str]]]:
     """The name, the path and the arguments of each test program that `commands` start."""
-    for line in re.findall(r"cargo test --workspace[^|;&\n]*", commands):
+    # With other features, cargo would build everything again.
+    for line in re.findall(r"cargo test --workspace(?!.*--features)[^|;&\n]*", commands):
         options, _, arguments = line.partition(" -- ")
         words = [word for word in shlex.split(options)[2:] if word != "--no-fail-fast"]
         for before, word in zip(["", *words], words, strict=False):
@@ -120,7 +123,7 @@ def all_tests() -> Runs:
             for path in sources(program):
                 compiled[path].update(test.rpartition("::")[2] for test in tests)
     for path, name, marks in written():
-        # No runner matches a Rust file, so a test that no program has ends up without a part.
+        # A Rust test that no program has ends up without a part, unless a runner matches its file.
         if name not in compiled[path.resolve()]:
             place = " ".join([str(path), *(f"[{mark}]" for mark in marks)])
             runners = [command for files, command in RUNNERS if re.fullmatch(files, place)]

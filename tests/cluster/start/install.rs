@@ -1,6 +1,9 @@
 //! Runs the commands of `docs/start/install.md` in empty folders, with a clone of the last commit.
+//! Each program that they install must then run the README's session.
 
+use crate::support::harness::Place;
 use crate::support::pages;
+use crate::support::readme::run_session;
 use std::path::Path;
 use std::process::Command;
 
@@ -21,6 +24,7 @@ fn the_commands_in_install_md_work() {
         std::os::unix::fs::symlink("/bin/false", absent.join(program)).unwrap();
     }
     let path = format!("{}/bin:{}", installed.display(), std::env::var("PATH").unwrap());
+    let mut sessions = 0;
     for (part, block) in pages::blocks(include_str!("../../../docs/start/install.md")).into_iter().enumerate()
     {
         let folder = place.path().join(part.to_string());
@@ -43,5 +47,17 @@ fn the_commands_in_install_md_work() {
             .env("CARGO_TARGET_DIR", root.join("target/install"))
             .status();
         assert!(status.unwrap().success(), "{block}");
+        let mut reader = Place::new(487);
+        reader.program = if block.contains("cargo install") {
+            installed.join("bin/quorate")
+        } else if block.contains("release.sh") {
+            let name = format!("quorate-{}-{}-linux", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
+            folder.join(name).join("bin/quorate")
+        } else {
+            continue;
+        };
+        run_session(&reader);
+        sessions += 1;
     }
+    assert_eq!(sessions, 3, "from a clone, a git URL and an archive");
 }

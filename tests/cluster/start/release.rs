@@ -26,6 +26,7 @@ fn a_release_has_everything_that_a_machine_needs() {
     let listed = String::from_utf8(listed.stdout).unwrap();
     for file in [
         "bin/quorate",
+        "CHANGELOG.md",
         "LICENSE-APACHE",
         "LICENSE-MIT",
         "systemd/quorate@.service",

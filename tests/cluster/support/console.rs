@@ -58,7 +58,7 @@ impl<'p> Console<'p> {
     pub(crate) fn new(place: &'p Place, address: &'p str) -> Self {
         let built = place.path("target/debug");
         std::fs::create_dir_all(&built).unwrap();
-        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), built.join("quorate")).unwrap();
+        std::os::unix::fs::symlink(&place.program, built.join("quorate")).unwrap();
         Self { place, address, setup: String::new(), hashes: BTreeMap::new() }
     }
 

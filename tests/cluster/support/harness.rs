@@ -17,6 +17,8 @@ pub(crate) struct Place {
     _turn: Turn,
     pub(crate) dir: tempfile::TempDir,
     pub(crate) address: String,
+    /// The `quorate` that the test's commands run.
+    pub(crate) program: PathBuf,
     /// Extra environment variables for every process that the test starts.
     pub(crate) environment: Vec<(&'static str, PathBuf)>,
 }
@@ -42,10 +44,13 @@ impl Place {
     }
 
     fn with(kind: Kind, number: u16) -> Self {
-        let turn = Turn::take(kind);
-        let (dir, address) =
-            (tempfile::tempdir().unwrap(), format!("127.{}.{}.1", 77 + number / 256, number % 256));
-        Self { _turn: turn, dir, address, environment: Vec::new() }
+        // macOS has one loopback address. There, a test could take the port of another's replica that is down.
+        let (kind, address) = match cfg!(target_os = "linux") {
+            true => (kind, format!("127.{}.{}.1", 77 + number / 256, number % 256)),
+            false => (Kind::Alone, "127.0.0.1".to_owned()),
+        };
+        let (turn, program) = (Turn::take(kind), env!("CARGO_BIN_EXE_quorate").into());
+        Self { _turn: turn, dir: tempfile::tempdir().unwrap(), address, program, environment: Vec::new() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -54,7 +59,7 @@ impl Place {
 
     /// Builds a command that runs `quorate` with `arguments` in the test's directory.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(&self.program);
         command
             .args(arguments)
             .current_dir(self.dir.path())
@@ -264,6 +269,9 @@ pub(crate) fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
 
 /// Whether process `pid` exists and is not a zombie.
 pub(crate) fn is_alive(pid: u64) -> bool {
+    if !cfg!(target_os = "linux") {
+        return kill(Pid::from_raw(pid.try_into().unwrap()), None).is_ok();
+    }
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with('Z'))
 }

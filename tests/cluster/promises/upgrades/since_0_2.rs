@@ -1,11 +1,11 @@
-//! Upgrades a ledger that already uses what version 0.2.0 brought. The released JavaScript client and the
-//! released proxy keep running, and a contract keeps counting.
+//! Upgrades a ledger that already uses what version 0.2.0 brought. The released clients and the released
+//! proxy keep running under load, roles keep their limits, and a contract keeps counting.
 
 mod coord;
 mod reopened;
 mod trades;
 
-use super::whole_way::{follow, old, released_ledger};
+use super::whole_way::{self, follow, old, released_ledger};
 use super::{THIS, program};
 use crate::ledger::contracts::counter;
 use crate::ledger::proxy::{Proxy, base64};
@@ -25,18 +25,19 @@ const { connect, fromUtf8, op, readKey } = await import(`${process.argv[1]}/src/
 
 const genesis = await readFile("genesis.toml", "utf8");
 const ledger = await connect({ genesis, key: await readKey("keys/client.pem"), timeoutMs: 60_000 });
-const changes = ledger.watch("count", { from: 1n })[Symbol.asyncIterator]();
+const changes = ledger.watch("calls", { from: 1n })[Symbol.asyncIterator]();
 for (let count = 1; count < 100_000; count++) {
   assert.equal((await ledger.contract("count").call("a")).value, count);
-  const store = (guard) => ledger.execute([guard.operation, op.put("count", `${count}`)]);
+  const store = (guard) => ledger.execute([guard.operation, op.put("calls", `${count}`)]);
   await ledger.lock("job", store, { lastsMs: 30_000 });
   assert.equal(fromUtf8((await changes.next()).value.value), `${count}`);
-  assert.equal(fromUtf8(await ledger.value("count")), `${count}`);
+  assert.equal(fromUtf8(await ledger.value("calls")), `${count}`);
   console.log(count);
 }
 "#;
 
 struct Users {
+    others: whole_way::Users,
     script: Process,
     proxy: Proxy,
     revision: i64,
@@ -44,20 +45,30 @@ struct Users {
 
 impl Users {
     fn start(net: &Net<'_>) -> Self {
-        let [out, err] = ["count.out", "count.err"].map(|name| File::create(net.place.path(name)).unwrap());
+        let [out, err] = ["calls.out", "calls.err"].map(|name| File::create(net.place.path(name)).unwrap());
         let mut node = Command::new("node");
         node.args(["--input-type=module", "-e", COUNT]).arg(program("QUORATE_OLD_JS")).current_dir(net.dir());
         let script = Process(node.stdout(out).stderr(err).spawn().unwrap());
-        Self { script, proxy: Proxy::of(old_command(net, &[]), ""), revision: 1 }
+        Self {
+            others: whole_way::Users::start(net),
+            script,
+            proxy: Proxy::of(old_command(net, &[]), ""),
+            revision: 1,
+        }
     }
 
     fn go_on(&mut self, net: &Net<'_>, after: &str) {
         let read = |name: &str| std::fs::read_to_string(net.place.path(name)).unwrap();
-        let before = read("count.out").lines().count();
+        let before = read("calls.out").lines().count();
         until(&format!("the released JavaScript client works after {after}"), || {
-            assert!(self.script.0.try_wait().unwrap().is_none(), "{after}: {}", read("count.err"));
-            read("count.out").lines().count() > before + 5
+            assert!(self.script.0.try_wait().unwrap().is_none(), "{after}: {}", read("calls.err"));
+            read("calls.out").lines().count() > before + 5
         });
+        self.others.go_on(net, after);
+        old(net, "--timeout 60s kv put acme/price 17 --key acme.pem");
+        let denied = ["--timeout", "60s", "kv", "put", "count", "0", "--key", "acme.pem"];
+        let denied = old_command(net, &denied).output().unwrap();
+        assert!(String::from_utf8_lossy(&denied.stderr).contains("Q0417"), "{after}: {denied:?}");
         self.revision += 1;
         assert_eq!(self.proxy.put("step", after), self.revision);
         assert_eq!(self.proxy.get("step")["kvs"][0]["value"], base64(after));
@@ -66,14 +77,22 @@ impl Users {
 
 #[test]
 #[ignore = "needs the program and the JavaScript client of an older version: see the top of upgrades.rs"]
-fn the_released_proxy_javascript_client_and_a_contract_outlive_an_upgrade() {
+fn roles_a_contract_and_the_released_proxy_and_clients_outlive_an_upgrade_under_load() {
     let place = Place::new(281);
     let mut mixed = released_ledger(&place);
     std::fs::write(mixed.net.dir().join("count.wasm"), counter(1)).unwrap();
+    old(&mixed.net, "key new --out acme.pem");
     for line in [
         "app add coord",
         "contract deploy count --wasm count.wasm",
         "contract call count a --receipt first.json",
+        "kv put count 0",
+        "client add acme acme.pem",
+        "role allow acme write acme/*",
+        "role allow staff write --all-apps",
+        "role give acme acme",
+        "role give staff client operator",
+        "role revoke default all",
     ] {
         old(&mixed.net, &format!("--timeout 60s --key keys/operator.pem {line}"));
     }

@@ -26,10 +26,10 @@ with Client("genesis.toml", key="keys/client.pem", timeout=60) as ledger:
 "#;
 
 /// Released programs that put load on the ledger, count, and watch the count.
-struct Users(Vec<(&'static str, Process)>);
+pub(super) struct Users(Vec<(&'static str, Process)>);
 
 impl Users {
-    fn start(net: &Net<'_>) -> Self {
+    pub(super) fn start(net: &Net<'_>) -> Self {
         let start = |(name, mut command): (&'static str, Command)| {
             let file = |ending| File::create(net.place.path(name).with_extension(ending)).unwrap();
             (name, Process(command.stdout(file("out")).stderr(file("err")).spawn().unwrap()))
@@ -56,7 +56,7 @@ impl Users {
         lines.len()
     }
 
-    fn go_on(&mut self, net: &Net<'_>, after: &str) {
+    pub(super) fn go_on(&mut self, net: &Net<'_>, after: &str) {
         let count: usize = old(net, "--timeout 60s kv get count").trim().parse().unwrap();
         until(&format!("released clients work after {after}"), || self.seen(net) > count + 20);
     }
