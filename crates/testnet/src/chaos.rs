@@ -16,6 +16,7 @@ mod workload;
 
 use crate::error::Result;
 use crate::layout::Testnet;
+use crate::links::Rule;
 use crate::ready::{all_answer, ready};
 use checks::Run;
 pub use disturbance::{Disturbance, Kind};
@@ -42,6 +43,8 @@ pub struct Plan {
     pub faults: usize,
     /// Transactions per second.
     pub load: u32,
+    /// The state of every link during the run. Disturbances come on top of it.
+    pub usual: Rule,
 }
 
 /// What happened during a chaos run, and what its clients saw.
@@ -69,8 +72,15 @@ pub async fn run(dir: &Path, testnet: &Testnet, plan: &Plan, on_event: impl Fn(&
     let begin = Instant::now();
     let workers = Workers::start(&client, dir, plan.load, begin)?;
     let readers = Readers::start(dir, testnet, begin).await?;
-    let chaos =
-        Chaos { on_event: &on_event, dir, testnet, client: &client, workers: &workers, readers: &readers };
+    let chaos = Chaos {
+        on_event: &on_event,
+        dir,
+        testnet,
+        usual: plan.usual,
+        client: &client,
+        workers: &workers,
+        readers: &readers,
+    };
     let events =
         chaos.disturb(&Schedule { begin, time: plan.time, seed: plan.seed, faults: plan.faults }).await;
     // Heal the testnet even if a round failed.

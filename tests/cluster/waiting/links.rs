@@ -61,7 +61,12 @@ fn a_slow_link_shows_in_round_trips() {
 fn chaos_leaves_one_ledger_and_loses_no_transaction() {
     let place = Place::waiting(45);
     let net = place.testnet_with_links();
-    let document = net.json(&["testnet", "chaos", "--for", "15s", "--load", "40", "--seed", "11"]);
+    let plan = ["testnet", "chaos", "--for", "15s", "--load", "40", "--seed", "11", "--delay", "10ms"];
+    let document = net.json(&plan);
+    for link in links(&net) {
+        assert!(2 * link["held"].as_u64().unwrap() > link["passed"].as_u64().unwrap(), "{link}");
+        assert_eq!(link["delay_ms"], 0, "the delay ends with the run");
+    }
     assert!(document["acknowledged"].as_u64() > Some(100), "{document}");
     assert_eq!(document["checks"].as_array().unwrap().len(), 7, "{document}");
     let events = document["events"].as_array().unwrap();

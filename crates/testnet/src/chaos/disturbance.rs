@@ -107,20 +107,26 @@ impl Disturbance {
         Self { node, kind, rule, directions }
     }
 
-    pub(super) fn begin(&self) -> Vec<Request> {
+    /// A disturbance never makes a link faster than `usual`.
+    pub(super) fn begin(&self, usual: Rule) -> Vec<Request> {
+        let rule = Rule {
+            delay_ms: usual.delay_ms.saturating_add(self.rule.delay_ms),
+            rate: [usual.rate, self.rule.rate].into_iter().filter(|rate| *rate > 0).min().unwrap_or(0),
+            ..self.rule
+        };
         let signal = |signal: &str| vec![Request::Signal { node: self.node, signal: signal.to_owned() }];
         match self.kind {
             Kind::Killed => signal("KILL"),
             Kind::Frozen => signal("STOP"),
-            _ => vec![Request::Link { directions: self.directions.clone(), rule: self.rule }],
+            _ => vec![Request::Link { directions: self.directions.clone(), rule }],
         }
     }
 
-    pub(super) fn end(&self) -> Vec<Request> {
+    pub(super) fn end(&self, usual: Rule) -> Vec<Request> {
         match self.kind {
             Kind::Killed => vec![Request::Start { node: self.node }],
             Kind::Frozen => vec![Request::Signal { node: self.node, signal: "CONT".to_owned() }],
-            _ => vec![Request::Link { directions: self.directions.clone(), rule: Rule::default() }],
+            _ => vec![Request::Link { directions: self.directions.clone(), rule: usual }],
         }
     }
 

@@ -7,6 +7,7 @@ use super::reads::Readers;
 use crate::control::{Reply, Request, ask};
 use crate::error::{Error, Result};
 use crate::layout::Testnet;
+use crate::links::Rule;
 use quorate_client::{Client, v1};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -52,6 +53,8 @@ pub(super) struct Chaos<'a> {
     pub(super) on_event: &'a dyn Fn(&Event),
     pub(super) dir: &'a Path,
     pub(super) testnet: &'a Testnet,
+    /// The rule of each link that no disturbance affects.
+    pub(super) usual: Rule,
     pub(super) client: &'a Client,
     pub(super) workers: &'a Workers,
     pub(super) readers: &'a Readers,
@@ -60,6 +63,8 @@ pub(super) struct Chaos<'a> {
 impl Chaos<'_> {
     /// Runs rounds of disturbances for as long as `schedule` specifies.
     pub(super) async fn disturb(&self, schedule: &Schedule) -> Result<Vec<Event>> {
+        let directions = self.ask(&Request::Status)?.links.iter().map(|link| (link.from, link.to)).collect();
+        self.ask(&Request::Link { directions, rule: self.usual })?;
         let mut random = fastrand::Rng::with_seed(schedule.seed);
         let mut events = Vec::new();
         while schedule.begin.elapsed() < schedule.time {
@@ -104,7 +109,7 @@ impl Chaos<'_> {
         first: bool,
     ) -> Result<Vec<Event>> {
         let (before, acknowledged) = (self.ask(&Request::Status)?, self.workers.acknowledged());
-        for request in disturbances.iter().flat_map(Disturbance::begin) {
+        for request in disturbances.iter().flat_map(|one| one.begin(self.usual)) {
             self.ask(&request)?;
         }
         let at = begin.elapsed();
@@ -118,7 +123,7 @@ impl Chaos<'_> {
         let lasts = begin.elapsed() - at;
         let during = self.ask(&Request::Status)?;
         let acknowledged = self.workers.acknowledged() - acknowledged;
-        for request in disturbances.iter().flat_map(Disturbance::end) {
+        for request in disturbances.iter().flat_map(|one| one.end(self.usual)) {
             self.ask(&request)?;
         }
         let recovered = self.recovered().await?;

@@ -138,6 +138,12 @@ pub(crate) enum Command {
         /// Transactions per second
         #[arg(long, default_value_t = 200)]
         load: u32,
+        /// Delay of each packet between replicas during the run, as between cities
+        #[arg(long, value_parser = duration, default_value = "0ms", value_name = "TIME")]
+        delay: Duration,
+        /// Limit of each link during the run, in bytes per second or with a unit like 10Mbit. 0 means no limit
+        #[arg(long, default_value_t = 0, value_parser = crate::options::link_rate)]
+        rate: u64,
         #[command(flatten)]
         dir: Directory,
     },
@@ -240,8 +246,9 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             net::partition(context, &resolve(dir.path()), &groups, time)
         }
         Command::Heal { dir } => net::heal(context, &resolve(dir.path())),
-        Command::Chaos { time, seed, faults, load, dir } => {
-            chaos::run(context, &resolve(dir.path()), &chaos::Plan { time, seed, faults, load })
+        Command::Chaos { time, seed, faults, load, delay, rate, dir } => {
+            let usual = Rule { delay_ms: millis(delay), rate, ..Rule::default() };
+            chaos::run(context, &resolve(dir.path()), &chaos::Plan { time, seed, faults, load, usual })
         }
     }
 }

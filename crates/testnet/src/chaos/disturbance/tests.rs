@@ -18,7 +18,26 @@ fn a_seed_repeats_its_disturbances_and_covers_every_kind() {
             disturbance.directions.iter().all(|(from, to)| (*from == 1) != (*to == 1)),
             "{disturbance:?}"
         );
-        assert_eq!(disturbance.begin().len(), disturbance.end().len());
+        assert_eq!(disturbance.begin(Rule::default()).len(), disturbance.end(Rule::default()).len());
+    }
+}
+
+#[test]
+fn a_disturbance_comes_on_top_of_the_usual_link() {
+    let link = |delay_ms, rate| Rule { delay_ms, rate, ..Rule::default() };
+    let rule_of = |requests: Vec<Request>| match requests[..] {
+        [Request::Link { rule, .. }] => rule,
+        _ => panic!("{requests:?}"),
+    };
+    for (usual, own, during) in [
+        (link(40, 9_000), link(100, 0), link(140, 9_000)),
+        (link(40, 9_000), link(0, 5_000), link(40, 5_000)),
+        (link(40, 9_000), link(0, 20_000), link(40, 9_000)),
+        (link(0, 0), link(0, 20_000), link(0, 20_000)),
+    ] {
+        let disturbance = Disturbance { node: 1, kind: Kind::Late, rule: own, directions: vec![(1, 0)] };
+        assert_eq!(rule_of(disturbance.begin(usual)), during);
+        assert_eq!(rule_of(disturbance.end(usual)), usual);
     }
 }
 

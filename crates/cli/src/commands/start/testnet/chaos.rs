@@ -20,6 +20,7 @@ pub(super) struct Plan {
     pub(super) seed: Option<u64>,
     pub(super) faults: Option<usize>,
     pub(super) load: u32,
+    pub(super) usual: Rule,
 }
 
 pub(super) fn run(context: &Context, dir: &Path, plan: &Plan) -> Result {
@@ -45,7 +46,7 @@ pub(super) fn run(context: &Context, dir: &Path, plan: &Plan) -> Result {
         .enable_all()
         .build()
         .expect("a runtime starts");
-    let plan = chaos::Plan { time: plan.time, seed, faults, load: plan.load };
+    let plan = chaos::Plan { time: plan.time, seed, faults, load: plan.load, usual: plan.usual };
     let record =
         runtime.block_on(chaos::run(dir, &testnet, &plan, |event| context.output.note(line(event))))?;
     let checks = record.check(dir, &testnet, &trust)?;
