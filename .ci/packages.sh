@@ -3,6 +3,7 @@
 
 fail() { echo "$*" >&2 && exit 1; }
 apt_install() { apt-get update -q && apt-get install -y -q --no-install-recommends "$@"; }
+npm_install() { npm ci --no-audit --no-fund --loglevel error; }
 
 # Installs Debian's PostgreSQL, but starts no server.
 install_postgres() {

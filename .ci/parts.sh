@@ -30,5 +30,3 @@ python_client() {
   python3 -m venv target/python || { apt_install python3-venv && python3 -m venv target/python; }
   "$python" -m pip install --quiet --disable-pip-version-check -e "crates/client/python[test]"
 }
-
-npm_install() { npm ci --no-audit --no-fund --loglevel error; }

@@ -14,6 +14,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
+CONSOLE_PACKAGE = Path(__file__).parents[1] / "console/package.json"
+# The tests of the console that `npm test` names.
+CONSOLE = re.findall(r"\S+\.test\.js", json.loads(CONSOLE_PACKAGE.read_text(encoding="utf-8"))["scripts"]["test"])
 # The runners of other languages find tests by file name. Each row has those names, and the command of a part.
 RUNNERS = [
     # Only a build with the feature `portable` has these.
@@ -28,7 +31,7 @@ RUNNERS = [
     (r"tests/deploy/test_\w+\.py", ".ci/deploy quick"),
     (r"tests/deploy/test_\w+\.py \[containers\]", ".ci/deploy full"),
     (r"crates/client/js/test/[^/]+\.test\.js", "cd crates/client/js && npm_checks"),
-    (r"tests/console/(dev|pages|lies|sdk|text)\.test\.js", "cd tests/console && npm_checks"),
+    *((re.escape(f"tests/console/{name}"), "cd tests/console && npm_checks") for name in CONSOLE),
     (r"tests/console/[^/]+\.test\.js", "npm run test:all"),
     (r"tests/console/long/[^/]+\.test\.js", "npm run test:long"),
     (r"tests/compat/commands/\w+_test\.go", ".ci/compat quick"),
