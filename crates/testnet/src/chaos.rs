@@ -14,7 +14,8 @@ mod register;
 mod rounds;
 mod workload;
 
-use crate::error::Result;
+use crate::control::{Request, ask};
+use crate::error::{Error, Result};
 use crate::layout::Testnet;
 use crate::links::Rule;
 use crate::ready::{all_answer, ready};
@@ -69,6 +70,9 @@ pub struct Record {
 pub async fn run(dir: &Path, testnet: &Testnet, plan: &Plan, on_event: impl Fn(&Event)) -> Result<Record> {
     let client = ready(dir, READY_LIMIT).await?;
     all_answer(dir, &client, READY_LIMIT).await?;
+    if plan.usual != Rule::default() {
+        slow_down(dir, plan.usual).await?;
+    }
     let begin = Instant::now();
     let workers = Workers::start(&client, dir, plan.load, begin)?;
     let readers = Readers::start(dir, testnet, begin).await?;
@@ -91,12 +95,24 @@ pub async fn run(dir: &Path, testnet: &Testnet, plan: &Plan, on_event: impl Fn(&
     Ok(Record { events: events?, history, reads })
 }
 
+/// Gives every link `rule`, if the ledger still commits then. Otherwise all transactions of a run would wait for
+/// its end, and the checks would show nothing.
+async fn slow_down(dir: &Path, rule: Rule) -> Result {
+    let directions = ask(dir, &Request::Status)?.links.iter().map(|link| (link.from, link.to)).collect();
+    ask(dir, &Request::Link { directions, rule })?;
+    if ready(dir, READY_LIMIT).await.is_err() {
+        ask(dir, &Request::Heal)?;
+        return Err(Error::SlowLinks { limit: READY_LIMIT });
+    }
+    Ok(())
+}
+
 impl Record {
     /// Checks the clients' answers, and the files of every replica in `dir`. Returns one sentence
     /// for each property that holds.
     ///
     /// # Errors
-    /// Returns [`crate::Error::Violation`] for the first property that does not hold.
+    /// Returns [`Error::Violation`] for the first property that does not hold.
     pub fn check(&self, dir: &Path, testnet: &Testnet, trust: &TrustRoot) -> Result<Vec<String>> {
         Run { dir, testnet, trust, events: &self.events, history: &self.history, reads: &self.reads }.check()
     }

@@ -82,6 +82,9 @@ pub enum Error {
     /// A replica does not answer before a chaos run.
     #[error("not all replicas of the testnet answer")]
     Silent { dir: PathBuf, why: String },
+    /// The links that a chaos run was asked for let no transaction commit.
+    #[error("nothing committed within {limit:?} on links this slow")]
+    SlowLinks { limit: Duration },
     /// The replicas did not recover from a disturbance. `states` describes each of them.
     #[error("{limit:?} passed before {awaited}")]
     NotRecovered { limit: Duration, awaited: String, states: Vec<String> },
@@ -114,7 +117,7 @@ impl Error {
             Self::TooNew { .. } => ErrorCode::StoreTooNew,
             Self::BadQuorums { .. } | Self::BadGenesis { .. } => ErrorCode::BadGenesis,
             Self::PortTaken { .. } | Self::Listen { .. } => ErrorCode::PortInUse,
-            Self::NoReplica { .. } | Self::Refused { .. } => ErrorCode::Usage,
+            Self::NoReplica { .. } | Self::Refused { .. } | Self::SlowLinks { .. } => ErrorCode::Usage,
             Self::AlreadyUp { .. } => ErrorCode::StoreLocked,
             Self::NotRunning { .. } => ErrorCode::NotRunning,
             Self::NoCommit { .. } | Self::NotRecovered { .. } => ErrorCode::NoQuorum,
@@ -144,6 +147,9 @@ impl Error {
                 format!("this testnet has the replicas 0 to {}", replicas.saturating_sub(1))
             }
             Self::AlreadyUp { supervisor, .. } => format!("its supervisor is process {supervisor}"),
+            Self::SlowLinks { .. } => {
+                "a run tests the ledger only if it commits between the faults".to_owned()
+            }
             Self::NotRecovered { states, .. } => states.join("; "),
             _ => return None,
         })

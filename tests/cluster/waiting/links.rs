@@ -77,6 +77,15 @@ fn chaos_leaves_one_ledger_and_loses_no_transaction() {
 }
 
 #[test]
+fn chaos_refuses_links_on_which_nothing_commits() {
+    let place = Place::waiting(490);
+    let net = place.testnet_with_links();
+    let refused = net.fail(&["testnet", "chaos", "--for", "1s", "--delay", "1h"], 2);
+    assert_eq!(refused["fix"][0], "choose a shorter --delay or a higher --rate");
+    assert!(links(&net).iter().all(|link| link["delay_ms"] == 0));
+}
+
+#[test]
 fn faults_need_simulated_links() {
     let place = Place::waiting(46);
     let net = place.testnet(&[]);

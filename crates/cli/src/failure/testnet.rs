@@ -46,6 +46,7 @@ fn fix(error: &Error) -> Option<String> {
             "correct this error, then start the replica: quorate testnet start NODE".to_owned()
         }
         Error::NoCommit { dir, .. } => format!("quorate testnet logs --dir {}", dir.display()),
+        Error::SlowLinks { .. } => "choose a shorter --delay or a higher --rate".to_owned(),
         Error::Silent { dir, .. } => {
             format!("start the replica: quorate testnet start NUMBER --dir {}", dir.display())
         }

@@ -63,8 +63,6 @@ pub(super) struct Chaos<'a> {
 impl Chaos<'_> {
     /// Runs rounds of disturbances for as long as `schedule` specifies.
     pub(super) async fn disturb(&self, schedule: &Schedule) -> Result<Vec<Event>> {
-        let directions = self.ask(&Request::Status)?.links.iter().map(|link| (link.from, link.to)).collect();
-        self.ask(&Request::Link { directions, rule: self.usual })?;
         let mut random = fastrand::Rng::with_seed(schedule.seed);
         let mut events = Vec::new();
         while schedule.begin.elapsed() < schedule.time {
