@@ -11,7 +11,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|error| error.to_string())
+    humantime::parse_duration(text).map_err(|error| match error {
+        humantime::DurationError::NumberOverflow => error.to_string(),
+        _ => "write a number and its unit, like 500ms, 30s, 5m, 2h or 7d".to_owned(),
+    })
 }
 
 pub(crate) fn fence(text: &str) -> Result<(String, u64), String> {

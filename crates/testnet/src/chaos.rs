@@ -70,9 +70,6 @@ pub struct Record {
 pub async fn run(dir: &Path, testnet: &Testnet, plan: &Plan, on_event: impl Fn(&Event)) -> Result<Record> {
     let client = ready(dir, READY_LIMIT).await?;
     all_answer(dir, &client, READY_LIMIT).await?;
-    if plan.usual != Rule::default() {
-        slow_down(dir, plan.usual).await?;
-    }
     let begin = Instant::now();
     let workers = Workers::start(&client, dir, plan.load, begin)?;
     let readers = Readers::start(dir, testnet, begin).await?;
@@ -85,26 +82,32 @@ pub async fn run(dir: &Path, testnet: &Testnet, plan: &Plan, on_event: impl Fn(&
         workers: &workers,
         readers: &readers,
     };
-    let events =
-        chaos.disturb(&Schedule { begin, time: plan.time, seed: plan.seed, faults: plan.faults }).await;
+    let schedule = Schedule { begin, time: plan.time, seed: plan.seed, faults: plan.faults };
+    let events = match slow_down(dir, plan.usual).await {
+        Ok(()) => chaos.disturb(&schedule).await,
+        Err(error) => Err(error),
+    };
     // Heal the testnet even if a round failed.
     let healed = chaos.undo_all();
     let (history, reads) = (workers.stop().await, readers.stop().await);
+    let events = events?;
     healed?;
     chaos.settle().await?;
-    Ok(Record { events: events?, history, reads })
+    Ok(Record { events, history, reads })
 }
 
-/// Gives every link `rule`, if the ledger still commits then. Otherwise all transactions of a run would wait for
-/// its end, and the checks would show nothing.
+/// Gives every link `rule`, and fails if the ledger no longer commits then. All transactions of such a run would
+/// wait for its end, and the checks would show nothing.
 async fn slow_down(dir: &Path, rule: Rule) -> Result {
+    if rule == Rule::default() {
+        return Ok(());
+    }
     let directions = ask(dir, &Request::Status)?.links.iter().map(|link| (link.from, link.to)).collect();
     ask(dir, &Request::Link { directions, rule })?;
-    if ready(dir, READY_LIMIT).await.is_err() {
-        ask(dir, &Request::Heal)?;
-        return Err(Error::SlowLinks { limit: READY_LIMIT });
+    match ready(dir, READY_LIMIT).await {
+        Err(Error::NoCommit { limit, why, .. }) => Err(Error::SlowLinks { limit, why }),
+        other => other.map(drop),
     }
-    Ok(())
 }
 
 impl Record {

@@ -84,7 +84,7 @@ pub enum Error {
     Silent { dir: PathBuf, why: String },
     /// The links that a chaos run was asked for let no transaction commit.
     #[error("nothing committed within {limit:?} on links this slow")]
-    SlowLinks { limit: Duration },
+    SlowLinks { limit: Duration, why: String },
     /// The replicas did not recover from a disturbance. `states` describes each of them.
     #[error("{limit:?} passed before {awaited}")]
     NotRecovered { limit: Duration, awaited: String, states: Vec<String> },
@@ -147,8 +147,8 @@ impl Error {
                 format!("this testnet has the replicas 0 to {}", replicas.saturating_sub(1))
             }
             Self::AlreadyUp { supervisor, .. } => format!("its supervisor is process {supervisor}"),
-            Self::SlowLinks { .. } => {
-                "a run tests the ledger only if it commits between the faults".to_owned()
+            Self::SlowLinks { why, .. } => {
+                format!("a run tests the ledger only if it commits between the faults: {why}")
             }
             Self::NotRecovered { states, .. } => states.join("; "),
             _ => return None,

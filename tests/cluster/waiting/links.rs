@@ -62,11 +62,18 @@ fn chaos_leaves_one_ledger_and_loses_no_transaction() {
     let place = Place::waiting(45);
     let net = place.testnet_with_links();
     let plan = ["testnet", "chaos", "--for", "15s", "--load", "40", "--seed", "11", "--delay", "10ms"];
-    let document = net.json(&plan);
-    for link in links(&net) {
-        assert!(link["held"].as_u64() > Some(0), "{link}");
-        assert_eq!(link["delay_ms"], 0, "the delay ends with the run");
-    }
+    // The first round cuts the primary off. So a link that has lost packets and is not cut has seen a fault end.
+    let mended = |link: &Value| link["lost"].as_u64() > Some(0) && link["cut"] == false;
+    let slow = |link: &Value| link["delay_ms"].as_u64() >= Some(10);
+    let document = std::thread::scope(|scope| {
+        let run = scope.spawn(|| net.json(&plan));
+        until("the delay outlasts a fault", || {
+            let links = links(&net);
+            links.iter().any(mended) && links.iter().all(slow)
+        });
+        run.join().unwrap()
+    });
+    assert!(links(&net).iter().all(|link| link["delay_ms"] == 0), "the delay ends with the run");
     assert!(document["acknowledged"].as_u64() > Some(100), "{document}");
     assert_eq!(document["checks"].as_array().unwrap().len(), 7, "{document}");
     let events = document["events"].as_array().unwrap();
@@ -82,7 +89,9 @@ fn chaos_refuses_links_on_which_nothing_commits() {
     let net = place.testnet_with_links();
     let refused = net.fail(&["testnet", "chaos", "--for", "1s", "--delay", "1h"], 2);
     assert_eq!(refused["fix"][0], "choose a shorter --delay or a higher --rate");
-    assert!(links(&net).iter().all(|link| link["delay_ms"] == 0));
+    assert!(commits(&net, "60s"), "the links are healed");
+    let refused = net.run(&["testnet", "chaos", "--delay", "abc"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("like 500ms"), "{refused:?}");
 }
 
 #[test]
