@@ -73,7 +73,10 @@ fn chaos_leaves_one_ledger_and_loses_no_transaction() {
         });
         run.join().unwrap()
     });
-    assert!(links(&net).iter().all(|link| link["delay_ms"] == 0), "the delay ends with the run");
+    for link in links(&net) {
+        assert!(link["held"].as_u64() > Some(0), "{link}");
+        assert_eq!(link["delay_ms"], 0, "the delay ends with the run");
+    }
     assert!(document["acknowledged"].as_u64() > Some(100), "{document}");
     assert_eq!(document["checks"].as_array().unwrap().len(), 7, "{document}");
     let events = document["events"].as_array().unwrap();
@@ -89,6 +92,7 @@ fn chaos_refuses_links_on_which_nothing_commits() {
     let net = place.testnet_with_links();
     let refused = net.fail(&["testnet", "chaos", "--for", "1s", "--delay", "1h"], 2);
     assert_eq!(refused["fix"][0], "choose a shorter --delay or a higher --rate");
+    assert!(links(&net).iter().all(|link| link["delay_ms"] == 0));
     assert!(commits(&net, "60s"), "the links are healed");
     let refused = net.run(&["testnet", "chaos", "--delay", "abc"]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("like 500ms"), "{refused:?}");
