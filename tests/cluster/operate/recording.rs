@@ -97,11 +97,23 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let mut outcome = bytes.clone();
     outcome[next - 1] ^= 1;
     refused("outcome", &outcome);
-    // At each of several places, remove 20 consecutive inputs. Removing just one input, such as a
-    // PING, might leave all later outcomes the same, so that replay would not notice.
-    for from in (42..122).step_by(4) {
-        let without = [&bytes[..starts[from]], &bytes[starts[from + 40]..]].concat();
-        refused("without", &without);
+    // Any number of PINGs and idle timers can be missing without a trace. So remove only inputs that
+    // later ones depend on: all messages, or 20 inputs that end with a block whose successor follows.
+    let shown = net.json(&["debug", "show", &recorded[0].to_string_lossy()]);
+    let inputs = shown["inputs"].as_array().unwrap();
+    let without = |is_removed: &dyn Fn(usize) -> bool| {
+        let ends = starts[1..].iter().copied().chain([bytes.len()]);
+        let frames = starts.iter().zip(ends).take(2 + 2 * inputs.len()).enumerate();
+        let kept = frames.filter(|(frame, _)| *frame < 2 || !is_removed(frame / 2 - 1));
+        Vec::from_iter(kept.flat_map(|(_, (&start, end))| &bytes[start..end]).copied())
+    };
+    refused("without-messages", &without(&|input| inputs[input]["from"].is_u64()));
+    let execution =
+        |block: u64| inputs.iter().position(|input| input["what"] == format!("block {block} is executed"));
+    let followed = Vec::from_iter((1..=20).filter_map(|block| execution(block + 1).and(execution(block))));
+    assert!(!followed.is_empty(), "{shown}");
+    for last in followed {
+        refused("without-a-block", &without(&|input| (last.saturating_sub(19)..=last).contains(&input)));
     }
     let path = place.path("cut");
     std::fs::write(&path, &bytes[..next - 3]).unwrap();
