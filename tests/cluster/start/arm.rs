@@ -48,12 +48,13 @@ fn arm_replays_the_stored_ledgers_of_x86() {
 fn a_quorum_of_arm_and_x86_executes_a_contract() {
     let place = Place::new(489);
     let net = place.new_testnet(&[]);
-    // Without node2, each block needs the signature of node3.
-    net.succeed(&["testnet", "up", "--detach", "--only", "0,1"]);
+    net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2"]);
     let log = File::create(net.dir().join("node3/node.log")).unwrap();
     let arm = Process(on_arm(&net, "node run --dir node3").stderr(log).spawn().unwrap());
-    until("the three commit", || net.run(&["kv", "put", "a", "b"]).status.success());
+    until("all replicas vote", || net.status().0);
     net.json(&["rules", "raise"]);
+    // Without node2, each block needs the signature of node3.
+    net.succeed(&["testnet", "kill", "2"]);
     deploy_counter(&net);
     for count in (1..24).step_by(2) {
         assert_eq!(net.json(&["contract", "call", "count", "a"])["output"], count.to_string());
