@@ -82,3 +82,9 @@ fn old_programs_compile() {
     // compile.
     let _ = (old_program, lists, explain, is_worth_a_retry);
 }
+
+#[test]
+fn a_relay_can_be_used_in_catch_unwind() {
+    fn is_unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    is_unwind_safe::<quorate_client::relay::Relay>();
+}

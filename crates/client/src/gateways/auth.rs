@@ -50,6 +50,10 @@ pub(crate) struct Issuer {
     is_needed: AtomicBool,
 }
 
+// A `Relay` is unwind safe, but the compiler cannot see into an external signer. All else that changes
+// here is atomic or behind a mutex.
+impl std::panic::RefUnwindSafe for Issuer {}
+
 /// Adds an access token to requests that need one. `Credentials::default()` adds no tokens.
 #[derive(Clone, Default)]
 pub(crate) struct Credentials(pub(crate) Option<Arc<Issuer>>);
