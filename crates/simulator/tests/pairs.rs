@@ -58,6 +58,8 @@ fn seeds_with_past_defects_pass() {
     must_pass(102_017);
     // A standby that got a handover from its peer had no proof of the epoch's last blocks.
     must_pass(109_823);
+    // Two replicas asked each other for the state that both lacked, with ever longer timeouts.
+    must_pass(179_888_321_501_233);
 }
 
 #[test]

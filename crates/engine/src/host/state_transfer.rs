@@ -62,7 +62,10 @@ impl<S: Signer> Host<S> {
             self.fetched = Some(Box::new(fetched));
             return self.fetch_state(now, output);
         }
-        let peers = self.peers.connected_peers();
+        // A peer that lacks the state stays silent, and the transfer would take that for a slow link.
+        let height = self.transfer.progress().map_or(status.committed.next(), |(height, ..)| height);
+        let mut peers = self.peers.connected_peers();
+        peers.retain(|peer| !self.replica.lacks_state(*peer, height));
         let weak = self.replica.quorums().weak();
         for (peer, ask) in self.transfer.ask(now.monotonic, status.committed, (&peers, weak)) {
             send(peer, ask, output);

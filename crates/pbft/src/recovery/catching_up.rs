@@ -140,6 +140,15 @@ impl<S: Signer> Replica<S> {
         self.catching_up && self.is_pruned(self.progress.committed().next())
     }
 
+    /// T2: whether the last STATUS of `peer` shows that it has no state of this epoch at or above `height`.
+    pub fn lacks_state(&self, peer: ReplicaId, height: Seq) -> bool {
+        let least = height.max(self.config.members.after());
+        self.peers
+            .status
+            .get(&peer)
+            .is_some_and(|status| status.executed.max(status.local_checkpoint) < least)
+    }
+
     fn is_pruned(&self, block: Seq) -> bool {
         self.peers.pruned.values().filter(|first| **first > block).count() >= self.quorums().weak()
     }

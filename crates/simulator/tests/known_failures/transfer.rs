@@ -4,20 +4,27 @@
 use super::world::{World, id, small};
 use quorate_pbft::Report;
 use quorate_simulator::cluster::{DiskFault, InFlight};
-use quorate_types::{Digest, Message, Seq};
+use quorate_types::{Digest, Fetch, Message, Notice, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Builds a cluster in which member 3 has fallen far behind. The other members have pruned the
 /// blocks that it lacks, so it needs a state transfer.
 fn gone_for_long() -> World {
-    let mut world = World::new(4, small(), 7);
-    for member in 0..4 {
+    far_behind(4, &[3])
+}
+
+/// Like [`gone_for_long`], for the members `gone` of `n`. The first three stay.
+fn far_behind(n: u16, gone: &[u16]) -> World {
+    let mut world = World::new(n, small(), 7);
+    for member in 0..n {
         world.cluster.set_retain_blocks(id(member), 4);
     }
-    world.until("all members run", Duration::from_secs(5), |world| world.present().len() == 4);
-    world.cluster.crash(id(3));
-    world.lost.insert(id(3));
+    world.until("all members run", Duration::from_secs(5), |world| world.present().len() == usize::from(n));
+    for member in gone {
+        world.cluster.crash(id(*member));
+        world.lost.insert(id(*member));
+    }
     for request in 0..150 {
         world.submit(id(request % 3));
         world.run(Duration::from_millis(20));
@@ -200,4 +207,25 @@ fn t2_a_peer_that_sends_no_state_delays_nothing() {
     }
     assert_eq!(installed(&world), 1);
     assert!(world.cluster.checkers.violations.is_empty(), "{:?}", world.cluster.checkers.violations);
+}
+
+/// Two replicas need a state, and for a while none arrives. A request to the other one would cost a
+/// whole timeout.
+#[test]
+fn t2_a_peer_that_is_behind_is_not_asked_for_a_state() {
+    let mut world = far_behind(7, &[5, 6]);
+    world.cluster.start(id(5));
+    world.cluster.start(id(6));
+    let mut asked = BTreeSet::new();
+    for _ in 0..900 {
+        world.step_with(&mut |flight| {
+            if matches!(flight.message(), Message::Notice(Notice::Fetch(Fetch::StateParts { .. }))) {
+                asked.insert(flight.to.get());
+            }
+            !matches!(flight.message(), Message::StateParts(_))
+        });
+    }
+    assert_eq!(Vec::from_iter(asked), [0, 1, 2, 3, 4]);
+    world.lost.clear();
+    world.until("both have caught up", Duration::from_secs(5), World::agreed);
 }
