@@ -110,6 +110,8 @@ def an_agent_is_refused_with_advice() -> None:
 
 
 def ctrl_c_ends_a_wait() -> None:
+    # A script's background job starts with this signal ignored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     with _client() as client, pytest.raises(KeyboardInterrupt):
         # As on Windows, this interrupt does not wake a thread that waits for a lock.
         threading.Timer(0.5, _thread.interrupt_main).start()
