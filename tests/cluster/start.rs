@@ -4,5 +4,6 @@ mod arm;
 mod console;
 mod environment;
 mod install;
+mod late_replica;
 mod release;
 mod tutorial;

@@ -1,7 +1,7 @@
 //! [`DevLedger`]: a ledger for tests, with four replicas in the test's process.
 
 use crate::failure::Failure;
-use crate::governance::raising::ready_with_newest_rules;
+use crate::governance::setup::raise_to_newest;
 use quorate_client::{Client, ClientError};
 use quorate_ledger::Application;
 use quorate_node::{FileConfig, NodeError, RunningNode};
@@ -26,7 +26,7 @@ pub enum DevError {
     /// A replica did not start.
     #[error("a replica did not start: {0}")]
     Node(#[from] NodeError),
-    /// The replicas started, but did not commit a transaction within the time limit.
+    /// The replicas started, but did not commit a transaction or reach the newest rules within the time limit.
     #[error("the ledger is not ready: {0}")]
     NotReady(String),
 }
@@ -227,8 +227,11 @@ fn run(
         });
         let nodes: Vec<_> = nodes.collect();
         let ready = async {
-            let ready = ready_with_newest_rules(directory, READY_LIMIT).await;
-            let _ = results.send(ready.map(|_| ()).map_err(|failure| DevError::NotReady(failure.sentence())));
+            let ready = async {
+                let client = quorate_testnet::ready(directory, READY_LIMIT).await?;
+                raise_to_newest(directory, &client, READY_LIMIT).await
+            };
+            let _ = results.send(ready.await.map_err(|failure| DevError::NotReady(failure.sentence())));
         };
         let mut stopped = stopped.clone();
         tokio::select! {

@@ -42,4 +42,4 @@ pub use error::Error;
 pub use layout::{
     DEV_MARKER, NodeAddress, Plan, Testnet, create, create_with_standby, is_same_address, operator_keys,
 };
-pub use ready::{all_answer, ready};
+pub use ready::{ready, replicas_down};

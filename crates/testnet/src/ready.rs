@@ -43,7 +43,7 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
             Err(error) => why = format!("{why}{error}"),
         }
         if Instant::now() >= deadline {
-            return Err(not_ready(dir, &testnet, limit, &why));
+            return Err(not_ready(dir, &testnet, limit, &why).await);
         }
         why.clear();
         tokio::time::sleep(RETRY_PAUSE).await;
@@ -51,16 +51,14 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
 }
 
 /// Waits until `client` gets an answer from every replica. Waiting for a first commit is not
-/// enough, because a quorum can commit before the last replica has started.
-///
-/// # Errors
-/// If one stays silent for `limit`, and at once if one is down.
-pub async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
+/// enough, because a quorum can commit before the last replica has started. Fails at once if a
+/// replica is down.
+pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
     let deadline = Instant::now() + limit;
     loop {
         let silent = client.status().await.into_iter().find_map(|(url, answer)| Some((url, answer.err()?)));
         let Some((url, why)) = silent else { return Ok(()) };
-        let down = replicas_down(dir);
+        let down = replicas_down(dir).await;
         if down.is_some() || Instant::now() >= deadline {
             let why = down.unwrap_or_else(|| format!("{url}: {why}"));
             return Err(Error::Silent { dir: dir.to_owned(), why });
@@ -69,16 +67,18 @@ pub async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result 
     }
 }
 
-fn not_ready(dir: &Path, testnet: &Testnet, limit: Duration, why: &str) -> Error {
-    let why = replicas_down(dir).unwrap_or_else(|| why.to_owned());
+async fn not_ready(dir: &Path, testnet: &Testnet, limit: Duration, why: &str) -> Error {
+    let why = replicas_down(dir).await.unwrap_or_else(|| why.to_owned());
     Error::NoCommit { dir: dir.to_owned(), name: testnet.name.clone(), limit, why }
 }
 
 /// Says which replicas are down, and how they ended.
-fn replicas_down(dir: &Path) -> Option<String> {
-    let ended: Vec<String> = ask(dir, &Request::Status)
-        .map(|reply| reply.nodes)
-        .unwrap_or_default()
+pub async fn replicas_down(dir: &Path) -> Option<String> {
+    // The supervisor may run on the caller's thread, and could not answer while that thread blocks.
+    let dir = dir.to_owned();
+    let reply = tokio::task::spawn_blocking(move || ask(&dir, &Request::Status)).await.ok()?.ok()?;
+    let ended: Vec<String> = reply
+        .nodes
         .into_iter()
         .filter(|node| node.state == "down")
         .map(|node| format!("{} is down ({})", node.name, node.ended))

@@ -83,22 +83,3 @@ fn a_restart_runs_the_program_that_was_built_meanwhile() {
     net.succeed(&["testnet", "restart", "0"]);
     until("the replica votes again", || net.status().0);
 }
-
-#[test]
-fn a_replica_that_starts_late_keeps_no_testnet_on_old_rules() {
-    let place = Place::beside_others(271);
-    let net = place.new_testnet(&[]);
-    // The last replica waits for its genesis in a pipe.
-    let [settings, pipe] = ["quorate.toml", "late"].map(|name| net.dir().join("node3").join(name));
-    let text = std::fs::read_to_string(&settings).unwrap();
-    std::fs::write(&settings, text.replacen("[node]\n", "[node]\ngenesis = 'late'\n", 1)).unwrap();
-    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    std::thread::scope(|scope| {
-        scope.spawn(|| net.up());
-        for key in ["a", "b"] {
-            until("the others commit", || net.run(&["kv", "put", key, "1"]).status.success());
-        }
-        std::fs::write(&pipe, std::fs::read(net.dir().join("genesis.toml")).unwrap()).unwrap();
-    });
-    assert!(net.json(&["app", "list"]).to_string().contains("coord"));
-}

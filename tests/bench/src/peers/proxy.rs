@@ -21,7 +21,12 @@ impl Proxy {
         let line = process.0.stdout.as_mut().and_then(|out| BufReader::new(out).lines().next()?.ok());
         let line = line.unwrap_or_default();
         let document: Value = serde_json::from_str(&line).unwrap_or_default();
-        let address = document["etcd"].as_str().ok_or_else(|| format!("the proxy did not start: {line}"))?;
+        let address = document["etcd"].as_str().ok_or_else(|| {
+            format!(
+                "the proxy did not start: {line}; the testnet: {:?}",
+                net.run(&["testnet", "status", "."])
+            )
+        })?;
         Ok(Self { process, url: format!("http://{address}") })
     }
 

@@ -186,7 +186,7 @@ async fn session(
     threads: Option<&Runtime>,
     start: Instant,
 ) -> Result<u8> {
-    let client = ready_with_coord(dir, READY_LIMIT).await?;
+    let client = ready_with_coord(context.output, dir, READY_LIMIT).await?;
     let proxy = match threads.filter(|_| !options.protocols.is_empty()) {
         Some(threads) => Some(start_proxy(context, dir, options.protocols.clone(), threads).await?),
         None => None,

@@ -59,7 +59,7 @@ pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result 
         let sets_up = options.only.is_empty() && !options.supervise_only;
         tokio::spawn(async move {
             let ready = match sets_up {
-                true => ready_with_coord(&directory, limit).await,
+                true => ready_with_coord(output, &directory, limit).await,
                 false => ready(&directory, limit).await.map_err(Failure::from),
             };
             match ready {
@@ -99,7 +99,7 @@ fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     // With `--only`, too few replicas may be running to form a quorum, so do not wait for a commit.
     let all = options.only.is_empty();
     if all {
-        runtime().block_on(ready_with_coord(dir, options.wait))?;
+        runtime().block_on(ready_with_coord(context.output, dir, options.wait))?;
     }
     let ended: Vec<String> = ask(dir, &Request::Status)?
         .nodes
