@@ -2,11 +2,12 @@
 
 use crate::clock::wall_ms;
 use crate::error::{Error, Result};
+use crate::ports::reserve;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{TrustRoot, genesis_file};
 use quorate_types::{Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, Quorums, RegistryMode};
 use serde::{Deserialize, Serialize};
-use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// The contents of testnet.toml, from which commands learn the layout of a testnet.
@@ -100,44 +101,6 @@ impl Testnet {
     pub fn node_dir(dir: &Path, index: usize) -> PathBuf {
         dir.join(format!("node{index}"))
     }
-}
-
-/// Finds `count` addresses whose ports are free for TCP and UDP. Uses consecutive ports starting at
-/// `base`, or arbitrary ports if `base` is 0.
-fn reserve(address: IpAddr, base: u16, count: u16) -> Result<Vec<SocketAddr>> {
-    let mut held = Vec::new();
-    let mut places = Vec::new();
-    for index in 0..count {
-        let port = if base == 0 { 0 } else { base.checked_add(index).ok_or(Error::OutOfPorts)? };
-        let (tcp, udp, place) = bind_pair(SocketAddr::new(address, port))?;
-        // The sockets stay open until all addresses are found, so that no port is chosen twice.
-        held.push((tcp, udp));
-        places.push(place);
-    }
-    Ok(places)
-}
-
-fn bind_pair(address: SocketAddr) -> Result<(TcpListener, UdpSocket, SocketAddr)> {
-    const TRIES: usize = 64;
-    let refused = |protocol: &'static str, source: std::io::Error| {
-        if source.kind() != std::io::ErrorKind::AddrInUse {
-            return Error::Listen { protocol, address, source };
-        }
-        let port = address.port();
-        Error::PortTaken { protocol, port, holder: quorate_system::holder_of_port(protocol, port) }
-    };
-    for _ in 0..TRIES {
-        let tcp = TcpListener::bind(address).map_err(|error| refused("tcp", error))?;
-        let found = tcp.local_addr().map_err(|error| refused("tcp", error))?;
-        match UdpSocket::bind(found) {
-            Ok(udp) => return Ok((tcp, udp, found)),
-            Err(error) if address.port() != 0 || error.kind() != std::io::ErrorKind::AddrInUse => {
-                return Err(refused("udp", error));
-            }
-            Err(_) => {}
-        }
-    }
-    Err(refused("udp", std::io::ErrorKind::AddrInUse.into()))
 }
 
 /// The name of the marker file in each directory that `quorate dev` creates. `quorate dev` never

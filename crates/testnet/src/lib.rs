@@ -35,6 +35,7 @@ mod error;
 mod gateways;
 mod layout;
 pub mod links;
+mod ports;
 mod ready;
 pub mod supervisor;
 
