@@ -151,6 +151,9 @@ impl Error {
                 format!("a run tests the ledger only if it commits between the faults: {why}")
             }
             Self::NotRecovered { states, .. } => states.join("; "),
+            Self::Violation(_) => {
+                "the run checks all answers and ledgers, and this check has failed".to_owned()
+            }
             _ => return None,
         })
     }

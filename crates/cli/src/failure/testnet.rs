@@ -51,6 +51,7 @@ fn fix(error: &Error) -> Option<String> {
             format!("start the replica: quorate testnet start NUMBER --dir {}", dir.display())
         }
         Error::NotRecovered { .. } => "quorate why".to_owned(),
+        Error::Violation(_) => "keep the testnet's directory, and report this with the run's seed".to_owned(),
         _ => return None,
     })
 }

@@ -86,12 +86,12 @@ impl Readers {
     }
 
     /// Waits until replica `node` has answered a read that was sent after `later_than`. Gives up
-    /// after [`READ_LIMIT`].
+    /// once two reads could have timed out: the one under way, and the local one that follows it.
     pub(super) async fn answered(&self, node: usize, later_than: Duration) {
         let is_one = |read: &Read| read.by == Some(node) && read.asked > later_than;
         let begin = Instant::now();
         while !self.reads.lock().unwrap_or_else(PoisonError::into_inner).iter().any(is_one)
-            && begin.elapsed() < READ_LIMIT
+            && begin.elapsed() < READ_LIMIT * 2
         {
             tokio::time::sleep(READ_PAUSE).await;
         }
@@ -117,12 +117,18 @@ struct Reader {
 
 impl Reader {
     async fn run(mut self, stop: Arc<AtomicBool>) {
+        let mut was_answered = true;
         while !stop.load(Ordering::Relaxed) {
             let key = key(&mut self.random);
             let asked = self.begin.elapsed();
+            // A replica that is cut off lets a demand for a newer block time out. Several such reads in a row
+            // would fill the whole outage, so a local read follows each.
+            let is_local = self.only.is_some() && (!was_answered || self.random.bool());
+            let answer = self.ask(&key, is_local).await;
+            was_answered = answer.is_some();
             // Do not record unanswered reads. A replica may refuse a read if it cannot provide the
             // requested consistency.
-            if let Some((promise, height, found)) = self.ask(&key).await {
+            if let Some((promise, height, found)) = answer {
                 let answered = self.begin.elapsed();
                 let read = Read { by: self.only, promise, asked, answered, key, height, found };
                 self.reads.lock().unwrap_or_else(PoisonError::into_inner).push(read);
@@ -131,8 +137,12 @@ impl Reader {
         }
     }
 
-    async fn ask(&mut self, key: &[u8]) -> Option<(Promise, Seq, Option<(Position, Vec<u8>)>)> {
-        if self.only.is_some() && self.random.bool() {
+    async fn ask(
+        &mut self,
+        key: &[u8],
+        is_local: bool,
+    ) -> Option<(Promise, Seq, Option<(Position, Vec<u8>)>)> {
+        if is_local {
             let ask = self.client.read_local(Query::KvGet(key.to_vec()));
             let answer = tokio::time::timeout(READ_LIMIT, ask).await.ok()?.ok()?.answer;
             let found = answer.entries.into_iter().next();
