@@ -118,3 +118,16 @@ fn the_keys_of_clients_take_bounded_memory() {
     );
     assert_eq!(verifier.clients.lock().unwrap().len(), 5);
 }
+
+/// Batch verification relies on this sum. On processors with AVX-512 IFMA, curve25519-dalek 5.0.0
+/// gets it wrong. The three points are those that its authors published with the fix.
+#[test]
+fn the_vector_code_sums_points_with_extreme_limbs_correctly() {
+    let decode = |text| CompressedEdwardsY(hex::FromHex::from_hex(text).unwrap()).decompress().unwrap();
+    let a = decode("9fcf3efa6d9a76544361721c251451d40f9b8ddfb6e5fa7f2f259511cb593cdf");
+    let b = decode("bf3f1a1b1eeffe7b314612bc48d227fe6b4af13d7ee2e4abe3466ecda70ba0d0");
+    let c = decode("35d9a062e4f3baf9f2c050e43bd9acf67781133c5ce256e7f5abdc29419164de");
+    let sum = EdwardsPoint::vartime_multiscalar_mul([Scalar::ONE; 3], [a, b, c]);
+    // The operator `+` uses plain code on every processor.
+    assert_eq!(sum.compress(), (a + b + c).compress());
+}
