@@ -3,10 +3,12 @@
 import contextlib
 import os
 import subprocess
+import sys
 import time
 import tomllib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from quorate_client import Client, SignedTransaction, read_key
@@ -15,16 +17,20 @@ ROOT = Path(__file__).parents[2]
 PROGRAM = Path(os.environ.get("QUORATE", ROOT / "target/debug/quorate"))
 # No scenario needs this long, even on a busy machine.
 PATIENCE_S = 60.0
+# This process's own address, so that no other takes the port of a replica that is down. A pid has at most 22 bits.
+HOST = str(IPv4Address("127.128.0.0") + os.getpid()) if sys.platform == "linux" else "127.0.0.1"
 
 
 @dataclass(frozen=True)
 class Ledger:
     folder: Path
 
-    def run(self, *words: str, lines: str = "") -> str:
-        command = [str(PROGRAM), "-q", *words]
+    def attempt(self, *words: str, lines: str = "") -> subprocess.CompletedProcess[str]:
         env = {**os.environ, "HOME": str(self.folder), "QUORATE_TIMEOUT": f"{PATIENCE_S:.0f}s"}
-        done = subprocess.run(command, cwd=self.folder, env=env, input=lines, capture_output=True, text=True)
+        return subprocess.run([PROGRAM, *words], cwd=self.folder, env=env, input=lines, capture_output=True, text=True)
+
+    def run(self, *words: str, lines: str = "") -> str:
+        done = self.attempt("-q", *words, lines=lines)
         assert done.returncode == 0, f"{words}: {done.stderr}"
         return done.stdout.strip()
 
@@ -55,7 +61,7 @@ def running(
 
     `prepare` may change the files, and returns the name of an operator's key.
     """
-    Ledger(home).run("testnet", "new", "net", "--base-port", "0", *options)
+    Ledger(home).run("testnet", "new", "net", "--address", HOST, "--base-port", "0", *options)
     ledger = Ledger(home / "net")
     for config in ledger.folder.glob("node*/quorate.toml"):
         config.write_text(f"{config.read_text()}\n{settings}\n")

@@ -18,7 +18,7 @@ from quorate_client.wire import SERVICE
 from driver import COMMANDS, DRIVERS
 from forging import fit
 from gateway import OPTIONS, Gateways
-from ledger import PATIENCE_S, ROOT, digits, running, until
+from ledger import HOST, PATIENCE_S, ROOT, digits, running, until
 from lies import COVERS, Lie, all_fields, lies_about, name_of, paths
 from truth import differences, unproven_fields
 
@@ -64,7 +64,7 @@ def calls(ledger, other):
     ledger.run("operator", "add", "second", ledger.new_key("second"))
     ledger.run("operator", "approvals", "2")
     ledger.run("client", "add", "proposed", ledger.new_key("proposed"))
-    ledger.run("member", "address", "node3", "--api", f"http://{ledger.nodes[3].replace('127.0.0.1', 'localhost')}")
+    ledger.run("member", "address", "node3", "--api", f"http://{HOST}:1")
     other.contract("counter").call("x").committed()
     other.put_for("ship/2", "BOOKED", 86_400).committed()
     other.execute([Acquire("crane", bytes(16), 3_600_000, b"")]).committed()

@@ -18,7 +18,7 @@ import pytest
 from agent import FAILURE, Agent, listen
 from quorate_client import Key
 
-from ledger import PATIENCE_S, PROGRAM, running, until
+from ledger import HOST, PATIENCE_S, PROGRAM, running, until
 
 
 class Device(Agent):
@@ -242,7 +242,7 @@ def test_a_failover_with_signers_of_5_ms_takes_at_most_two_views(tmp_path, flood
 
 def test_node_check_fails_with_5_ms_and_the_default_genesis(members, tmp_path):
     ledger, _ = members
-    ledger.run("testnet", "new", str(tmp_path / "net"), "--base-port", "0")
+    ledger.run("testnet", "new", str(tmp_path / "net"), "--address", HOST, "--base-port", "0")
     file = tmp_path / "net/node0/vote.pem"
     with tempfile.TemporaryDirectory() as sockets, closing(Device(Key.read(file), f"{sockets}/a", 0.005)) as device:
         file.unlink()

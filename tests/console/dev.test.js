@@ -13,7 +13,9 @@ import { go, launch, nextFrame, openTab, press, profile, shows, verifiedHeight }
 import { serve, within } from "./support/console.js";
 
 const home = await mkdtemp(join(tmpdir(), "quorate-console-"));
-const dev = await serve({ directory: home, home }, "dev", "--port", "0", "--ready-file", "ready");
+// `dev` listens only on 127.0.0.1. The system hands out no port below 32768, so that of a killed replica stays free.
+const port = String(28_000 + 4 * (process.pid % 1_000));
+const dev = await serve({ directory: home, home }, "dev", "--port", port, "--ready-file", "ready");
 const directory = (await until(() => readFile(join(home, "ready"), "utf8").catch(() => ""))).trim();
 const ledger = await connect({ genesis: await readFile(join(directory, "genesis.toml"), "utf8") });
 const browser = await launch();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
-import { TIMEOUT_MS } from "../../../crates/client/js/test/support/testnet.js";
+import { HOST, TIMEOUT_MS } from "../../../crates/client/js/test/support/testnet.js";
 
 export function findChromium() {
   const names = ["chromium", "chromium-browser", "google-chrome"];
@@ -20,7 +20,7 @@ export const FLAGS = [
   "--disable-background-networking",
   "--disable-component-update",
   "--disable-sync",
-  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+  `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE ${HOST}, EXCLUDE localhost`,
 ];
 
 export function launch() {

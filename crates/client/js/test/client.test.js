@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { SignedTransaction, Transaction, fromUtf8, hex, op } from "../src/node.js";
 import { memorySession } from "../src/ledger/session.js";
-import { TIMEOUT_MS, Testnet, until, within } from "./support/testnet.js";
+import { HOST, TIMEOUT_MS, Testnet, until, within } from "./support/testnet.js";
 
 let net;
 before(async () => (net = await Testnet.start()));
@@ -31,7 +31,7 @@ async function run(options, body) {
 async function relay(t) {
   const pairs = [];
   const server = createServer((near) => {
-    const far = dial(new URL(net.endpoints[0]).port, "127.0.0.1");
+    const far = dial(new URL(net.endpoints[0]).port, HOST);
     for (const socket of [near, far]) socket.on("error", () => {});
     pairs.push([near.pipe(far), far.pipe(near)]);
   });

@@ -10,7 +10,7 @@ import { Addresses } from "../src/ledger/addresses.js";
 import { Feeds } from "../src/streams/feeds.js";
 import { NoAnswerError } from "../src/wire/grpc.js";
 import { Proxy } from "./support/proxy.js";
-import { Testnet, until } from "./support/testnet.js";
+import { HOST, Testnet, until } from "./support/testnet.js";
 
 const words = (text = "") => text.split(" ").filter(Boolean);
 const seats = (text) => words(text).map((word) => word.split("="));
@@ -54,8 +54,8 @@ test("an idle client outlives all first members, and a gateway plants no address
   const run = (line) => net.run("--timeout", "60s", ...words(line));
   async function join(name, replaced, gateway) {
     const free = createServer();
-    await once(free.listen(0, "127.0.0.1"), "listening");
-    const address = `127.0.0.1:${free.address().port}`;
+    await once(free.listen(0, HOST), "listening");
+    const address = `${HOST}:${free.address().port}`;
     await once(free.close(), "close");
     await run(`key new --role replica --name ${name} --out ${name}`);
     const settings = `[node]\ngenesis = "../genesis.toml"\n[api]\nlisten = "${address}"\n[peer]\nlisten = "${address}"\n`;

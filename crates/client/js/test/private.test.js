@@ -5,14 +5,14 @@ import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { fromUtf8, generateKey, hex, parseGenesis } from "../src/node.js";
 import { assertAllOutcomes } from "./support/outcomes.js";
-import { Testnet } from "./support/testnet.js";
+import { HOST, Testnet, until } from "./support/testnet.js";
 
 let net, endpoints, tls;
 
 async function prepare(net) {
   for (const name of ["node", "client"]) {
     const command = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=${name}
-      -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE
+      -addext subjectAltName=IP:${HOST} -addext basicConstraints=critical,CA:FALSE
       -keyout ${name}.key -out ${name}.pem`;
     await promisify(execFile)("openssl", command.split(/\s+/), { cwd: net.directory });
   }
@@ -24,9 +24,14 @@ async function prepare(net) {
 }
 
 before(async () => {
-  net = await Testnet.start({ options: ["--private"], prepare });
+  net = await Testnet.create({ options: ["--private"], prepare });
   endpoints = net.endpoints.map((address) => address.replace("http", "https"));
   tls = { ca: await net.read("node.pem"), cert: await net.read("client.pem"), key: await net.read("client.key") };
+  // Without `--only`, the command would wait half a minute for the node that refuses its certificate.
+  await net.run("testnet", "up", "--detach", "--only", "0,1,2,3");
+  const ledger = await net.connect({ endpoints, tls });
+  await until(async () => (await ledger.status()).every(({ status }) => status));
+  await ledger.execute([]);
 });
 after(() => net.stop());
 

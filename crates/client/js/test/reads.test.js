@@ -16,7 +16,7 @@ import {
   verifyProof,
 } from "../src/node.js";
 import { take } from "./support/relayed.js";
-import { PROGRAM, Testnet, until } from "./support/testnet.js";
+import { HOST, PROGRAM, Testnet, until } from "./support/testnet.js";
 
 let net, ledger;
 before(async () => {
@@ -198,7 +198,7 @@ test("a refusal says what has ended the key's right", async () => {
 });
 
 test("before its first block, the state of a ledger is its genesis", async (t) => {
-  await net.run("testnet", "new", "new", "--base-port", "0", "-n", "1", "--allow-crash-only");
+  await net.run("testnet", "new", "new", "--address", HOST, "--base-port", "0", "-n", "1", "--allow-crash-only");
   const node = spawn(PROGRAM, ["node", "run", "--config", net.path("new/node0/quorate.toml")], { stdio: "ignore" });
   const ended = once(node, "exit");
   t.after(() => (node.kill(), ended));

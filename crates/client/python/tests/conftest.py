@@ -5,11 +5,14 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import socket
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent import futures
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +24,8 @@ from quorate_client import Genesis
 from quorate_client.wire import SERVICE, message
 
 ROOT = Path(__file__).parents[4]
+# This process's own address, so that no other takes the port of a replica that is down. A pid has at most 22 bits.
+HOST = str(IPv4Address("127.128.0.0") + os.getpid()) if sys.platform == "linux" else "127.0.0.1"
 
 
 def within(limit: float, begun: float, what: str) -> None:
@@ -31,7 +36,7 @@ def within(limit: float, begun: float, what: str) -> None:
 
 
 class Net:
-    """A running testnet."""
+    """A testnet."""
 
     def __init__(self, directory: Path, program: Path) -> None:
         self.directory, self.program = directory, program
@@ -43,24 +48,40 @@ class Net:
         return done.stdout
 
 
-@contextlib.contextmanager
-def running_net(
-    home: Path, registry: str, prepare: Callable[[Path], None] = lambda directory: None, options: Sequence[str] = ()
-) -> Iterator[Net]:
-    """Runs a testnet with the binary given in $QUORATE, or by default with the newest build.
-
-    `prepare` may change the configuration before the replicas start. `options` go to `testnet new`.
-    """
+def new_net(home: Path, *options: str) -> Net:
+    """Creates a testnet's files with the binary given in $QUORATE, or by default with the newest build."""
     builds = [ROOT / "target" / profile / "quorate" for profile in ("debug", "release")]
     found = [Path(os.environ["QUORATE"])] if "QUORATE" in os.environ else [path for path in builds if path.exists()]
     assert found, "quorate is not built: cargo build --bin quorate, or set QUORATE"
     program = max(found, key=lambda path: path.stat().st_mtime)
-    net = Net(home, program)
-    net.run("testnet", "new", "net", "--base-port", "0", registry, *options)
-    net.directory = home / "net"
+    Net(home, program).run("testnet", "new", "net", "--address", HOST, "--base-port", "0", *options)
+    return Net(home / "net", program)
+
+
+def _wait_for_port(port: int) -> None:
+    end = time.monotonic() + 60
+    while True:
+        with contextlib.suppress(ConnectionRefusedError), socket.create_connection((HOST, port)):
+            return
+        assert time.monotonic() < end, f"no node listens on port {port}"
+        time.sleep(0.02)
+
+
+@contextlib.contextmanager
+def running_net(
+    home: Path, registry: str, prepare: Callable[[Path], None] = lambda directory: None, options: Sequence[str] = ()
+) -> Iterator[Net]:
+    """Runs a testnet. `prepare` may change the configuration before the replicas start. `options` go to `testnet new`."""
+    net = new_net(home, registry, *options)
     prepare(net.directory)
-    net.run("testnet", "up", "--detach")
+    # Without `--only`, the command would wait half a minute for a node that refuses its certificate.
+    is_guarded = any("tls-clients" in config.read_text() for config in net.directory.glob("node*/quorate.toml"))
+    net.run("testnet", "up", "--detach", *(["--only", "0,1,2,3"] if is_guarded else []))
     try:
+        if is_guarded:
+            for member in Genesis.read(net.directory / "genesis.toml").members:
+                _wait_for_port(int(member.api.rpartition(":")[2]))
+            net.run("--timeout", "60s", "kv", "put", "started", "")
         yield net
     finally:
         net.run("testnet", "down")

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import Net, running_net
+from conftest import HOST, Net, running_net
 from relay import Relay
 
 from quorate_client import BlocksError, Client, ClientError, Genesis, LeaseLostError, LeaseRefusedError, Unknown
@@ -20,7 +20,9 @@ from quorate_client.certificates import TlsFiles
 
 _KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 _ISSUER = "[ca]\ndefault_ca=own\n[own]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\ndefault_md=sha256\npolicy=any\n"
-_EXTENSIONS = "unique_subject=no\nx509_extensions=leaf\n[any]\ncommonName=supplied\n[leaf]\nsubjectAltName=IP:127.0.0.1\n"
+# Relays listen on 127.0.0.1.
+_NAMES = f"IP:{HOST},IP:127.0.0.1"
+_EXTENSIONS = f"unique_subject=no\nx509_extensions=leaf\n[any]\ncommonName=supplied\n[leaf]\nsubjectAltName={_NAMES}\n"
 
 
 def issue(directory: Path, authority: str, name: str, dates: str = "-days 2") -> None:
@@ -70,8 +72,8 @@ def connect(net: Net, endpoints: list[str], **options: Any) -> Client:
     ("endpoint", "files", "why"),
     [
         ("https://{1}", {"tls_trust": "new.pem"}, "no authority in .*new.pem has issued .* set tls_trust"),
-        ("{1}", {}, "the gateway uses TLS: write https://127.0.0.1"),
-        ("https://{0}", {"tls_trust": "old.pem"}, "the gateway does not use TLS: write http://127.0.0.1"),
+        ("{1}", {}, "the gateway uses TLS: write https://{host}"),
+        ("https://{0}", {"tls_trust": "old.pem"}, "the gateway does not use TLS: write http://{host}"),
         ("https://{1}", {"tls_trust": "old.pem"}, "demands a client certificate: set tls_identity"),
         ("https://{1}", {"tls_trust": "old.pem", "tls_identity": "expired.pem"}, "expired.pem expired at 2020-01-02 .* renew"),
         ("https://{1}", {"tls_trust": "old.pem", "tls_identity": "new-client.pem"}, "refuses the client certificate in"),
@@ -79,8 +81,8 @@ def connect(net: Net, endpoints: list[str], **options: Any) -> Client:
     ],
 )
 def test_a_mistake_is_named_with_its_remedy(net: Net, endpoint: str, files: dict[str, str], why: str) -> None:
-    endpoint = endpoint.format(address(net, 0), address(net, 1), port=address(net, 1).rpartition(":")[2])
-    with pytest.raises(ClientError, match=why):
+    with contextlib.closing(Relay(address(net, 1))) as local, pytest.raises(ClientError, match=why.format(host=HOST)):
+        endpoint = endpoint.format(address(net, 0), address(net, 1), port=local.address.rpartition(":")[2])
         connect(net, [endpoint], **files)
 
 

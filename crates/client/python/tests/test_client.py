@@ -221,7 +221,7 @@ def test_closing_the_client_ends_calls_in_other_threads(net: Net) -> None:
 
 
 def test_a_dead_gateway_loses_no_transaction(net: Net) -> None:
-    with connect(net) as client:
+    with connect(net, timeout=60) as client:
         net.run("testnet", "kill", "0")
         assert all(isinstance(client.put("during", str(number)), Committed) for number in range(10))
         net.run("testnet", "start", "0")

@@ -7,7 +7,7 @@ import subprocess
 import time
 
 import pytest
-from conftest import ROOT, running_net
+from conftest import HOST, ROOT, running_net
 from relay import Relay
 from test_lies import connect, gateways, lying
 
@@ -46,8 +46,8 @@ def succeeds(net, *words):
 
 
 def join(net, stack, name, replaced, gateway):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
+    with socket.create_server((HOST, 0)) as free:
+        address = f"{HOST}:{free.getsockname()[1]}"
     net.run("key", "new", "--role", "replica", "--name", name, "--out", name)
     settings = f'[node]\ngenesis = "../genesis.toml"\n[api]\nlisten = "{address}"\n[peer]\nlisten = "{address}"\n'
     (net.directory / name / "quorate.toml").write_text(settings)

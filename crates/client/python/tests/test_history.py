@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 from conftest import Net
 
 from quorate_client import Cas, Client, Expire, Genesis, Put, Receipt, Trust
@@ -41,7 +43,7 @@ def test_who_wrote_what(net: Net) -> None:
         ledger.execute([Cas(b"priced", b"1", b"2"), Expire(b"priced", 1)]).committed()
         ledger.put_if_absent("unpriced", "1").committed()
         while ledger.value("priced") is not None:
-            pass
+            time.sleep(0.02)
         ledger.execute([Put(b"priced", b"3")]).committed()
         ledger.delete("priced").committed()
         every = list(ledger.history("priced"))

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import Net
+from conftest import Net, new_net
 from test_lies import connect, gateways, lying
 
 import quorate_client.lists
@@ -200,9 +200,8 @@ def test_one_liar_can_neither_hide_nor_invent_an_expiry(net: Net) -> None:
         assert expired == [b"lied/goes"] or (expired == [] and not is_in_time)
 
 
-def test_a_watch_can_begin_before_the_first_block(net: Net, tmp_path: Path) -> None:
-    Net(tmp_path, net.program).run("testnet", "new", "new", "--base-port", "0", "-n", "1", "--allow-crash-only")
-    net = Net(tmp_path / "new", net.program)
+def test_a_watch_can_begin_before_the_first_block(tmp_path: Path) -> None:
+    net = new_net(tmp_path, "-n", "1", "--allow-crash-only")
     # `testnet up` would commit a transaction.
     node = subprocess.Popen([net.program, "node", "run", "--dir", net.directory / "node0"], stderr=subprocess.DEVNULL)
     try:

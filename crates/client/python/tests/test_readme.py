@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import ROOT, Net, counter_module, running_net
+from conftest import HOST, ROOT, Net, counter_module, running_net
 
 from quorate_client import Client, ClientError
 
@@ -57,10 +57,10 @@ def test_the_guide_with_tls(net: Net, tmp_path: Path, monkeypatch: pytest.Monkey
     (example,) = [example for example in examples(ROOT / "docs/develop/python.md") if "tls_trust" in example[0]]
     monkeypatch.chdir(tmp_path)
     secured = Net(tmp_path, net.program)
-    secured.run("testnet", "new", "net", "--base-port", "0")
+    secured.run("testnet", "new", "net", "--address", HOST, "--base-port", "0")
     # Each node has its own authority, as in a consortium.
     for node in (f"net/node{index}" for index in range(4)):
-        secured.run("tls", "new", "--host", "127.0.0.1", "--out", node, "--ca", node)
+        secured.run("tls", "new", "--host", HOST, "--out", node, "--ca", node)
         config = Path(node, "quorate.toml")
         config.write_text(config.read_text().replace("[api]", '[api]\ntls-cert = "tls.pem"\ntls-key = "tls-key.pem"'))
     Path("trust.pem").write_text("".join(path.read_text() for path in tmp_path.glob("net/node*/ca.pem")))

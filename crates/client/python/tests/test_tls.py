@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import Net, running_net
+from conftest import HOST, Net, running_net
 
 from quorate_client import Client, ClientError, Committed, Genesis
 
@@ -17,7 +17,7 @@ _NEW = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -da
 
 def certificate(directory: Path, name: str) -> None:
     """Writes a self-signed certificate NAME.pem and its key NAME-key.pem."""
-    names = ["-subj", f"/CN={name}", "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE"]
+    names = ["-subj", f"/CN={name}", "-addext", f"subjectAltName=IP:{HOST}", "-addext", "basicConstraints=critical,CA:FALSE"]
     files = ["-keyout", f"{name}-key.pem", "-out", f"{name}.pem"]
     subprocess.run([*_NEW.split(), *names, *files], cwd=directory, check=True, capture_output=True)
 

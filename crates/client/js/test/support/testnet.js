@@ -17,6 +17,9 @@ export const PROGRAM = resolve(
 export const EXAMPLES = join(dirname(PROGRAM), "quorate-examples");
 /** Long enough for unoptimised replicas on a busy machine. */
 export const TIMEOUT_MS = 60_000;
+const { pid, platform } = process;
+/** This process's own address, so that no other takes the port of a replica that is down. A pid has at most 22 bits. */
+export const HOST = platform === "linux" ? `127.${128 + (pid >> 16)}.${(pid >> 8) & 255}.${pid & 255}` : "127.0.0.1";
 
 /** Waits until `condition` returns something true, and returns that. */
 export async function until(condition, what = String(condition)) {
@@ -41,16 +44,13 @@ export async function within(t, limitMs, work) {
 export class Testnet {
   #ledgers = [];
 
-  /**
-   * Creates and starts a testnet. `options` go to `quorate testnet new`.
-   * `prepare(net)` may change files before the replicas start.
-   */
-  static async start({ options = ["--open"], prepare = async () => {}, program = PROGRAM } = {}) {
+  /** Creates a testnet's files. `options` go to `quorate testnet new`, and `prepare(net)` may change the files. */
+  static async create({ options = ["--open"], prepare = async () => {}, program = PROGRAM } = {}) {
     if (!existsSync(program)) throw new Error(`${program} is missing: run cargo build --workspace, or set QUORATE`);
     const net = new Testnet();
     net.program = program;
     net.directory = net.home = await mkdtemp(join(tmpdir(), "quorate-js-"));
-    await net.run("testnet", "new", "net", "--base-port", "0", ...options);
+    await net.run("testnet", "new", "net", "--address", HOST, "--base-port", "0", ...options);
     net.directory = join(net.home, "net");
     await prepare(net);
     /** The text of the genesis. */
@@ -58,6 +58,12 @@ export class Testnet {
     net.endpoints = (await parseGenesis(net.genesis)).members.map((member) => member.api);
     /** The key of a registered client. */
     net.key = await loadKey(await net.read("keys/client.pem"));
+    return net;
+  }
+
+  /** Creates a testnet, and starts its replicas. */
+  static async start(settings) {
+    const net = await Testnet.create(settings);
     await net.run("testnet", "up", "--detach").catch(async (error) => {
       await net.stop().catch(() => {});
       throw error;
