@@ -2,7 +2,7 @@ from contextlib import closing
 
 import pytest
 
-from driver import COMMANDS, Driver
+from driver import COMMANDS, SDKS, Driver
 from ledger import running
 
 
@@ -17,6 +17,11 @@ def drivers(tmp_path_factory):
 
 @pytest.fixture(params=COMMANDS)
 def call(request, drivers):
+    return drivers(request.param)
+
+
+@pytest.fixture(params=SDKS)
+def sdk(request, drivers):
     return drivers(request.param)
 
 

@@ -8,8 +8,11 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +38,8 @@ class Answer:
     text: str | None = None
     first_kept: int | None = None
     crash: str | None = None
+    traits: Sequence[str] = ()
+    warnings: Sequence[str] = ()
 
     @property
     def value(self) -> Any:
@@ -67,12 +72,15 @@ class Driver:
         key: str = "client",
         timeout: float = PATIENCE_S,
         genesis: str | None = None,
+        kept: int | None = None,
+        follows: bool = False,
     ) -> Future[Answer]:
-        """Begins a call by a new client, which knows only the gateways `via`."""
+        """Begins a call by the client `kept` or a new one, which knows only the gateways `via`, unless it `follows`."""
         number, answer = next(self._ids), Future[Answer]()
         self._waiting[number] = answer
         request = {"id": number, "call": call, "args": args, "key": ledger.key(key), "timeout_ms": int(timeout * 1000)}
         request |= {"genesis": genesis or ledger.folder / "genesis.toml", "endpoints": ",".join(via or ledger.nodes)}
+        request |= {"kept": kept, "follows": follows}
         with self._writing:
             print(json.dumps(request, default=str), file=self._process.stdin, flush=True)
         return answer
@@ -82,6 +90,23 @@ class Driver:
             return self.start(ledger, call, *args, **options).result(PATIENCE_S + options.get("timeout", PATIENCE_S))
         except TimeoutError:
             return Answer(crash="the call does not end")
+
+    @contextmanager
+    def client(self, ledger: Ledger, **options: Any) -> Iterator[Callable[..., Answer]]:
+        """Connects one client of an SDK for several calls."""
+        call: Callable[..., Answer] = partial(self, ledger, kept=next(self._ids), **options)
+        assert call("connect").value is None
+        try:
+            yield call
+        finally:
+            call("close")
+
+    def fails(self, answer: Answer, code: str, text: str = "", *traits: str) -> None:
+        """Checks an error. A trait such as `python: BlocksError` holds for one SDK. Rust has no classes of errors."""
+        wanted = {trait for sdk, _, trait in (one.rpartition(": ") for one in traits) if sdk in ("", self.name)}
+        wanted = {trait for trait in wanted if self.name != "rust" or not trait.endswith("Error")}
+        assert answer.error == code and re.search(text, answer.text or ""), (self.name, answer)
+        assert wanted <= {*answer.traits}, (self.name, wanted, answer)
 
     def peak_mib(self) -> float:
         return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self._process.pid}/status").read_text())[0]) / 1024

@@ -35,6 +35,10 @@ class OldNodeError(Exception):
     """Raise it in `Gateways.alter` to answer like a node that lacks the method."""
 
 
+class DeniedError(Exception):
+    """Raise it in `Gateways.alter` to claim that the client may not read the answer."""
+
+
 class Gateways:
     """One gateway for each node. A call obeys the `alter` that was set when it began.
 
@@ -96,6 +100,8 @@ class Gateways:
                 yield passing.answer.SerializeToString()
         except OutageError:
             context.abort(grpc.StatusCode.UNAVAILABLE, "the cable is cut")
+        except DeniedError:
+            context.abort(grpc.StatusCode.UNAUTHENTICATED, "the client's roles lack the right to read it")
         except OldNodeError:
             context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
         except grpc.RpcError as error:

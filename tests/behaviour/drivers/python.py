@@ -6,8 +6,11 @@ import sys
 import threading
 import time
 import traceback
+import warnings
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from functools import cache
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -15,11 +18,15 @@ from typing import Any
 from quorate_client import (
     Client,
     Disclosure,
+    Guard,
+    IncompleteWarning,
+    Put,
     QuorateError,
     Reader,
     ReaderKey,
     Receipt,
     Refused,
+    Role,
     SignedTransaction,
     Transaction,
     Unknown,
@@ -28,6 +35,10 @@ from quorate_client.keys import public_key_from_text, public_key_to_text
 
 Answer = dict[str, Any]
 printing = threading.Lock()
+kept: dict[int, Client] = {}
+warned: list[str] = []
+writer_of, watch_of = cache(Client.writer), cache(Client.watch)
+TRAITS = {"is_removed": "removed", "may_still_commit": "may commit", "over_budget": "over budget"}
 
 
 def plain(value: Any) -> Any:
@@ -65,6 +76,22 @@ def decided(outcome: Any) -> Answer:
     return both(outcome, lambda _: getattr(outcome, "code", None) or "committed")
 
 
+def failed(error: BaseException) -> Answer:
+    if not (isinstance(error, QuorateError) and error.code):
+        return {"crash": "".join(traceback.format_exception(error))}
+    outcome = getattr(error, "outcome", None)
+    traits = [kind.__name__ for kind in type(error).__mro__]
+    traits += [f"from {kind.__name__}" for kind in type(error.__cause__).__mro__]
+    traits += [word for name, word in TRAITS.items() if getattr(error, name, False) or getattr(outcome, name, False)]
+    traits += filter(None, [getattr(outcome, "missing_right", None)])
+    traits += [f"{len(outcome.gateways)} gateways"] if isinstance(outcome, Refused) else []
+    return {"error": error.code, "text": str(error), "first_kept": getattr(error, "first_kept", None), "traits": traits}
+
+
+def role(one: Role) -> list[Any]:
+    return [one.name, one.budget, [[it.app, *plain(it.range).values(), it.read, it.write] for it in one.grants]]
+
+
 def unhex(digits: str | None) -> bytes | None:
     return None if digits is None else bytes.fromhex(digits)
 
@@ -73,6 +100,39 @@ def call(client: Client, words: list[Any]) -> Answer:
     match words:
         case ["put" | "cas" | "outcome" as name, *args]:
             return decided(getattr(client, name)(*args))
+        case ["connect" | "close"]:
+            return {}
+        case ["commit", key, value]:
+            return {"gist": client.put(key, value).committed().height}
+        case ["guarded", key, value]:
+            with closing(client.watch(key)) as changes:
+                with client.lock(key, lasts=60) as held:
+                    receipt = client.execute([held.guard, Put(key, value)]).committed().receipt
+                    stale = decided(client.execute([Guard(key, held.fence + 1)]))["gist"]
+                proven, (height, change) = Receipt.from_json(receipt.to_json()).verify(client.trust), next(changes)
+            found = {"fence": str(held.fence), "stale": stale, "height": proven.height, "signers": proven.signers}
+            return {"gist": found | {"seen": [height, text(change.value)]}}
+        case ["next", prefix, start, look_back]:
+            height, change = next(watch_of(client, prefix, start, look_back=look_back))
+            return {"gist": [height, text(change.value)]}
+        case ["writes", keys]:
+            writes = [writer_of(client).put_for(key, "v", 600) for key in keys]
+            return {"gist": [failed(error) if (error := one.exception()) else {} for one in writes]}
+        case ["past", kind, name]:
+            history, values, ending = (client.history if kind == "key" else client.topic_history)(name), [], {}
+            try:
+                for write in history:
+                    values.append([write.height if kind == "key" else write.place, text(write.value)])
+            except QuorateError as error:
+                ending = failed(error)
+            old = history.predecessor
+            found = {"writes": values, "from": history.complete_from, "cut": history.is_cut_short}
+            return ending | {"gist": found | {"predecessor": old and [old.ledger.hex(), old.end_height]}}
+        case ["primary"]:
+            members, first = client.trust.members, client._client.honest_first()[0]
+            return {"gist": [members.is_pair, client.trust.epoch, members.members[0].name, first.address]}
+        case ["get", key, "proven", height]:
+            return {"gist": text(client.get_proven(key, at_least=height).value)}
         case ["submit", digits]:
             signed = bytes.fromhex(digits)
             return decided(client.submit(SignedTransaction(Transaction.from_signed_bytes(signed[:-64]), signed[-64:])))
@@ -133,7 +193,20 @@ def call(client: Client, words: list[Any]) -> Answer:
                     time.sleep(0.02)
             return {"gist": str(held.fence)}
         case ["rights", key]:
-            return both(client.rights_of(public_key_from_text(key)))
+            rights = client.rights_of(public_key_from_text(key))
+            found = {"client": rights.client.hex(), "roles": list(map(role, rights.roles)), "budget": rights.budget}
+            return both(rights, lambda _: found | {"used": rights.used, "exhausted": rights.is_over_budget})
+        case ["role", name]:
+            named_role = client.role(name)
+            return {"gist": role(named_role), "whole": {"permissions": plain(named_role.permissions)}}
+        case ["roles"]:
+            return each(client.roles(), role)
+        case ["applications"]:
+            return both(client.applications(), list)
+        case ["contract_get", name, key]:
+            return both(client.contract(name).get(key))
+        case ["contract_watch", name]:
+            return both(next(client.contract(name).watch()))
         case ["contract_keys", name]:
             return both(client.contract(name).keys())
         case ["query", name]:
@@ -167,22 +240,29 @@ def call(client: Client, words: list[Any]) -> Answer:
 
 def serve(request: dict[str, Any]) -> None:
     options = {"key": request["key"], "endpoints": request["endpoints"], "timeout": request["timeout_ms"] / 1000}
+    number, earlier = request["kept"], len(warned)
+    options["follow_members"] = None if request["follows"] else False
     try:
-        with Client(request["genesis"], follow_members=False, **options) as client:
+        with ExitStack() as stack:
+            client = kept.get(number) or Client(request["genesis"], **options)
+            if number is None or request["call"] == "close":
+                stack.enter_context(kept.pop(number, client))
+            else:
+                kept[number] = client
             # A withheld block looks like a large one on a slow link, so a stream waits for minutes.
             timer = threading.Timer(3 * options["timeout"], client.close)
             if request["call"] in ("watch", "blocks"):
                 timer.start()
+                stack.callback(timer.cancel)
             answer = call(client, [request["call"], *request["args"]])
-            timer.cancel()
     except Exception as error:
-        answer = {"crash": traceback.format_exc()}
-        if isinstance(error, QuorateError) and error.code:
-            answer = {"error": error.code, "text": str(error), "first_kept": getattr(error, "first_kept", None)}
+        answer = failed(error)
     with printing:
-        print(json.dumps({"id": request["id"], **answer}, default=repr), flush=True)
+        print(json.dumps({"id": request["id"], "warnings": warned[earlier:], **answer}, default=repr), flush=True)
 
 
 if __name__ == "__main__":
+    warnings.simplefilter("always", IncompleteWarning)
+    warnings.showwarning = lambda message, *_, **__: warned.append(repr(message))
     for line in sys.stdin:
         threading.Thread(target=serve, args=[json.loads(line)], daemon=True).start()

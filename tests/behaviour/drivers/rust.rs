@@ -1,13 +1,16 @@
 //! Makes the suite's calls with the Rust client. `../README.md` has the protocol.
 
+mod kept;
+mod roles;
 mod sealing;
 
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
-    Client, Error, ErrorCode, Freshness, Guarantee, LedgerId, Outcome, PastWrite, Reason, Signature,
-    SignedTransaction, StateKey, Transaction, TransactionId, Unproven, public_key_from_text,
+    Client, Denial, Error, ErrorCode, Freshness, Guarantee, LedgerId, Operation, Operations, Outcome,
+    PastWrite, Reason, Signature, SignedTransaction, StateKey, Transaction, TransactionId, Unproven,
+    WriteError,
 };
 use serde_json::{Value, json};
 use std::fmt::Debug;
@@ -21,6 +24,8 @@ struct Request {
     key: String,
     endpoints: String,
     timeout_ms: u64,
+    kept: Option<u64>,
+    follows: bool,
     call: String,
     args: Vec<Value>,
 }
@@ -50,7 +55,24 @@ fn failed(error: &Error) -> Value {
         let denial = error.because(Reason::MissingRight);
         text.extend(denial.and_then(|cause| Some(format!("; right to {}", cause.figure("right")?))));
     }
-    json!({ "error": error.code().text().code, "text": text, "first_kept": first_kept })
+    let (denial, may_commit) = match error {
+        Error::NotCommitted(error) => (error.denial(), error.may_still_commit()),
+        Error::Write(error) => (error.denial(), error.may_still_commit()),
+        Error::Lease(error) => (error.denial(), false),
+        _ => (None, false),
+    };
+    let traits = [
+        may_commit.then_some("may commit"),
+        matches!(error, Error::Client(error) if error.is_pruned()).then_some("removed"),
+        matches!(error, Error::Write(WriteError::NotSent(_))).then_some("not sent"),
+        match &denial {
+            Some(Denial::MissingRight { need, .. }) => Some(need.as_str()),
+            Some(Denial::OverBudget) => Some("over budget"),
+            _ => None,
+        },
+    ];
+    let traits = Vec::from_iter(traits.into_iter().flatten());
+    json!({ "error": error.code().text().code, "text": text, "first_kept": first_kept, "traits": traits })
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -117,18 +139,67 @@ fn written(write: &PastWrite) -> Value {
     proven((write.value.as_deref().map(text), hex::encode(write.sender.0)), write)
 }
 
-async fn call(request: Request) -> Result<Value, Error> {
-    let builder = Client::builder().endpoints([&request.endpoints]).follow_members(false);
+async fn guarded(client: &Client, key: &str, value: &str) -> Result<Value, Error> {
+    let lock = client.lock(key, Duration::from_secs(60), "").await?;
+    let (fence, put) = (lock.fence(), Operation::Put { key: key.into(), value: value.into() });
+    let written = client.execute(&Operations(vec![lock.guard(), put])).await?.committed()?;
+    let stale = Operation::Guard { name: key.into(), fence: fence + 1 };
+    let stale = decided(client.execute(&Operations(vec![stale])).await?);
+    lock.give_back().await?;
+    let height = written.verified.height.get();
+    let (seen, change) = client.kv().watch(key, height).next().await?;
+    Ok(json!({ "gist": {
+        "fence": fence.to_string(),
+        "stale": stale["gist"],
+        "height": height,
+        "signers": Vec::from_iter(written.verified.signers.iter().map(|signer| signer.get())),
+        "seen": (seen, change.value.as_deref().map(text)),
+    }}))
+}
+
+async fn past(client: &Client, kind: &str, name: &str) -> Value {
+    let (mut of_key, mut of_topic) = (client.kv().history(name), client.topic(name).history());
+    let (is_key, mut writes) = (kind == "key", Vec::new());
+    let mut answer = loop {
+        match if is_key { of_key.next().await } else { of_topic.next().await } {
+            Ok(Some(one)) => writes.push((one.entry.unwrap_or(one.height), one.value.as_deref().map(text))),
+            Ok(None) => break json!({}),
+            Err(error) => break failed(&error.into()),
+        }
+    };
+    let (first, from, old) = match is_key {
+        true => (1, of_key.complete_from(), of_key.predecessor()),
+        false => (0, of_topic.complete_from(), of_topic.predecessor()),
+    };
+    let old = old.map(|old| (hex::encode(&old.ledger_id), old.end_height));
+    let is_cut = from > first && answer.get("error").is_none();
+    answer["gist"] = json!({ "writes": writes, "from": from, "cut": is_cut, "predecessor": old });
+    answer
+}
+
+async fn connect(request: &Request) -> Result<Client, Error> {
+    let builder = Client::builder().endpoints([&request.endpoints]).follow_members(request.follows);
     let builder = match id(&request.genesis) {
         Some(ledger) => builder.genesis_hash(LedgerId(ledger)),
         None => builder.genesis_file(&request.genesis)?,
     };
     let timeout = Duration::from_millis(request.timeout_ms);
-    let client = builder.key_file(&request.key)?.timeout(timeout).connect().await?;
+    Ok(builder.key_file(&request.key)?.timeout(timeout).connect().await?)
+}
+
+async fn call(request: Request) -> Result<Value, Error> {
+    let kept = kept::Kept::of(&request).await?;
+    let client = &kept.client;
     let word = |at: usize| request.args[at].as_str().expect("a string");
     let number = |at: usize| request.args[at].as_u64().expect("a number");
     let (kv, access, mut items) = (client.kv(), client.access(), Vec::new());
     Ok(match request.call.as_str() {
+        "connect" | "close" => json!({}),
+        "next" => kept.next(word(0), number(1)).await?,
+        "writes" => kept.writes(request.args[0].as_array().expect("keys")).await,
+        "guarded" => guarded(client, word(0), word(1)).await?,
+        "past" => past(client, word(0), word(1)).await,
+        "commit" => json!({ "gist": kv.put(word(0), word(1)).await?.committed()?.verified.height.get() }),
         "put" => decided(kv.put(word(0), word(1)).await?),
         "cas" => decided(kv.cas(word(0), Some(word(1).into()), word(2)).await?),
         "submit" => {
@@ -146,9 +217,10 @@ async fn call(request: Request) -> Result<Value, Error> {
         }
         "get" => {
             let keys = [StateKey::Kv(word(0).as_bytes())];
+            let height = request.args.get(2).map_or(0, |_| number(2));
             let read = match word(1) {
                 "current" => client.read_current(&keys).await?,
-                _ => client.read_proven(&keys, Freshness::default()).await?,
+                _ => client.read_proven(&keys, Freshness { height, max_age: None }).await?,
             };
             marked(read.kv(0).map(|stored| text(&stored.value)), &read, read.unproven())
         }
@@ -252,8 +324,11 @@ async fn call(request: Request) -> Result<Value, Error> {
             guard.give_back().await?;
             json!({ "gist": fence.to_string() })
         }
-        "rights" => proven((), access.client_rights(public_key_from_text(word(0)).expect("a key")).await?),
-        "roles" => listed(&access.roles().await?),
+        "rights" | "role" | "roles" | "holders" | "applications" | "default_budget" => {
+            roles::call(client, &request).await?
+        }
+        "contract_get" => proven((), client.contract(word(0)).get(word(1)).await?),
+        "contract_watch" => proven((), client.contract(word(0)).watch(1).next().await?),
         "clients" => listed(&access.clients().await?),
         "operators" => listed(&access.operators().await?),
         "proposals" => listed(&access.change_proposals().await?),
@@ -278,6 +353,6 @@ async fn call(request: Request) -> Result<Value, Error> {
             leaves.sort();
             proven((), (download.header(), leaves))
         }
-        other => json!({ "gist": sealing::call(&client, other, &request.args).await? }),
+        other => json!({ "gist": sealing::call(client, other, &request.args).await? }),
     })
 }

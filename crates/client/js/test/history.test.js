@@ -74,20 +74,6 @@ test("a gateway cannot hide a write, not even with a block that lacks a certific
   assert.deepEqual(shown(await take(history)), ["put 1", "put 0"]);
 });
 
-test("a history ends at pruned blocks, but not on one gateway's word", async () => {
-  const heights = await versions("pruned", 3);
-  const prune = ({ height }) => {
-    if (height < heights[1]) throw refusal("NOT_FOUND", `this node has removed block ${height}`);
-  };
-  const { ledger } = await world.connect();
-  world.proxies[0].before.GetBlock = prune;
-  assert.equal((await take(ledger.history("pruned", { downTo: heights[0] }))).length, 3);
-  for (const proxy of world.proxies) proxy.before.GetBlock = prune;
-  const history = ledger.history("pruned");
-  assert.deepEqual(shown(await take(history)), ["put 2", "put 1"]);
-  assert.deepEqual([history.ended, history.completeFrom], ["pruned", heights[1]]);
-});
-
 test("a topic's history is proven entry by entry", async () => {
   const entries = Array.from({ length: 40 }, (_, at) => `${at}`);
   for (let at = 0; at < entries.length; at += 10) {

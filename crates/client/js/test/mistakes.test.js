@@ -49,6 +49,10 @@ test("every call refuses options that it does not know, and sends nothing", asyn
   await refused(() => connect({ genesis: net.genesis, tls }), /^tls takes its options as \{ ca, cert, key \}/);
 });
 
+test("a fencing token that a number may have rounded is refused", () => {
+  assert.throws(() => op.guard("job", 2 ** 61), InputError);
+});
+
 test("fromUtf8 does not make a missing await look like an absent key", async () => {
   assert.deepEqual([utf8("é"), "é", null, Uint8Array.of(0xff)].map(fromUtf8), ["é", "é", null, null]);
   await refused(() => fromUtf8(Promise.resolve(utf8("a"))), /not Promise$/);

@@ -15,17 +15,33 @@ import {
   readKey,
   readProof,
   verifyDisclosure,
+  verifyProof,
 } from "../../src/node.js";
 
 const both = (whole, gist = () => null) => ({ whole, gist: gist(whole) });
 const each = (whole, gist) => both(whole, () => whole.map(gist));
 const decided = (whole) =>
   ["refused", "unknown"].includes(whole.kind)
-    ? { error: whole.code, text: whole.why }
+    ? { error: whole.code, text: whole.why, traits: whole.isReadDenied ? ["denied"] : [] }
     : both(whole, () => whole.code ?? whole.kind);
 const AGREED = { guarantee: "agreed" };
 const pair = (one) => [one.key, one.value].map((bytes) => new TextDecoder().decode(bytes));
 const written = (one) => [fromUtf8(one.value), hex(one.sender)];
+const number = (big) => (big === null ? null : Number(big));
+const grant = ({ app, from, to, read, write }) => [app, hex(from), to && hex(to), read, write];
+const role = ({ name, budget, grants }) => [name, number(budget), grants.map(grant)];
+const change = ({ height, value }) => [Number(height), fromUtf8(value)];
+/** The kept clients by their number, and what each keeps between calls. */
+const [clients, writers, watches, refusals] = [new Map(), new WeakMap(), new WeakMap(), new WeakMap()];
+const once = (map, ledger, make) => map.get(ledger) ?? map.set(ledger, make()).get(ledger);
+
+function failed(error) {
+  if (!(error instanceof QuorateError && error.code)) return { crash: error.stack };
+  const { code, message, name, firstKept, isRemoved, mayStillCommit, outcome } = error;
+  const traits = [name, isRemoved && "removed", mayStillCommit && "may commit", outcome?.missingRight];
+  traits.push(outcome?.isOverBudget && "over budget");
+  return { error: code, text: message, first_kept: firstKept && Number(firstKept), traits: traits.filter(Boolean) };
+}
 
 async function first(stream, count = Infinity) {
   const items = [];
@@ -49,11 +65,14 @@ const readerKeys = async (files) => Promise.all(files.map((await sealing()).read
 const optionalBytes = (digits) => (digits === null ? null : fromHex(digits));
 
 const calls = {
+  connect: () => ({}),
+  close: () => ({}),
   put: async (ledger, key, value) => decided(await ledger.attempt([op.put(key, value)])),
   cas: async (ledger, key, expected, value) => decided(await ledger.attempt([op.cas(key, expected, value)])),
   submit: async (ledger, signed) => decided(await ledger.submit(SignedTransaction.fromBytes(fromHex(signed)))),
   outcome: async (ledger, txid) => decided(await ledger.outcome(txid)),
-  get: async (ledger, key, guarantee) => both(await ledger.get(key, { guarantee }), (one) => fromUtf8(one.value)),
+  get: async (ledger, key, guarantee, atLeast) =>
+    both(await ledger.get(key, { guarantee, atLeast }), (one) => fromUtf8(one.value)),
   list: (ledger, prefix) => listed(ledger.items(prefix), pair),
   agreed_list: (ledger, prefix) => agreed(ledger.items(prefix, AGREED), pair),
   agreed_keys: (ledger, name) => agreed(ledger.contract(name).keys("", AGREED), pair),
@@ -76,10 +95,21 @@ const calls = {
     each(await first(ledger.blocks(from), count), (one) => Number(one.header.height)),
   headers: async (ledger, from) => both(await ledger.headers({ from, limit: 1 })),
   watch: async (ledger, prefix, from, count) =>
-    each(await first(ledger.watch(prefix, { from }), count), (one) => [fromUtf8(one.key), fromUtf8(one.value)]),
+    each(await first(ledger.watch(prefix, { from: from ?? undefined }), count), (one) => [
+      fromUtf8(one.key),
+      fromUtf8(one.value),
+    ]),
   lease: async (ledger, name) => both(await ledger.lease(name)),
-  rights: async (ledger, key) => both(await ledger.rightsOf(key)),
-  roles: async (ledger) => both(await ledger.roles()),
+  topic: async (ledger, name) => both(await ledger.topic(name)),
+  rights: async (ledger, key) =>
+    both(await ledger.rightsOf(key), ({ firstKey, roles, budget, used, isExhausted: exhausted }) => {
+      return { client: hex(firstKey), roles: roles.map(role), budget: number(budget), used: number(used), exhausted };
+    }),
+  role: async (ledger, name) => both(await ledger.role(name), role),
+  roles: async (ledger) => both(await ledger.roles(), ({ roles }) => roles.map(role)),
+  applications: async (ledger) => both(await ledger.applications(), ({ applications }) => applications),
+  contract_get: async (ledger, name, key) => both(await ledger.contract(name).get(key)),
+  contract_watch: async (ledger, name) => both(await first(ledger.contract(name).watch({ from: 1 }), 1)),
   clients: async (ledger) => both(await ledger.access({ list: "clients" })),
   operators: async (ledger) => both(await ledger.access({ list: "operators" })),
   proposals: async (ledger) => both(await ledger.access({ list: "proposals" })),
@@ -117,6 +147,53 @@ const calls = {
     const [author, sender] = [found.author, found.sender].map(publicKeyText);
     return { gist: { kind, name: fromUtf8(name), value, author, sender, height: Number(height), read: isRead } };
   },
+
+  async commit(ledger, key, value) {
+    try {
+      return { gist: Number((await ledger.put(key, value)).height) };
+    } catch (error) {
+      refusals.set(ledger, error.outcome);
+      throw error;
+    }
+  },
+  resubmit: async (ledger) => decided(await ledger.submit(refusals.get(ledger).signed)),
+  async guarded(ledger, key, value) {
+    const watch = ledger.watch(key);
+    await watch.begin();
+    const found = await ledger.lock(key, async ({ fence, operation }) => {
+      const { receipt, signers } = await ledger.execute([operation, op.put(key, value)]);
+      const { code } = await ledger.attempt([op.guard(key, fence + 1n)]);
+      const { height } = await verifyProof(receipt.toFile(), ledger.trust);
+      return { fence: `${fence}`, stale: code, height: Number(height), signers };
+    });
+    return { gist: { ...found, seen: change((await first(watch, 1))[0]) } };
+  },
+  async next(ledger, prefix, from, lookBack) {
+    const begin = () => ledger.watch(prefix, { from, lookBack: lookBack ?? undefined })[Symbol.asyncIterator]();
+    return { gist: change((await once(watches, ledger, begin).next()).value) };
+  },
+  async writes(ledger, keys) {
+    const writer = once(writers, ledger, () => ledger.writer());
+    return { gist: await Promise.all(keys.map((key) => writer.putFor(key, "v", 600_000).then(() => ({}), failed))) };
+  },
+  async past(ledger, kind, name) {
+    const [history, writes] = [kind === "key" ? ledger.history(name) : ledger.topicHistory(name), []];
+    let ending;
+    try {
+      for await (const one of history) writes.push([Number(one.place ?? one.height), fromUtf8(one.value)]);
+    } catch (error) {
+      ending = failed(error);
+    }
+    const { predecessor: old, ended, completeFrom } = history;
+    const [cut, predecessor] = [
+      ended === (old ? "reopened" : "pruned"),
+      old && [hex(old.ledgerId), Number(old.endHeight)],
+    ];
+    return { ...ending, gist: { writes, from: number(completeFrom), cut, predecessor } };
+  },
+  primary: ({ trust: { members, epoch }, core }) => ({
+    gist: [members.isPair, Number(epoch), members.members[0].name, core.honestFirst()[0].address],
+  }),
 
   async count(ledger, topic) {
     let gist = 0;
@@ -159,20 +236,21 @@ const calls = {
   },
 };
 
-async function answer({ genesis, key, endpoints, timeout_ms: timeoutMs, call, args }) {
-  let ledger;
+async function answer({ genesis, key, endpoints, timeout_ms: timeoutMs, kept, follows, call, args }) {
+  let ledger = clients.get(kept);
   // A withheld block looks like a large one on a slow link, so a stream waits for minutes.
   if (["watch", "blocks"].includes(call)) setTimeout(() => void ledger?.close(), 3 * timeoutMs).unref();
   try {
     const trusted = existsSync(genesis) ? readFileSync(genesis, "utf8") : genesis;
-    ledger = await connect({ genesis: trusted, key: await readKey(key), endpoints, timeoutMs, followMembers: false });
+    const followMembers = follows ? undefined : false;
+    ledger ??= await connect({ genesis: trusted, key: await readKey(key), endpoints, timeoutMs, followMembers });
+    if (kept !== null) clients.set(kept, ledger);
     // Results go through JSON as they are, as in a web service.
     return JSON.parse(JSON.stringify(await calls[call](ledger, ...args)));
   } catch (error) {
-    if (!(error instanceof QuorateError && error.code)) return { crash: error.stack };
-    return { error: error.code, text: error.message, first_kept: error.firstKept && Number(error.firstKept) };
+    return failed(error);
   } finally {
-    await ledger?.close();
+    if (kept === null || call === "close") await ledger?.close();
   }
 }
 

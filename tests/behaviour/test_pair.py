@@ -1,0 +1,115 @@
+"""A primary and a standby. The tests run in order, and one client of each SDK lives through them all."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+
+from driver import SDKS
+from ledger import HOST, running, until
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory):
+    with running(tmp_path_factory.mktemp("ledger"), "--open", "--standby") as ledger:
+        wait_until_in_step(ledger)
+        yield ledger
+
+
+@pytest.fixture(scope="module")
+def clients(ledger, drivers):
+    """The standby comes first, so the order of the endpoints does not lead to the primary."""
+    with ExitStack() as stack:
+        yield {
+            sdk: stack.enter_context(drivers(sdk).client(ledger, via=ledger.nodes[::-1], follows=True)) for sdk in SDKS
+        }
+
+
+@pytest.fixture(scope="module")
+def lone(ledger, drivers):
+    """Clients that know only the first standby."""
+    with ExitStack() as stack:
+        yield {sdk: stack.enter_context(drivers(sdk).client(ledger, via=ledger.nodes[1:])) for sdk in SDKS}
+
+
+def wait_until_in_step(ledger):
+    until(lambda: ledger.attempt("status").returncode == 0)
+
+
+def all_work(clients, value):
+    """Each client writes under a lock, and sees the write by a watch, a current read and an agreed list."""
+
+    def works(sdk):
+        done = clients[sdk]("guarded", sdk, value).value
+        assert (done["signers"], done["seen"]) == ([0], [done["height"], value])
+        assert clients[sdk]("get", sdk, "current").value == value
+        assert clients[sdk]("agreed_list", sdk).value == [[sdk, value]]
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(works, clients))
+
+
+def ask_the_primary_first(clients, ledger, node):
+    """The Rust client does not show the order of its gateways."""
+    for sdk in clients.keys() - {"rust"}:
+        is_pair, epoch, primary, first = clients[sdk]("primary").value
+        assert (is_pair, epoch, primary) == (True, node, f"node{node}") and first.endswith(ledger.nodes[node]), sdk
+
+
+def watched(client, sdk):
+    return client("next", sdk, 1, None).value[1]
+
+
+def test_an_agreed_list_needs_no_earlier_write(sdk, clients):
+    assert clients[sdk.name]("agreed_list", "nothing").value == []
+
+
+def test_a_client_that_knows_only_the_standby_writes_but_has_too_few_gateways(sdk, lone, name):
+    client = lone[sdk.name]
+    height = client("commit", name, "forwarded").value
+    why = "the gateway of the primary" if sdk.name == "rust" else "is a standby"
+    sdk.fails(client("get", name, "current"), "Q0510", f"too few gateways.*{why}", "ClientError")
+    assert client("get", name, "proven", height).value == "forwarded"
+    assert client("past", "key", name).value["writes"] == [[height, "forwarded"]]
+    if sdk.name == "javascript":
+        assert client("members").whole.items() >= {"isPair": True, "quorum": 1}.items()
+
+
+def test_all_calls_go_on_while_the_standby_hangs(ledger, clients):
+    wait_until_in_step(ledger)
+    all_work(clients, "together")
+    ask_the_primary_first(clients, ledger, 0)
+    ledger.run("testnet", "pause", "1")
+    try:
+        all_work(clients, "alone")
+        for sdk, client in clients.items():
+            assert [watched(client, sdk) for _ in range(2)] == ["together", "alone"]
+    finally:
+        ledger.run("testnet", "resume", "1")
+
+
+def test_a_client_and_its_watch_follow_a_promotion_and_outlast_the_former_primary(ledger, clients, lone):
+    wait_until_in_step(ledger)
+    with ThreadPoolExecutor() as pool:
+        # Both gateways end their streams. A Rust watch that waits at that moment may report an outage.
+        waiting = pool.submit(watched, clients["javascript"], "javascript")
+        ledger.run("member", "promote", "--dir", "node1", "--key", "keys/operator.pem")
+        all_work(clients, "promoted")
+        assert [waiting.result(), *(watched(clients[sdk], sdk) for sdk in ("rust", "python"))] == ["promoted"] * 3
+    ask_the_primary_first(clients, ledger, 1)
+    assert [client("get", sdk, "current").value for sdk, client in lone.items()] == ["promoted"] * 3
+    ledger.run("testnet", "kill", "0")
+    all_work(clients, "alone again")
+    assert list(map(watched, clients.values(), clients)) == ["alone again"] * 3
+
+
+def test_a_new_client_asks_the_primary_first_while_the_former_one_is_silent(sdk, ledger):
+    with socket.create_server((HOST, 0)) as silent:
+        via = [f"{HOST}:{silent.getsockname()[1]}", ledger.nodes[1]]
+        with sdk.client(ledger, via=via, follows=True) as client:
+            # Python learns the epoch when it connects, and JavaScript from the first proof.
+            if sdk.name == "python":
+                ask_the_primary_first({sdk.name: client}, ledger, 1)
+            all_work({sdk.name: client}, "later")
+            ask_the_primary_first({sdk.name: client}, ledger, 1)

@@ -1,0 +1,324 @@
+"""Roles and budgets on a private ledger. The tests run in order: after the first, the role `default` allows nothing."""
+
+import itertools
+import time
+
+import pytest
+from quorate_client import AddClient, Append, GiveRole, Key, Permission, Put, SetBudget, allow, revoke
+from quorate_client.keys import public_key_to_text
+
+from driver import Answer
+from gateway import DeniedError, Gateways
+from ledger import PATIENCE_S, running, until
+
+EVERYTHING = Permission("write", app=None)
+DEFAULT = ["default", 1_000, []]
+SMALL = [Permission("write", "a"), Permission("write", "b")]
+# This role needs three proofs.
+LARGE = [Permission("write", f"{number:03}") for number in range(130)]
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory):
+    with running(tmp_path_factory.mktemp("ledger"), "--private") as ledger:
+        yield ledger
+
+
+def settle(client, height):
+    until(lambda: all(getattr(one, "certified", 0) >= height for one in client.status().values()))
+
+
+@pytest.fixture(scope="module")
+def propose(ledger):
+    """Makes changes as the operator, and waits until all nodes have them. The key `client` keeps all rights."""
+    with ledger.client("operator") as operator:
+
+        def propose(*changes):
+            settle(operator, operator.propose(changes).committed().height)
+
+        propose(
+            *given(ledger, "client", "all", [EVERYTHING]), *revoke("default", EVERYTHING), SetBudget("default", 1_000)
+        )
+        yield propose
+
+
+@pytest.fixture(scope="module")
+def register(ledger, propose):
+    """Registers a client. Returns its name, which its key and its role have too."""
+    names = (f"org{number:02}" for number in itertools.count())
+
+    def register(*permissions, budget=None):
+        ledger.new_key(name := next(names))
+        propose(AddClient(name, bytes.fromhex(ledger.public(name))), *given(ledger, name, name, permissions, budget))
+        return name
+
+    return register
+
+
+def given(ledger, key, name, permissions, budget=None):
+    return [*allow(name, *permissions), SetBudget(name, budget), GiveRole(name, bytes.fromhex(ledger.public(key)))]
+
+
+def role(name, permissions, budget=None):
+    """A role as the drivers show it."""
+    grants = [(one, one.range) for permission in permissions for one in permission.grants]
+    return [
+        name,
+        budget,
+        [[one.app, of.start.hex(), of.end and of.end.hex(), one.read, one.write] for one, of in grants],
+    ]
+
+
+def rights(sdk, ledger, of, **options):
+    return sdk(ledger, "rights", public_key_to_text(bytes.fromhex(ledger.public(of))), **options).value
+
+
+def test_a_ledger_without_roles_allows_everything(sdk, ledger):
+    ledger.new_key(sdk.name)
+    roles = [role("default", [EVERYTHING])]
+    for key in ("client", sdk.name):
+        found = rights(sdk, ledger, key)
+        assert (found["roles"], found["budget"], found["exhausted"]) == (roles, None, False)
+    assert sdk(ledger, "roles").value == roles and sdk(ledger, "role", "nobody").value == ["nobody", 0, []]
+    assert sdk(ledger, "applications").value == ["kv", "coord"]
+
+
+@pytest.fixture(scope="module")
+def holder(register):
+    return register(*SMALL)
+
+
+@pytest.fixture(scope="module")
+def large(ledger, propose, holder):
+    """A second role of `holder`. Rust checks a large role by other code than a small one."""
+    propose(*given(ledger, holder, "large", LARGE))
+    return role("large", LARGE)
+
+
+def lying(ledger, lie):
+    return Gateways(ledger, lambda passing: passing.method == "GetAccess" and lie(passing.answer))
+
+
+def in_roles(lie, least=2):
+    return lambda answer: [lie(one) for one in answer.roles if len(one.grants) >= least]
+
+
+def restore_default(role):
+    del role.grants[:]
+    role.grants.add(read=True, write=True)
+
+
+LIES = {
+    "hides a grant": in_roles(lambda role: role.grants.pop()),
+    "repeats a grant": in_roles(lambda role: role.grants[0].CopyFrom(role.grants[1])),
+    "widens a grant": in_roles(lambda role: role.grants[0].ClearField("to")),
+    "changes a right": in_roles(lambda role: setattr(role.grants[-1], "write", False)),
+    "sends a huge start": in_roles(lambda role: setattr(role.grants[0], "from", bytes(60_000))),
+    "sends a huge end": in_roles(lambda role: setattr(role.grants[0], "to", bytes(60_000))),
+    "restores the grant of default": in_roles(restore_default, 0),
+    "changes a budget": in_roles(lambda role: setattr(role, "budget", 7), 0),
+    "renames a role": in_roles(lambda role: setattr(role, "name", role.name.upper()), 0),
+    "postdates its list": lambda answer: setattr(answer, "height", answer.height + 1_000_000),
+}
+# An SDK that takes such a field from the proof has no need to refuse the answer.
+IGNORED_BY = {
+    "changes a budget": "python javascript",
+    "renames a role": "python javascript",
+    "postdates its list": "rust javascript",
+}
+CAUGHT = {"rust": "a role differs", "python": "has other grants|no gateway proves", "javascript": "its? lists"}
+
+
+def test_gateways_cannot_invent_a_role_or_an_application(sdk, ledger, holder):
+    def invent(answer):
+        # Python asks for the built-in applications itself, so it also finds a hidden one.
+        answer.applications[:] = ["tokens"] if sdk.name == "python" else [*answer.applications, "tokens"]
+        answer.roles.add(name="zebra")
+
+    with lying(ledger, invent) as liars, sdk.client(ledger, via=liars.addresses) as client:
+        roles, applications = client("roles"), client("applications")
+    if sdk.name == "rust":
+        assert [name for name, *_ in roles.value] == ["all", "default", holder]
+    else:
+        sdk.fails(roles, "Q0602", "a role that the certified state lacks|not those in the certified state")
+    if sdk.name == "javascript":
+        sdk.fails(applications, "Q0602", "not in the certified state")
+    else:
+        assert applications.value == ["kv", "coord"]
+
+
+def test_gateways_cannot_hide_the_role_default(sdk, ledger, holder):
+    def hide(answer):
+        del answer.roles[1:]
+
+    with lying(ledger, hide) as liars:
+        answer = sdk(ledger, "roles", via=liars.addresses)
+    if sdk.name == "python":
+        assert DEFAULT in answer.value
+    else:
+        sdk.fails(answer, "Q0602", CAUGHT[sdk.name])
+
+
+def test_a_gateway_cannot_invent_or_hide_the_holders_that_rust_proves(drivers, ledger, holder):
+    def invent(answer):
+        del answer.clients[:]
+        answer.clients.add(key=bytes([9] * 32), name="mallory")
+        answer.applications[:], answer.default_budget = ["casino"], 7
+
+    with lying(ledger, invent) as liars:
+        for honest, holders in ((ledger.nodes[1:2], [ledger.public(holder)]), ([], [])):
+            with drivers("rust").client(ledger, via=[liars.addresses[0], *honest]) as client:
+                assert client("holders", holder).value == holders
+                clients = client("clients").whole
+                assert "mallory" not in str(clients) and clients["unproven"] == ["completeness"]
+                assert client("applications").value == (["kv", "coord"] if honest else ["kv"])
+                assert client("default_budget").value == 1_000
+
+
+@pytest.mark.parametrize("lie", LIES)
+@pytest.mark.parametrize("sdk", ["python", "javascript", "rust"], indirect=True)
+def test_a_gateway_cannot_change_a_role(sdk, ledger, holder, lie, request):
+    held = [DEFAULT, *([request.getfixturevalue("large")] if sdk.name == "rust" else []), role(holder, SMALL)]
+    roles = [role("all", [EVERYTHING]), *held]
+    with lying(ledger, LIES[lie]) as liars:
+        # With only two gateways, the Rust client has to wait for the liar's list.
+        via = [liars.addresses[0], *ledger.nodes[1 : 2 if sdk.name == "rust" else 4]]
+        assert rights(sdk, ledger, holder, via=via, key=holder)["roles"] == held and "GetAccess" in liars.requests
+        if sdk.name == "rust":
+            assert sdk(ledger, "roles", via=via).value == roles
+        with sdk.client(ledger, via=liars.addresses[: 4 if sdk.name == "javascript" else 1]) as alone:
+            answers, listed = [alone("role", name) for name, *_ in held[1:]], alone("roles")
+    assert listed.error or all(one in roles for one in listed.value)
+    if sdk.name in IGNORED_BY.get(lie, ""):
+        assert [answer.value for answer in answers] == held[1:]
+    else:
+        for answer in answers if sdk.name == "rust" else [*answers, listed]:
+            sdk.fails(answer, "Q0505" if "postdates" in lie else "Q0602", CAUGHT[sdk.name], "python: ClientError")
+
+
+@pytest.fixture(scope="module")
+def largest(register):
+    permissions = [Permission("write", f"{number:0249}/*") for number in range(256)]
+    return role(register(*permissions, budget=5), permissions, 5)
+
+
+def test_a_role_with_the_most_grants_is_proven_whole(sdk, ledger, largest):
+    answer = sdk(ledger, "role", largest[0])
+    assert answer.value == largest and largest in sdk(ledger, "roles").value
+    assert sdk.name == "rust" or len(answer.whole["permissions"]) == 256
+    assert rights(sdk, ledger, largest[0])["roles"] == [DEFAULT, largest]
+
+
+@pytest.fixture(scope="module")
+def rotated(ledger, register):
+    """A client that has written, and has then changed its key to `rotated`."""
+    name = register(*SMALL, budget=100_000)
+    ledger.new_key("rotated")
+    with ledger.client(name) as client:
+        client.put("a", bytes(10_000)).committed()
+        client.rotate(Key.read(ledger.key("rotated"))).committed()
+    return name
+
+
+def test_roles_and_their_use_survive_a_rotation_of_the_key(sdk, ledger, rotated):
+    found = rights(sdk, ledger, "rotated")
+    assert (found["client"], found["roles"]) == (ledger.public(rotated), [DEFAULT, role(rotated, SMALL, 100_000)])
+    assert found["budget"] == 100_000 and found["used"] > 10_000
+    assert [rights(sdk, ledger, key)["budget"] for key in ("operator", "client")] == [64 << 20, None]
+
+
+def test_a_narrow_reader_reads_its_range_and_is_told_what_else_it_may_not_read(sdk, ledger, other, register, name):
+    key = register(Permission("read", f"{name}*"), Permission("write", f"{name}*"), Permission("append", "secret"))
+    secret = other.execute([Put("secret", "x"), Append(name, "entry")]).committed()
+    with ledger.client(key) as client:
+        own = client.put(name, "7").committed()
+        settle(other, own.height)
+        assert client.get_proven(name, max_age=0).value == b"7"
+
+    def call(*words):
+        return sdk(ledger, *words, key=key)
+
+    denied = [("list", ""), ("list", "secret"), ("entries", "secret", 0), ("block", 0), ("block", own.height)]
+    streams = [("blocks", 1, 1), ("watch", name, own.height, 1), ("history", name, 1)]
+    for guarantee in ("current", "proven", "local"):
+        assert call("get", name, guarantee).value == "7"
+        denied.append(("get", "secret", guarantee))
+    assert call("get", f"{name}none", "current").value is None and call("list", name).value == [[name, "7"]]
+    assert call("entries", name, 0).value == [["entry", ledger.public("client")]]
+    assert call("outcome", own.txid.hex()).value == "committed"
+    if sdk.name == "javascript":
+        assert call("get", name, "ordered").value == "7" and len(call("headers", own.height).whole["headers"]) == 1
+        sdk.fails(call("outcome", secret.txid.hex()), "Q0504", "", "denied")
+        denied += [("topic", "secret"), streams.pop()]
+        streams.append(("watch", name, None, 1))
+    for words in denied:
+        sdk.fails(call(*words), "Q0304", "roles lack the right to read", "ReadDeniedError")
+    for words in streams:
+        sdk.fails(call(*words), "Q0304", "roles lack the right to read", "python: BlocksError")
+    for words in (("contract_keys", "tokens"), ("contract_get", "tokens", name)):
+        sdk.fails(call(*words), "Q0304", 'of the application "tokens"', "ReadDeniedError")
+    sdk.fails(call("contract_watch", "tokens"), "Q0304", "role allow ROLE read --all-apps", "python: BlocksError")
+
+
+def test_a_write_without_the_right_fails_alone_and_a_lock_gives_up(sdk, ledger, register, name, tmp_path):
+    keys = [f"{name}1", f"{name}2", "other/3", f"{name}4", "other/5", f"{name}6"]
+    with sdk.client(ledger, key=register(Permission("write", f"{name}*"))) as client:
+        for key, result in zip(keys, client("writes", keys).value, strict=True):
+            if key.startswith(name):
+                assert not result
+            else:
+                sdk.fails(Answer(**result), "Q0417", "", f'write the key "{key}"', "WriteError")
+        assert client("list", name).value == [[key, "v"] for key in keys if key.startswith(name)]
+        sdk.fails(
+            client("lock", "job", 60_000, tmp_path / "held"), "Q0417", 'lock the lease "job"', "LeaseRefusedError"
+        )
+
+
+def test_one_gateway_that_claims_an_exhausted_budget_or_a_missing_right_stops_nothing(sdk, ledger, name):
+    refused = set()
+
+    def refuse(passing):
+        if passing.method == "ProveState":
+            raise DeniedError
+        if passing.method.startswith("Submit"):
+            refusal = passing.answer.refused
+            refusal.code, refusal.retry_after_ms, refusal.over_budget = "Q0502", 1_000, True
+            refused.add(passing.answer.txid)
+
+    with Gateways(ledger, refuse) as liars:
+        with sdk.client(ledger, via=[liars.addresses[0], *ledger.nodes[1:]]) as client:
+            # Python soon returns to a gateway that has refused. Its refusals must not add up.
+            until(lambda: client("commit", name, "1").value and len(refused) >= (3 if sdk.name == "python" else 1))
+            assert client("get", name, "current").value == "1"
+        sdk.fails(sdk(ledger, "commit", name, "2", via=liars.addresses[:1]), "Q0502", "", "over budget", "may commit")
+
+
+def test_an_exhausted_budget_is_a_prompt_refusal_until_it_is_raised(
+    sdk, ledger, other, propose, register, name, tmp_path
+):
+    key = register(Permission("write", f"{name}*"), Permission("lock", "*"), budget=20_000)
+    text, traits = "exhausted its budget", ("over budget", "may commit", "python: OverBudgetError")
+    advice = r" \(Q0502\).*role budget" if sdk.name == "python" else ".*larger budget"
+    with sdk.client(ledger, key=key) as client:
+
+        def write(key):
+            return Answer(**client("writes", [name + key]).value[0])
+
+        # The value counts twice: in the transaction, and in the state.
+        settle(other, client("commit", f"{name}large", "x" * 40_000).value)
+        found = rights(sdk, ledger, key, key=key)
+        assert (found["budget"], found["exhausted"]) == (20_000, True) and 80_000 < found["used"] < 81_000
+        # A client that waited for the budget would take its whole timeout. Python's backoff must not grow either.
+        for limit in [5] * 30 if sdk.name == "python" else [PATIENCE_S / 2]:
+            begun = time.monotonic()
+            sdk.fails(client("commit", f"{name}more", ""), "Q0502", text + advice, *traits, "python: 2 gateways")
+            assert time.monotonic() - begun < limit
+        sdk.fails(client("lock", name, 60_000, tmp_path / "held"), "Q0502", text, "LeaseRefusedError")
+        sdk.fails(write("refused"), "Q0502", text, *traits)
+        sdk.fails(write("behind"), "Q0502", text, "NotSentError", "python: from OverBudgetError", "rust: not sent")
+
+        propose(SetBudget(key, 1_000_000))
+        if sdk.name == "javascript":
+            assert client("resubmit").value == "committed"
+        assert write("later").value is None
+    assert [other.value(name + key) for key in ("refused", "behind", "later")] == [None, None, b"v"]
