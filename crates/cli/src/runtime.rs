@@ -1,6 +1,7 @@
 //! Runs asynchronous work for commands.
 
 use crate::failure::{Failure, Result};
+use futures_util::future::LocalBoxFuture;
 use quorate_types::ErrorCode;
 use std::future::Future;
 use std::time::Duration;
@@ -22,9 +23,17 @@ pub(crate) fn new(threads: usize) -> Result<Runtime> {
 
 /// Runs `work` to completion, then abandons any background tasks that are still running.
 pub(crate) fn run<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
-    let done = runtime.block_on(work);
+    let mut done = None;
+    // Otherwise, the block below would hold two copies of a large future on the stack.
+    let work = Box::pin(work);
+    run_boxed(runtime, Box::pin(async { done = Some(work.await) }));
+    done.expect("the work has ended")
+}
+
+/// This is not generic, so that tokio's `block_on` compiles once for all commands.
+fn run_boxed(runtime: Runtime, work: LocalBoxFuture<'_, ()>) {
+    runtime.block_on(work);
     runtime.shutdown_timeout(END_LIMIT);
-    done
 }
 
 /// Runs a command that talks to gateways, on a runtime of its own.

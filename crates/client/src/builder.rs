@@ -10,6 +10,7 @@ use crate::relay::Relay;
 use crate::session::{Session, SessionError, Warn};
 use crate::signing::QueuedKey;
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{EndpointError, Tls, TlsFiles, certificates, identity, v1};
 use quorate_crypto::Ed25519Signer;
@@ -289,53 +290,61 @@ impl Builder {
     /// # Panics
     /// If this is called outside of a Tokio runtime.
     pub async fn connect(self) -> Result<Client, ClientError> {
-        let relay = self.relay().await?;
-        let (gateways, trust) = (relay.given()?, relay.trust.clone());
-        let handshake = Handshake::with(&gateways, &trust.root()).await?;
-        relay.credentials.set_clock_ahead(handshake.clock.ahead_ms);
-        relay.credentials.prepare().await?;
-        let (ledger, key) = (trust.root().ledger(), self.queued_key());
-        for index in handshake.answered {
-            // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only if the
-            // gateway proves who that epoch's members are.
-            trust.learn(&mut gateways[index].api(), handshake.epoch).await;
-        }
-        let mut session = match (&self.sessions, &self.key) {
-            (Some(directory), Some(key)) => match self.session_warning {
-                None => Session::in_directory(directory, ledger, key.public_key())?,
-                Some(SessionWarning(warn)) => {
-                    Session::in_usable_directory(directory, ledger, key.public_key(), warn)
-                }
-            },
-            _ => Session::random(),
-        };
-        if self.omits_copies {
-            session.stop_copying();
-        }
-        let mut pool = Pool::new(gateways.clone(), handshake.preferred, trust, handshake.clock);
-        pool.known = relay.follow_from(gateways);
-        let root = pool.root();
-        if root.members().epoch() > Epoch::ZERO {
-            let has_all =
-                |known: &Known| root.members().iter().all(|(_, one)| known.reached.contains(&one.name));
-            let _ =
-                tokio::time::timeout(MEMBERS_WAIT, pool.until(|known| known.is_settled || has_all(known)))
-                    .await;
-            pool.prefer(&pool.given[handshake.preferred]);
-        }
-        if handshake.is_time_doubtful
-            && let Ok(read) =
-                read_keys(&pool, vec![StateKey::Registry.to_bytes()], Freshness::default()).await
-        {
-            pool.clock.observe_reported(read.state.header.time);
-        }
-        Ok(Client::new(
-            pool,
-            key,
-            session,
-            self.timeout.unwrap_or(DEFAULT_TIMEOUT),
-            self.valid_for.unwrap_or(DEFAULT_VALIDITY),
-        ))
+        self.connect_boxed().await
+    }
+
+    fn connect_boxed(self) -> BoxFuture<'static, Result<Client, ClientError>> {
+        Box::pin(async move {
+            let relay = self.relay().await?;
+            let (gateways, trust) = (relay.given()?, relay.trust.clone());
+            let handshake = Handshake::with(&gateways, &trust.root()).await?;
+            relay.credentials.set_clock_ahead(handshake.clock.ahead_ms);
+            relay.credentials.prepare().await?;
+            let (ledger, key) = (trust.root().ledger(), self.queued_key());
+            for index in handshake.answered {
+                // A gateway may lie about the epoch. `learn` therefore accepts a new epoch only if the
+                // gateway proves who that epoch's members are.
+                trust.learn(&mut gateways[index].api(), handshake.epoch).await;
+            }
+            let mut session = match (&self.sessions, &self.key) {
+                (Some(directory), Some(key)) => match self.session_warning {
+                    None => Session::in_directory(directory, ledger, key.public_key())?,
+                    Some(SessionWarning(warn)) => {
+                        Session::in_usable_directory(directory, ledger, key.public_key(), warn)
+                    }
+                },
+                _ => Session::random(),
+            };
+            if self.omits_copies {
+                session.stop_copying();
+            }
+            let mut pool = Pool::new(gateways.clone(), handshake.preferred, trust, handshake.clock);
+            pool.known = relay.follow_from(gateways);
+            let root = pool.root();
+            if root.members().epoch() > Epoch::ZERO {
+                let has_all =
+                    |known: &Known| root.members().iter().all(|(_, one)| known.reached.contains(&one.name));
+                let _ = tokio::time::timeout(
+                    MEMBERS_WAIT,
+                    pool.until(|known| known.is_settled || has_all(known)),
+                )
+                .await;
+                pool.prefer(&pool.given[handshake.preferred]);
+            }
+            if handshake.is_time_doubtful
+                && let Ok(read) =
+                    read_keys(&pool, vec![StateKey::Registry.to_bytes()], Freshness::default()).await
+            {
+                pool.clock.observe_reported(read.state.header.time);
+            }
+            Ok(Client::new(
+                pool,
+                key,
+                session,
+                self.timeout.unwrap_or(DEFAULT_TIMEOUT),
+                self.valid_for.unwrap_or(DEFAULT_VALIDITY),
+            ))
+        })
     }
 
     /// Returns a relay with the gateways, the TLS settings and the key of this builder. The key signs

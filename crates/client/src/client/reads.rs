@@ -8,6 +8,7 @@ use crate::read::{
     ProvenRead, TopicEntry, VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys,
     read_local,
 };
+use futures_util::future::BoxFuture;
 use quorate_api::v1;
 use quorate_types::StateKey;
 use std::time::Duration;
@@ -92,7 +93,14 @@ impl Client {
     /// or has more than 64 entries.
     pub async fn read_current(&self, keys: &[StateKey<'_>]) -> Result<ProvenRead, ClientError> {
         check_keys(keys)?;
-        self.with_quorum(self.current_reads.read(keys)).await
+        self.read_current_boxed(keys).await
+    }
+
+    fn read_current_boxed<'a>(
+        &'a self,
+        keys: &'a [StateKey<'a>],
+    ) -> BoxFuture<'a, Result<ProvenRead, ClientError>> {
+        Box::pin(self.with_quorum(self.current_reads.read(keys)))
     }
 
     /// The height of a block that was the newest at some time during this call. 0 if a quorum has

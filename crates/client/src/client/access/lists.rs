@@ -12,6 +12,7 @@ use super::survey::{agreed, faults, is_lie, survey, unreadable};
 use crate::checks::{MAX_KEYS, check_role_name};
 use crate::error::ClientError;
 use crate::read::ListHeights;
+use futures_util::future::BoxFuture;
 use quorate_api::v1;
 use quorate_types::roles::{Budget, DEFAULT, PendingChanges, RoleKey, RoleNames, RoleRecord};
 use quorate_types::{
@@ -298,40 +299,43 @@ impl Access<'_> {
         Ok(self.listing(kind, name).await?.entries.into_values())
     }
 
-    async fn listing(&self, kind: Kind, name: &str) -> Result<Found, ClientError> {
-        let (client, floor) = (self.client, self.floor().await);
-        let weak = faults(&client.pool) + 1;
-        let (height, enough) = floor.as_ref().map_or((0, client.pool.quorum()), |height| (*height, weak));
-        let claims = claims::collect(client, (kind, name), height, enough).await?;
-        let is_long = name.is_empty() && matches!(kind, Kind::Clients | Kind::FormerClients);
-        let is_hearsay = is_long
-            && claims.gateways < weak
-            && floor.as_ref().map_or_else(|error| !is_lie(error), |_| claims.entries.len() > SHORT);
-        let witnesses = match floor {
-            _ if is_hearsay => claims.gateways,
-            Ok(_) if (is_long || kind == Kind::Holders) && claims.entries.len() > SHORT => weak,
-            Ok(_) => usize::MAX,
-            Err(error) if claims.gateways < weak => return Err(error),
-            Err(_) => weak,
-        };
-        let is_one_list = claims.entries.values().all(|by| by.len() == claims.gateways)
-            && claims.heights.iter().all(ListHeights::is_snapshot);
-        let all = claims.heights.iter().fold(None, |all, one| Some(one.with(all))).unwrap_or_default();
-        let mut heights = if is_one_list { ListHeights::at(all.first) } else { all };
-        let (mut found, mut doubted) = (BTreeMap::new(), Vec::new());
-        for (entry, by) in claims.entries {
-            if by.len() >= witnesses {
-                found.insert(entry.id, entry);
-            } else {
-                doubted.push((entry, by));
+    fn listing<'s>(&'s self, kind: Kind, name: &'s str) -> BoxFuture<'s, Result<Found, ClientError>> {
+        Box::pin(async move {
+            let (client, floor) = (self.client, self.floor().await);
+            let weak = faults(&client.pool) + 1;
+            let (height, enough) = floor.as_ref().map_or((0, client.pool.quorum()), |height| (*height, weak));
+            let claims = claims::collect(client, (kind, name), height, enough).await?;
+            let is_long = name.is_empty() && matches!(kind, Kind::Clients | Kind::FormerClients);
+            let is_hearsay = is_long
+                && claims.gateways < weak
+                && floor.as_ref().map_or_else(|error| !is_lie(error), |_| claims.entries.len() > SHORT);
+            let witnesses = match floor {
+                _ if is_hearsay => claims.gateways,
+                Ok(_) if (is_long || kind == Kind::Holders) && claims.entries.len() > SHORT => weak,
+                Ok(_) => usize::MAX,
+                Err(error) if claims.gateways < weak => return Err(error),
+                Err(_) => weak,
+            };
+            let is_one_list = claims.entries.values().all(|by| by.len() == claims.gateways)
+                && claims.heights.iter().all(ListHeights::is_snapshot);
+            let all = claims.heights.iter().fold(None, |all, one| Some(one.with(all))).unwrap_or_default();
+            let mut heights = if is_one_list { ListHeights::at(all.first) } else { all };
+            let (mut found, mut doubted) = (BTreeMap::new(), Vec::new());
+            for (entry, by) in claims.entries {
+                if by.len() >= witnesses {
+                    found.insert(entry.id, entry);
+                } else {
+                    doubted.push((entry, by));
+                }
             }
-        }
-        let is_as_sent = floor.is_err() || self.confirm((kind, name), height, doubted, &mut found).await?;
-        if is_long && is_one_list && !is_as_sent {
-            // The proofs may come from a later state than the list.
-            heights = ListHeights::at(self.newest().await?.height).with(Some(heights));
-        }
-        Ok(Found { entries: found, heights, is_hearsay })
+            let is_as_sent =
+                floor.is_err() || self.confirm((kind, name), height, doubted, &mut found).await?;
+            if is_long && is_one_list && !is_as_sent {
+                // The proofs may come from a later state than the list.
+                heights = ListHeights::at(self.newest().await?.height).with(Some(heights));
+            }
+            Ok(Found { entries: found, heights, is_hearsay })
+        })
     }
 
     /// Looks up each id in `doubted` with a proof, and puts the truth about it into `found`. Returns whether

@@ -4,6 +4,7 @@ use super::Access;
 use super::survey::{agreed, ask_one, caught_up, faults, is_lie, survey, unreadable, unreadable_from};
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway};
+use futures_util::future::BoxFuture;
 use quorate_api::v1;
 use quorate_types::{MemberSet, Pending, Seq, StateKey, TransactionId, rules};
 use std::collections::BTreeSet;
@@ -66,31 +67,39 @@ impl Access<'_> {
     /// # Errors
     /// If no gateway answers, a demanded proof is missing, or the only proof is false.
     pub async fn membership(&self) -> Result<Membership, ClientError> {
-        let height = match self.floor().await {
-            Ok(height) => height,
-            Err(lie) if is_lie(&lie) => {
-                let reported = self.reported_membership().await.ok();
-                return reported.filter(|found| found.evidence == Evidence::Agreement).ok_or(lie);
+        self.membership_boxed().await
+    }
+
+    fn membership_boxed(&self) -> BoxFuture<'_, Result<Membership, ClientError>> {
+        Box::pin(async move {
+            let height = match self.floor().await {
+                Ok(height) => height,
+                Err(lie) if is_lie(&lie) => {
+                    let reported = self.reported_membership().await.ok();
+                    return reported.filter(|found| found.evidence == Evidence::Agreement).ok_or(lie);
+                }
+                Err(_) => return self.reported_membership().await,
+            };
+            let mut found = self.proven_members(height).await?;
+            let pool = &self.client.pool;
+            let gateways = pool.gateways();
+            let asked = gateways.iter().map(|gateway| {
+                caught_up(gateway, height, move || async move {
+                    Ok(Some(reported(gateway).await?).filter(|found| found.height.get() >= height))
+                })
+            });
+            let reports = self.client.in_time(survey(self.client, asked.collect(), faults(pool) + 1)).await?;
+            let mut ids = BTreeSet::new();
+            for report in reports {
+                ids.extend(
+                    report.proposals.into_iter().take(rules::newest().max_proposals).map(|(id, _)| id),
+                );
             }
-            Err(_) => return self.reported_membership().await,
-        };
-        let mut found = self.proven_members(height).await?;
-        let pool = &self.client.pool;
-        let gateways = pool.gateways();
-        let asked = gateways.iter().map(|gateway| {
-            caught_up(gateway, height, move || async move {
-                Ok(Some(reported(gateway).await?).filter(|found| found.height.get() >= height))
-            })
-        });
-        let reports = self.client.in_time(survey(self.client, asked.collect(), faults(pool) + 1)).await?;
-        let mut ids = BTreeSet::new();
-        for report in reports {
-            ids.extend(report.proposals.into_iter().take(rules::newest().max_proposals).map(|(id, _)| id));
-        }
-        for some in Vec::from_iter(ids).chunks(AT_ONCE) {
-            found.proposals.extend(self.proven_proposals(some, found.height.get()).await?);
-        }
-        Ok(found)
+            for some in Vec::from_iter(ids).chunks(AT_ONCE) {
+                found.proposals.extend(self.proven_proposals(some, found.height.get()).await?);
+            }
+            Ok(found)
+        })
     }
 
     /// Returns the proposal `id` to change the members, verified by a proof. `None` means that no
