@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 
 /// The packages of the program `quorate`, each with its features.
 fn packages(options: &str) -> BTreeSet<String> {
-    let line = format!("tree --locked --prefix none --no-dedupe --format {{p}}[{{f}}] {options}");
+    let line = format!("tree --locked --prefix none --format {{p}}[{{f}}] {options}");
     let trees = cargo(&Vec::from_iter(line.split(' ')));
-    let tree = trees.split("\n\n").find(|tree| tree.starts_with("quorate v")).unwrap();
-    tree.lines().map(str::to_owned).collect()
+    // Later trees leave out what an earlier one has shown.
+    let tree = trees.split("\n\n").next().filter(|tree| tree.starts_with("quorate v")).unwrap();
+    tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
 #[test]
