@@ -8,14 +8,12 @@ import { join } from "node:path";
 import { after, afterEach, test } from "node:test";
 import { promisify } from "node:util";
 import { connect, decodeStatement } from "../../crates/client/js/src/node.js";
-import { PROGRAM, until } from "../../crates/client/js/test/support/testnet.js";
+import { HOST, PROGRAM, until } from "../../crates/client/js/test/support/testnet.js";
 import { go, launch, nextFrame, openTab, press, profile, shows, verifiedHeight } from "./support/browser.js";
 import { serve, within } from "./support/console.js";
 
 const home = await mkdtemp(join(tmpdir(), "quorate-console-"));
-// `dev` listens only on 127.0.0.1. The system hands out no port below 32768, so that of a killed replica stays free.
-const port = String(28_000 + 4 * (process.pid % 1_000));
-const dev = await serve({ directory: home, home }, "dev", "--port", port, "--ready-file", "ready");
+const dev = await serve({ directory: home, home }, "dev", "--port", "0", "--address", HOST, "--ready-file", "ready");
 const directory = (await until(() => readFile(join(home, "ready"), "utf8").catch(() => ""))).trim();
 const ledger = await connect({ genesis: await readFile(join(directory, "genesis.toml"), "utf8") });
 const browser = await launch();
