@@ -59,7 +59,8 @@ fn dependencies(lock: &str) -> String {
     let mut needed = BTreeSet::new();
     let mut next: Vec<usize> = named("quorate-simulator").into_iter().collect();
     while let Some(package) = next.pop() {
-        if needed.insert(package) {
+        // The lock file also lists what unit tests need, and that crate would bring in the whole client.
+        if Some(package) != named("quorate-test-support") && needed.insert(package) {
             next.extend(values(packages[package], "dependencies").into_iter().filter_map(named));
         }
     }

@@ -9,5 +9,5 @@ pub(crate) mod released_clients;
 mod reopened;
 mod reopened_for_released_clients;
 mod roles_for_released_clients;
-pub(crate) mod stored_ledgers;
+mod stored_ledgers;
 pub(crate) mod upgrades;

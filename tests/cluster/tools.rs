@@ -2,5 +2,6 @@
 
 mod bench;
 pub(crate) mod commands;
+mod ledger_check;
 mod references;
 pub(crate) mod terminal;

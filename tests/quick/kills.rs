@@ -1,11 +1,11 @@
 //! Kills replicas, and checks receipts and ledgers afterwards.
 
-use crate::support::harness::{Place, until};
-use crate::support::writes::{put, verify_ledger};
+use support::harness::{Place, until};
+use support::writes::{put, verify_ledger};
 
 #[test]
 fn killed_primaries_are_replaced_and_come_back() {
-    let place = Place::beside_others(10);
+    let place = Place::new();
     let net = place.testnet(&[]);
     for round in 0..3 {
         put(&net, 2 * round);
@@ -21,7 +21,7 @@ fn killed_primaries_are_replaced_and_come_back() {
 
 #[test]
 fn killing_all_replicas_loses_no_acknowledged_write() {
-    let place = Place::beside_others(11);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "4"]);
     let mut height = 0;
     for round in 0..4 {

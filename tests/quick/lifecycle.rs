@@ -1,7 +1,7 @@
 //! Tests that `quorate dev` starts a ledger, and leaves no processes or files behind.
 
-use crate::support::harness::{Place, appears, is_alive, signal, until};
 use std::process::{Child, Stdio};
+use support::harness::{Place, appears, is_alive, signal, until};
 
 fn dev(place: &Place) -> Child {
     let ready = place.path("ready");
@@ -25,7 +25,7 @@ fn dev(place: &Place) -> Child {
 #[test]
 fn dev_is_four_processes_that_end_with_it_and_leave_no_file() {
     for name in ["INT", "TERM"] {
-        let place = Place::beside_others(1);
+        let place = Place::new();
         let mut child = dev(&place);
         let replicas = children(child.id());
         assert_eq!(replicas.len(), 4, "four child processes");
@@ -41,7 +41,7 @@ fn dev_is_four_processes_that_end_with_it_and_leave_no_file() {
 
 #[test]
 fn replicas_end_with_a_killed_supervisor_and_the_next_dev_cleans_up() {
-    let place = Place::beside_others(2);
+    let place = Place::new();
     let mut child = dev(&place);
     let replicas = children(child.id());
     child.kill().unwrap();
@@ -58,7 +58,7 @@ fn replicas_end_with_a_killed_supervisor_and_the_next_dev_cleans_up() {
 
 #[test]
 fn dev_runs_a_command_and_returns_its_exit_code() {
-    let place = Place::beside_others(3);
+    let place = Place::new();
     let quorate = env!("CARGO_BIN_EXE_quorate");
     let arguments = ["dev", "--port", "0", "--address", &place.address, "--"];
     let put = place.run(&[&arguments[..], &[quorate, "kv", "put", "a", "b"]].concat());

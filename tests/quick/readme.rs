@@ -1,16 +1,16 @@
 //! Runs the session and the Rust code of README.md. The tests of the Python client run its Python
-//! code.
+//! code. This is a program of its own, so that no busy test changes what the session prints.
 
-use crate::support::harness::Place;
-use crate::support::pages;
-use crate::support::readme::{README, run_session};
 use quorate_client::Client;
 use std::error::Error;
 use std::path::Path;
+use support::harness::Place;
+use support::pages;
+use support::readme::{README, run_session};
 
 #[test]
 fn the_session_prints_what_the_readme_shows() {
-    run_session(&Place::new(204));
+    run_session(&Place::new());
 }
 
 async fn example(genesis: &Path, key: &Path) -> Result<(String, Option<Vec<u8>>), Box<dyn Error>> {
@@ -27,7 +27,7 @@ fn the_rust_code_of_the_readme_runs() {
     let indented: String = code.lines().flat_map(|line| ["    ", line, "\n"]).collect();
     assert!(include_str!("readme.rs").contains(&indented), "`example` differs from the README");
 
-    let place = Place::beside_others(205);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     let (genesis, key) = (net.dir().join("genesis.toml"), net.dir().join("keys/client.pem"));
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -1,6 +1,5 @@
 //! Tests the Rust client's API against four replicas.
 
-use crate::timing::within;
 use futures_util::future::{join_all, try_join_all};
 use quorate::DevLedger;
 use quorate_client::{
@@ -8,6 +7,7 @@ use quorate_client::{
     Session, TransactionResult,
 };
 use std::time::{Duration, Instant};
+use support::timing::within;
 
 /// How long a test waits for a change. Every expiring key in these tests expires within this time.
 const LONG: Duration = Duration::from_secs(20);

@@ -5,11 +5,9 @@
 mod addresses;
 mod commands;
 mod lies;
-mod roles;
 mod sql;
 mod writer;
 
-use crate::timing::within;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -28,6 +26,7 @@ use quorate_types::{Epoch, Seq, StateKey, TransactionId};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use support::timing::within;
 use tonic::transport::Channel;
 use tower_service::Service;
 

@@ -2,11 +2,3 @@
 
 mod client_calls;
 mod lying_gateways;
-#[allow(dead_code)]
-#[path = "../../../tests/cluster/support/needs.rs"]
-mod needs;
-#[allow(dead_code)]
-#[path = "../../../tests/cluster/support/postgres.rs"]
-mod postgres;
-#[path = "../../../tests/cluster/support/timing.rs"]
-mod timing;

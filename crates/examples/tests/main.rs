@@ -2,12 +2,10 @@
 
 #[allow(dead_code, reason = "the page shows a `main`")]
 mod page;
-#[path = "../../../tests/cluster/support/pages.rs"]
-mod pages;
 mod play;
 mod roles;
 mod rust_guide;
 mod second_application;
 mod services;
-#[path = "../../../tests/cluster/support/shown.rs"]
-mod shown;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-examples");

@@ -4,14 +4,13 @@
 //! This file is both the test and a `quorate` program that includes the application. To start the
 //! program, the test runs its own executable with `AS_PROGRAM` set in the environment.
 
+use libtest_mimic::{Arguments, Trial};
 use quorate::{Application, Execution, Namespace, TransactionContext};
 use serde_json::Value;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Command, ExitCode, Output};
+use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use support::harness::{Net, Place, until, words};
+use support::scrape;
 
 /// This declaration is a compile-time test that a program can choose its own allocator. It would
 /// not compile if the `quorate` library also set a global allocator.
@@ -42,94 +41,70 @@ fn main() -> ExitCode {
     if std::env::var_os(AS_PROGRAM).is_some() {
         return quorate::main_with(vec![Arc::new(Careless)]);
     }
-    a_panic_fails_one_transaction_on_every_replica();
-    a_ledger_that_a_panic_stopped_starts_again();
-    only_readers_of_a_private_ledger_see_the_message();
-    println!("3 passed, 0 failed");
-    ExitCode::SUCCESS
+    let tests = vec![
+        trial(a_panic_fails_one_transaction_on_every_replica),
+        trial(a_ledger_that_a_panic_stopped_starts_again),
+        trial(only_readers_of_a_private_ledger_see_the_message),
+    ];
+    libtest_mimic::run(&Arguments::from_args(), tests).exit_code()
 }
 
-fn run(directory: &Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(arguments).current_dir(directory).env(AS_PROGRAM, "1").env("HOME", directory);
-    command.output().unwrap()
-}
-
-fn succeed(directory: &Path, arguments: &[&str]) -> String {
-    let output = run(directory, arguments);
-    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
-fn until_all_vote(net: &Path) {
-    let start = Instant::now();
-    while !run(net, &["status"]).status.success() {
-        assert!(start.elapsed() < Duration::from_secs(60), "some replica does not vote");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+/// Names a test after its function, and gives it a place whose commands run this program.
+fn trial(test: impl FnOnce(&Place) + Send + 'static) -> Trial {
+    Trial::test(std::any::type_name_of_val(&test).trim_start_matches("panics::"), || {
+        let mut place = Place::of(std::env::current_exe()?);
+        place.environment.push((AS_PROGRAM, "1".into()));
+        test(&place);
+        Ok(())
+    })
 }
 
 /// Reads the current value of the application's `key` from node0.
-fn over_http(net: &Path, key: &str) -> Value {
-    let status: Value = serde_json::from_slice(&run(net, &["-o", "json", "status"]).stdout).unwrap();
-    let address = status["nodes"][0]["api"].as_str().unwrap().trim_start_matches("http://");
-    let (mut node, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
-    node.write_all(format!("GET /v1/app/{key}?read=current&wait_ms=30000 HTTP/1.0\r\n\r\n").as_bytes())
-        .unwrap();
-    node.read_to_string(&mut answer).unwrap();
+fn over_http(net: &Net<'_>, key: &str) -> Value {
+    let answer = scrape::get(&net.api(0), &format!("/v1/app/{key}?read=current&wait_ms=30000"));
     serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
 }
 
 /// Stops the replicas, and checks that their ledgers are equal. Also replays one replica's blocks,
 /// and checks that the replay produces the same headers.
-fn check_ledgers(net: &Path) {
-    succeed(net, &["testnet", "down"]);
+fn check_ledgers(net: &Net<'_>) {
+    net.succeed(&["testnet", "down"]);
     for other in ["node1", "node2", "node3"] {
-        succeed(net, &["verify", "compare", "node0", other]);
+        net.succeed(&["verify", "compare", "node0", other]);
     }
-    succeed(net, &["verify", "node1", "--replay"]);
+    net.succeed(&["verify", "node1", "--replay"]);
 }
 
-fn a_panic_fails_one_transaction_on_every_replica() {
-    let place = tempfile::tempdir().unwrap();
-    let net = place.path().join("net");
-    let new = ["testnet", "new", "net", "--app", "careless", "--base-port", "0", "--checkpoint-every", "8"];
-    succeed(place.path(), &new);
-    succeed(place.path(), &["testnet", "up", "net", "--detach"]);
+fn a_panic_fails_one_transaction_on_every_replica(place: &Place) {
+    let net = place.testnet(&words("--app careless --checkpoint-every 8"));
     let panics = || {
-        let output = run(&net, &["-o", "json", "tx", "submit", "--payload", ""]);
+        let output = net.run(&["-o", "json", "tx", "submit", "--payload", ""]);
         let error: Value = serde_json::from_slice(&output.stderr).unwrap();
         assert_eq!((output.status.code(), &error["code"]), (Some(5), &Value::from("Q0417")), "{error}");
         error["txid"].as_str().unwrap().to_owned()
     };
     for _ in 0..2 {
         let failed = panics();
-        succeed(&net, &["tx", "submit", "--payload", "abc"]);
-        let why = succeed(&net, &["why"]);
+        net.succeed(&["tx", "submit", "--payload", "abc"]);
+        let why = net.text("why");
         assert!(why.contains(&failed) && why.contains("index out of bounds"), "{why}");
         // The restarted replica executes the failed transaction again, and the application panics
         // again.
-        succeed(&net, &["testnet", "restart", "1"]);
-        until_all_vote(&net);
+        net.succeed(&["testnet", "restart", "1"]);
+        until("all replicas vote", || net.status().0);
     }
     panics();
     assert_eq!(over_http(&net, "last")["value"], "abc", "the write before the panic is undone");
     check_ledgers(&net);
-    let log = std::fs::read_to_string(net.join("node2/node.log")).unwrap();
+    let log = std::fs::read_to_string(net.dir().join("node2/node.log")).unwrap();
     assert!(log.contains("application_panicked"), "{log}");
 }
 
 /// The message of a panic may quote a transaction, and anybody may ask a node for its status.
-fn only_readers_of_a_private_ledger_see_the_message() {
-    let place = tempfile::tempdir().unwrap();
-    let net = place.path().join("net");
-    let new = "testnet new net --app careless --base-port 0 --private -n 1 --allow-crash-only";
-    succeed(place.path(), &Vec::from_iter(new.split(' ')));
-    succeed(place.path(), &["testnet", "up", "net", "--detach"]);
-    run(&net, &["tx", "submit", "--payload", ""]);
-    let (reader, stranger) =
-        (run(&net, &["why"]), run(place.path(), &["--genesis", "net/genesis.toml", "why"]));
-    succeed(&net, &["testnet", "down"]);
+fn only_readers_of_a_private_ledger_see_the_message(place: &Place) {
+    let net = place.testnet(&words("--app careless --private -n 1 --allow-crash-only"));
+    net.run(&["tx", "submit", "--payload", ""]);
+    let (reader, stranger) = (net.run(&["why"]), place.run(&["--genesis", "net/genesis.toml", "why"]));
     let [reader, stranger] = [reader, stranger].map(|output| String::from_utf8(output.stdout).unwrap());
     assert!(reader.contains("index out of bounds"), "{reader}");
     assert!(
@@ -141,19 +116,14 @@ fn only_readers_of_a_private_ledger_see_the_message() {
 /// This test starts an archived ledger, written by a version of Quorate that did not catch panics.
 /// Under that version, all replicas crashed on the same transaction, and crashed again on every
 /// restart.
-fn a_ledger_that_a_panic_stopped_starts_again() {
-    let place = tempfile::tempdir().unwrap();
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/ledgers/format-1/panicked.tar.gz");
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(place.path()).status();
-    assert!(unpacked.unwrap().success(), "{archive} is unpacked");
-    let net = place.path().join("panicked");
-    succeed(&net, &["testnet", "up", "--detach", "--only", "0,1,2,3"]);
-    until_all_vote(&net);
+fn a_ledger_that_a_panic_stopped_starts_again(place: &Place) {
+    let net = place.unpacked("format-1", "panicked");
+    net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2,3"]);
+    until("all replicas vote", || net.status().0);
     // The ledger already has two payloads that begin with "a", so this one is the third.
-    let committed: Value =
-        serde_json::from_str(&succeed(&net, &["-o", "json", "tx", "submit", "--payload", "abe"])).unwrap();
+    let committed = net.json(&["tx", "submit", "--payload", "abe"]);
     assert_eq!(committed["output"], "\u{3}", "{committed}");
-    let why = succeed(&net, &["why"]);
+    let why = net.text("why");
     assert!(why.contains("index out of bounds"), "{why}");
     check_ledgers(&net);
 }

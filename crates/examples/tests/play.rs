@@ -1,50 +1,13 @@
 //! Runs the example applications on testnets of real replicas, as `docs/develop/applications.md` describes.
 
-use crate::pages;
-use crate::shown;
 use quorate_client::{Client, Ed25519Signer, Outcome, Session};
 use quorate_crypto::{Signer, sha256};
 use quorate_examples::balance_key;
 use quorate_types::{PublicKey, StateKey, TransactionResult};
 use std::io::{Read, Write};
-use std::path::Path;
-use std::process::Command;
-
-/// A testnet whose ledger runs one application. Dropping this value stops the testnet.
-struct Net(tempfile::TempDir);
-
-impl Net {
-    fn new(app: &str) -> Self {
-        let net = Self(tempfile::tempdir().unwrap());
-        net.run(&["testnet", "new", "net", "--app", app, "--base-port", "0", "--open"]);
-        net.run(&["testnet", "up", "net", "--detach"]);
-        net
-    }
-
-    fn dir(&self) -> &Path {
-        self.0.path()
-    }
-
-    fn run(&self, arguments: &[&str]) -> String {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-examples"));
-        let output =
-            command.args(arguments).current_dir(self.dir()).env("HOME", self.dir()).output().unwrap();
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
-    }
-
-    async fn client(&self) -> Client {
-        let net = self.dir().join("net");
-        let builder = Client::builder().genesis_file(net.join("genesis.toml")).unwrap();
-        builder.key_file(net.join("keys/client.pem")).unwrap().connect().await.unwrap()
-    }
-}
-
-impl Drop for Net {
-    fn drop(&mut self) {
-        self.run(&["testnet", "down", "net"]);
-    }
-}
+use support::harness::Place;
+use support::pages;
+use support::shown;
 
 #[test]
 fn the_commands_in_applications_md_work() {
@@ -53,16 +16,17 @@ fn the_commands_in_applications_md_work() {
     blocks.retain(|block| block.contains("testnet up"));
     assert_eq!(blocks.len(), 1);
     let place = tempfile::tempdir().unwrap();
-    pages::run(blocks[0], env!("CARGO_BIN_EXE_quorate-examples"), place.path(), place.path());
+    pages::run(blocks[0], crate::PROGRAM, place.path(), place.path());
     let printed = std::fs::read_to_string(place.path().join("output")).unwrap();
     assert_eq!(shown::first_missing(shown::output_of(page, blocks[0]), &printed), None, "{printed}");
 }
 
 #[tokio::test]
 async fn http_serves_an_added_kv_beside_the_application_of_the_genesis() {
-    let net = Net::new("tokens");
+    let place = Place::of(crate::PROGRAM);
+    let net = place.testnet(&["--app", "tokens", "--open"]);
     let run = |key: &str, line: &[&str]| {
-        net.run(&[line, &["--genesis", "net/genesis.toml", "--timeout", "60s", "--key", key]].concat())
+        place.succeed(&[line, &["--genesis", "net/genesis.toml", "--timeout", "60s", "--key", key]].concat())
     };
     run("net/keys/operator.pem", &["app", "add", "kv"]);
     run("net/keys/client.pem", &["kv", "put", "issuer", "nobody"]);
@@ -106,14 +70,15 @@ async fn balance(client: &Client, owner: &PublicKey) -> u64 {
 /// Only a program with the application can execute the last blocks, so it does the reopening.
 #[tokio::test]
 async fn tokens_outlast_the_loss_of_two_disks() {
-    let net = Net::new("tokens");
+    let place = Place::of(crate::PROGRAM);
+    let net = place.testnet(&["--app", "tokens", "--open"]);
     let issuer = net.client().await;
     assert_eq!(answer(&issuer.execute_payload("tokens", b"issue 100").await.unwrap()), (true, "100".into()));
-    net.run(&["testnet", "down", "net"]);
+    place.succeed(&["testnet", "down", "net"]);
     for node in ["node0", "node2"] {
-        std::fs::remove_dir_all(net.dir().join("net").join(node).join("data")).unwrap();
+        std::fs::remove_dir_all(net.dir().join(node).join("data")).unwrap();
     }
-    net.run(&["testnet", "reopen", "net"]);
+    place.succeed(&["testnet", "reopen", "net"]);
     let (again, payee) = (net.client().await, Ed25519Signer::generate().public_key());
     assert_ne!(again.trust().ledger(), issuer.trust().ledger());
     let pay = format!("pay {} 30", hex::encode(payee.0));
@@ -124,7 +89,8 @@ async fn tokens_outlast_the_loss_of_two_disks() {
 /// Two concurrent payments each spend the whole balance. Only one may take effect.
 #[tokio::test]
 async fn tokens_cannot_be_spent_twice() {
-    let net = Net::new("tokens");
+    let place = Place::of(crate::PROGRAM);
+    let net = place.testnet(&["--app", "tokens", "--open"]);
     let issuer = net.client().await;
     assert_eq!(answer(&issuer.execute_payload("tokens", b"issue 100").await.unwrap()), (true, "100".into()));
     let (alice, bob) = (Ed25519Signer::generate(), Ed25519Signer::generate());
@@ -142,12 +108,13 @@ async fn tokens_cannot_be_spent_twice() {
     assert_eq!(answer(&refused), (false, "another client issues these tokens".into()));
     // `verify --replay` executes the transactions again, so it succeeds only if it also runs the
     // example application.
-    net.run(&["--genesis", "net/genesis.toml", "verify", "net/node0", "--replay"]);
+    place.succeed(&["--genesis", "net/genesis.toml", "verify", "net/node0", "--replay"]);
 }
 
 #[tokio::test]
 async fn all_players_together_deal_a_hand() {
-    let net = Net::new("poker");
+    let place = Place::of(crate::PROGRAM);
+    let net = place.testnet(&["--app", "poker", "--open"]);
     let first = net.client().await;
     let second = first.signing_as(Ed25519Signer::generate(), Session::random());
     let play = async |player: &Client, text: String| {

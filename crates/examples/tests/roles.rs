@@ -1,7 +1,5 @@
 //! Runs the example `partners`, and checks what its roles allow through the Rust client.
 
-use crate::pages;
-use crate::shown;
 use quorate::DevLedger;
 use quorate_client::lease::Taken;
 use quorate_client::roles::{Budget, Grant, KeyRange, LedgerChange, Rights, RoleRefusal};
@@ -13,6 +11,8 @@ use quorate_examples::{NEWS, Tokens, consortium};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use support::pages;
+use support::shown;
 use tokio::task::JoinSet;
 
 const ORGANISATIONS: [&str; 3] = ["acme", "globex", "initech"];
@@ -113,7 +113,7 @@ fn the_example_prints_what_the_page_shows() {
     blocks.retain(|block| block.contains("partners"));
     assert_eq!(blocks.len(), 1);
     let place = tempfile::tempdir().unwrap();
-    pages::run(blocks[0], env!("CARGO_BIN_EXE_quorate-examples"), place.path(), place.path());
+    pages::run(blocks[0], crate::PROGRAM, place.path(), place.path());
     let printed = std::fs::read_to_string(place.path().join("output")).unwrap();
     assert_eq!(shown::first_missing(shown::output_of(page, blocks[0]), &printed), None, "{printed}");
 }

@@ -1,11 +1,11 @@
 //! Runs the code of `docs/develop/rust.md` and of the Rust client's README, and compares what it
 //! prints with the page. This file has its own process, because the code uses relative paths.
 
-use crate::shown;
 use std::path::Path;
-use std::process::{Command, Output};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use support::harness::{Place, until, words};
+use support::pages::blocks_in;
+use support::shown;
 
 type Result = std::result::Result<(), Box<dyn std::error::Error>>;
 
@@ -193,38 +193,22 @@ async fn readme() -> Result {
     Ok(())
 }
 
-fn blocks(page: &str, language: &str) -> Vec<String> {
-    let begin = format!("```{language}\n");
-    page.split(&begin).skip(1).map(|rest| rest.split_once("```").unwrap().0.to_owned()).collect()
-}
-
-fn quorate(arguments: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-examples"));
-    command.args(arguments.split(' ')).env_clear().env("HOME", std::env::current_dir().unwrap());
-    command.output().unwrap()
-}
-
-fn succeed(arguments: &str) {
-    let output = quorate(arguments);
-    assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
-}
-
 fn copy_replacing(from: impl AsRef<Path>, to: impl AsRef<Path>, old: &str, new: &str) {
     std::fs::write(to, std::fs::read_to_string(from).unwrap().replace(old, new)).unwrap();
 }
 
 /// The testnet `mynet` in the current directory. Dropping this value stops the testnet.
-struct Running;
+struct Running<'p>(&'p Place);
 
-impl Drop for Running {
+impl Drop for Running<'_> {
     fn drop(&mut self) {
-        quorate("testnet down mynet");
+        self.0.run(&words("testnet down mynet"));
     }
 }
 
 /// Starts the stopped testnet again with TLS, and puts a client's files into the current directory.
-fn restart_with_tls() -> Running {
-    succeed("tls new --host 127.0.0.1");
+fn restart_with_tls(place: &Place) -> Running<'_> {
+    place.succeed(&words("tls new --host 127.0.0.1"));
     std::fs::rename("ca.pem", "trust.pem").unwrap();
     std::fs::copy("mynet/keys/client.pem", "client.pem").unwrap();
     copy_replacing("mynet/genesis.toml", "genesis.toml", "http://", "https://");
@@ -234,31 +218,29 @@ fn restart_with_tls() -> Running {
         copy_replacing(&config, &config, "[api]", api);
     }
     // Without `--only`, the command would wait for a commit over plain HTTP.
-    succeed("testnet up mynet --detach --only 0,1,2,3");
-    let (running, start) = (Running, Instant::now());
-    while !quorate("--genesis genesis.toml --tls-trust trust.pem status").status.success() {
-        assert!(start.elapsed() < Duration::from_secs(60), "the replicas do not vote");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    place.succeed(&words("testnet up mynet --detach --only 0,1,2,3"));
+    let running = Running(place);
+    let status = words("--genesis genesis.toml --tls-trust trust.pem status");
+    until("the replicas vote", || place.run(&status).status.success());
     running
 }
 
 #[tokio::test]
 async fn the_examples_print_what_the_page_shows() {
-    let place = tempfile::tempdir().unwrap();
-    std::env::set_current_dir(&place).unwrap();
-    let running = Running;
-    for command in blocks(PAGE, "sh")[0].lines() {
-        succeed(command.strip_prefix("quorate ").unwrap());
+    let place = Place::of(crate::PROGRAM);
+    std::env::set_current_dir(&place.dir).unwrap();
+    let running = Running(&place);
+    for command in blocks_in(PAGE, "sh")[0].lines() {
+        place.succeed(&words(command.strip_prefix("quorate ").unwrap()));
     }
     guide().await.unwrap();
     readme().await.unwrap();
     drop(running);
-    let _running = restart_with_tls();
+    let _running = restart_with_tls(&place);
     with_tls().await.unwrap();
 
     let printed = PRINTED.lock().unwrap();
-    let shown: String = blocks(PAGE, "rust").iter().map(|code| shown::output_of(PAGE, code)).collect();
+    let shown: String = blocks_in(PAGE, "rust").iter().map(|code| shown::output_of(PAGE, code)).collect();
     assert_eq!(shown::first_missing(&shown, &printed), None, "{printed}");
     assert_eq!(shown.lines().count(), printed.lines().count(), "{printed}");
 }
@@ -267,10 +249,10 @@ async fn the_examples_print_what_the_page_shows() {
 fn the_pages_have_the_same_code() {
     let words = |code: &str| code.split_whitespace().collect::<String>();
     for page in [PAGE, include_str!("../../client/README.md")] {
-        let blocks = blocks(page, "rust");
+        let blocks = blocks_in(page, "rust");
         assert!(!blocks.is_empty());
         for block in blocks {
-            assert!(words(include_str!("rust_guide.rs")).contains(&words(&block)), "{block}");
+            assert!(words(include_str!("rust_guide.rs")).contains(&words(block)), "{block}");
         }
     }
 }

@@ -1,9 +1,6 @@
 //! Tests endpoints over real sockets: which peers they accept, and whether frames arrive, including
 //! after a restart.
 
-#[path = "../../../tests/cluster/support/timing.rs"]
-mod timing;
-
 use bytes::Bytes;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_network::{Addresses, Config, Network, NetworkEvent, Stream};
@@ -11,6 +8,7 @@ use quorate_types::{Epoch, LedgerId, Member, Members, ReplicaId};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use support::timing;
 use tokio::sync::mpsc::Receiver;
 
 const TIMEOUT: Duration = Duration::from_secs(20);

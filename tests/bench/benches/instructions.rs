@@ -4,7 +4,7 @@
 //! counts only with each other.
 //!
 //! Run `cargo bench -p quorate-bench --bench instructions`. It needs valgrind and `cargo install
-//! gungraun-runner --version 0.20.0`.
+//! gungraun-runner --version 0.20.2`.
 
 #[path = "../src/hot.rs"]
 mod hot;

@@ -17,8 +17,6 @@ mod plot;
 mod processes;
 mod reopen;
 mod scale;
-#[path = "../../cluster/support/scrape.rs"]
-mod scrape;
 mod size;
 mod soak;
 mod speed;

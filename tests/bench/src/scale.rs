@@ -3,7 +3,6 @@
 
 use crate::net::Net;
 use crate::processes::{Running, cpu_seconds};
-use crate::scrape;
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Answer, Cluster, Costs, LinkFaults, Meter, Setup};
 use quorate_types::{Operation, Operations, Parameters, ReplicaId, SignedTransaction};
@@ -12,6 +11,7 @@ use std::fmt;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
+use support::scrape;
 
 /// The cluster sizes.
 const SIZES: [u16; 8] = [4, 7, 10, 13, 16, 19, 25, 31];

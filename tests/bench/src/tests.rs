@@ -4,8 +4,7 @@ use super::*;
 
 /// The path of the `quorate` binary that was built together with these tests.
 fn quorate() -> PathBuf {
-    let own = std::env::current_exe().unwrap();
-    own.ancestors().map(|place| place.with_file_name("quorate")).find(|path| path.is_file()).unwrap()
+    support::harness::built("quorate")
 }
 
 fn row<'t>(table: &'t str, name: &str) -> &'t str {

@@ -1,7 +1,5 @@
 //! Clients with small budgets flood all gateways (A15, A16).
 
-use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
-use crate::support::verify_ledgers::{read, trust};
 use futures_util::future::join_all;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::v1::outcome::Result as Answer;
@@ -14,6 +12,8 @@ use quorate_types::{
     SignedTransaction, Transaction, TransactionResult, governance, operation,
 };
 use std::time::{Duration, Instant, SystemTime};
+use support::harness::{Net, Place, all_equal, same_in_all, until};
+use support::ledgers::{read, trust};
 
 const MIB: usize = 1 << 20;
 const LARGE_BYTES: usize = 100_000;
@@ -84,7 +84,7 @@ async fn client(net: &Net<'_>, key: &str) -> Client {
 #[test]
 #[ignore = "a busy machine can change the view by itself; `.ci/full roles` runs it"]
 fn a_client_with_10_mib_adds_under_60_and_changes_no_view() {
-    let place = Place::new(1);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let trust = trust(&net.dir());
     let ledger = quorate_crypto::genesis_ledger_id(trust.genesis());

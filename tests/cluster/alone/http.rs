@@ -3,13 +3,13 @@
 use super::sql::{fast, run, spread};
 use crate::ledger::contracts::counter;
 use crate::ledger::verified::{Caller, Proxy};
-use crate::support::harness::Place;
-use crate::support::process::Process;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
+use support::harness::Place;
+use support::process::Process;
 
 const DELAY: Duration = Duration::from_millis(50);
 
@@ -43,7 +43,7 @@ fn write_rate(proxy: &Proxy) -> f64 {
 #[test]
 #[ignore = "takes minutes: `.ci/full http` runs it"]
 fn writes_beside_the_rust_client() {
-    let place = Place::new(481);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     run(&net, "testnet up --detach");
     let proxy = Proxy::of(fast(&net, "--color never"), "");
@@ -89,7 +89,7 @@ fn far(to: String) -> String {
 #[test]
 #[ignore = "takes minutes: `.ci/full http` runs it"]
 fn how_often_members_agree_under_full_load_on_slow_links() {
-    let place = Place::new(482);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     run(&net, "testnet up --detach --links");
     std::fs::write(net.dir().join("count.wasm"), counter(1)).unwrap();

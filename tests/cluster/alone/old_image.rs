@@ -2,10 +2,10 @@
 //! replica records its inputs in a file, so the test can see who sent which statements.
 
 use crate::operate::recording::recordings;
-use crate::support::harness::{Net, Place, all_equal, copy, until};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Stdio;
+use support::harness::{Net, Place, all_equal, copy, until};
 
 /// The files in which `member` recorded its inputs. Each start of the member creates one file.
 fn starts(net: &Net<'_>, member: usize) -> Vec<PathBuf> {
@@ -47,7 +47,7 @@ fn arrivals_from(received: &Value, signer: usize) -> Vec<u64> {
 ///   replica now knows that it has lost votes, so it must still sign nothing.
 #[test]
 fn d6_a_replica_with_an_old_disk_image_signs_nothing() {
-    let mut place = Place::new(88);
+    let mut place = Place::new();
     let directory = place.path("recordings");
     place.environment.push(("QUORATE_NODE__RECORD", directory));
     let net = place.testnet_with_links();

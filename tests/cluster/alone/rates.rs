@@ -1,12 +1,12 @@
 //! Checks the metrics of a busy testnet.
 
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::load::Load;
-use crate::support::scrape;
-use crate::support::timing::is_timed;
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
+use support::harness::{Net, Place, all_equal, until};
+use support::load::Load;
+use support::scrape;
+use support::timing::is_timed;
 
 fn total(net: &Net<'_>, name: &str) -> f64 {
     scrape::total(&net.dir(), name, "")
@@ -25,7 +25,7 @@ fn sums(net: &Net<'_>, name: &str) -> (f64, f64) {
 
 #[test]
 fn sent_messages_are_received() {
-    let place = Place::new(41);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     until("all replicas have the same blocks", || all_equal(&net));
@@ -42,7 +42,7 @@ fn sent_messages_are_received() {
 
 #[test]
 fn batches_grow_under_256_clients() {
-    let place = Place::new(22);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, 256);
     load.progress(1_000);
@@ -68,7 +68,7 @@ fn batches_grow_under_256_clients() {
 /// C5: a client gets at most the rate that the operator allows, and other clients are not affected.
 #[test]
 fn one_client_submits_no_faster_than_its_rate() {
-    let mut place = Place::new(102);
+    let mut place = Place::new();
     place.environment.push(("QUORATE_API__CLIENT_RATE", "20".into()));
     let net = place.testnet(&[]);
     let load = Load::start_at(&net, 32, vec![net.api(0)]);
@@ -130,7 +130,7 @@ fn check_metrics(net: &Net<'_>, expressions: &[String]) -> usize {
 
 #[test]
 fn alerts_and_dashboard_name_metrics_that_exist() {
-    let place = Place::beside_others(27);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     let alerts = deployed("prometheus/alerts.yml");

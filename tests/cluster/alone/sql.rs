@@ -1,12 +1,12 @@
 //! Measures copies of 100,000 and of a million writes, with the optimised program in `QUORATE_FAST`.
 
 use crate::ledger::sql::{Db, postgres};
-use crate::support::harness::{Net, Place};
-use crate::support::process::Process;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::process::{Command, Stdio};
 use std::time::Instant;
+use support::harness::{Net, Place};
+use support::process::Process;
 
 const RUNS: usize = 3;
 
@@ -55,7 +55,7 @@ fn name(db: &Db<'_>) -> &'static str {
 #[test]
 #[ignore = "takes minutes: `.ci/full sql` runs it"]
 fn a_million_writes_need_level_memory_and_use_an_index() {
-    let place = Place::new(459);
+    let place = Place::new().with_huge_pages();
     let Some(postgres) = postgres(&["fsync=on", "shared-buffers=128MB"]) else { return };
     let net = testnet(&place);
     let (mut measured, mut written) = (Vec::new(), 0);
@@ -123,7 +123,7 @@ fn a_follower_catches_up_faster_than_the_ledger_commits() {
     let Some(postgres) = postgres(&["fsync=on", "shared-buffers=128MB"]) else { return };
     let mut ratios = [Vec::new(), Vec::new()];
     for round in 0..RUNS {
-        let place = Place::new(460);
+        let place = Place::new().with_huge_pages();
         let net = testnet(&place);
         let begun = Instant::now();
         run(&net, "tx bench --clients 1000 --duration 15s");

@@ -1,12 +1,12 @@
 //! Tests replicas that compute different results for one block: no quorum certifies the block, and
 //! clients get no outcome.
 
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::scrape;
-use crate::support::timing::within;
 use serde_json::Value;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+use support::harness::{Net, Place, all_equal, until};
+use support::scrape;
+use support::timing::within;
 
 /// The replicas in whose memory the test flips a bit. They then compute wrong results, as if they
 /// ran another version of an application.
@@ -49,7 +49,7 @@ impl Drop for Waiting {
 
 #[test]
 fn two_results_of_one_block_are_reported_within_five_seconds() {
-    let place = Place::new(89);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "flag", "up"]);
     let line = "corrupt-key = \"flag\"\n";

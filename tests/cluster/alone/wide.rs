@@ -1,14 +1,10 @@
 //! Ledgers on links of 10 Mbit/s, with a round trip of 80 ms.
 
-use crate::support::harness::{Net, Place, pause, until};
-use crate::support::load::Load;
-use crate::support::scrape;
 use std::process::Stdio;
 use std::time::Instant;
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use support::harness::{Net, Place, pause, until, words};
+use support::load::Load;
+use support::scrape;
 
 fn slow_down(net: &Net<'_>) {
     for node in 0..4 {
@@ -22,7 +18,7 @@ fn received(net: &Net<'_>, node: usize) -> f64 {
 
 #[test]
 fn large_values_fill_the_links_and_the_tools_say_so() {
-    let place = Place::new(291);
+    let place = Place::new();
     let net = place.testnet_with_links();
     slow_down(&net);
     let mut bench = net.command(&words("-q tx bench -c 16 --size 100000 -d 60s"));
@@ -80,13 +76,13 @@ fn a_wiped_member_receives_its_data_once(place: &Place, is_pruned: bool) {
 #[test]
 #[ignore = "takes a minute; `.ci/full wide` runs it"]
 fn a_wiped_member_fetches_the_blocks_once() {
-    a_wiped_member_receives_its_data_once(&Place::new(292), false);
+    a_wiped_member_receives_its_data_once(&Place::new(), false);
 }
 
 #[test]
 #[ignore = "takes a minute; `.ci/full wide` runs it"]
 fn a_wiped_member_fetches_the_state_once() {
-    let mut place = Place::new(293);
+    let mut place = Place::new();
     place.environment.push(("QUORATE_STORAGE__RETAIN_BLOCKS", "16".into()));
     place.environment.push(("QUORATE_STORAGE__BLOCK_FILE_MIB", "1".into()));
     a_wiped_member_receives_its_data_once(&place, true);

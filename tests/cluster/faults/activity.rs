@@ -1,12 +1,12 @@
 //! Checks what real replicas record of a block's votes, and of the change from a killed primary.
 
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::verify_ledgers::trust;
 use quorate_api::v1;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
 use quorate_types::{ReplicaId, Signature, StatementKind};
 use std::collections::BTreeSet;
+use support::harness::{Net, Place, all_equal, until};
+use support::ledgers::trust;
 
 fn activity(net: &Net<'_>, node: u32, after: u64, slot: u64) -> Option<v1::Activity> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -63,7 +63,7 @@ fn shows_the_change(events: &[v1::ViewEvent], survivors: &[u32]) -> bool {
 
 #[test]
 fn replicas_record_the_votes_of_a_block_and_the_change_from_a_killed_primary() {
-    let place = Place::new(222);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "16"]);
     let put = || net.json(&["kv", "put", "k", "v"])["height"].as_u64().unwrap();
     let first = put();

@@ -1,16 +1,16 @@
 //! Lets tests set the clocks of their processes. Also tests what happens when ledger time is ahead
 //! of every node's clock.
 
-use crate::support::harness::Place;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use support::harness::Place;
 
 /// Compiles the clock shim. A process that preloads this library sees the time that the test sets.
 pub(crate) fn compile_shim(place: &Place) -> PathBuf {
     let library = place.path("clock.so");
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/support/shim/clock.c");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/support/shim/clock.c");
     let compiler = std::env::var("CC").unwrap_or_else(|_| "cc".to_owned());
     let options = ["-O1", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"];
     let compiled = Command::new(compiler).args(options).args([&library, &source]).arg("-ldl").status();
@@ -43,7 +43,7 @@ impl SharedClock {
 /// time is in the future.
 #[test]
 fn a_ledger_whose_time_is_ahead_takes_transactions() {
-    let place = Place::beside_others(119);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     let (genesis, testnet) = (net.dir().join("genesis.toml"), net.dir().join("testnet.toml"));
     let hash = || place.succeed(&["genesis", "hash", "net/genesis.toml"]).trim().to_owned();

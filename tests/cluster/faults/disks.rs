@@ -2,15 +2,15 @@
 //! name the damaged file, and must never equivocate. The other replicas keep running.
 
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Net, Place, copy, pause, until};
-use crate::support::load::Load;
-use crate::support::verify_ledgers::trust;
 use quorate_crypto::sha256;
 use quorate_types::LedgerId;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+use support::harness::{Net, Place, copy, pause, until};
+use support::ledgers::trust;
+use support::load::Load;
 
 const CHECKPOINT_EVERY: u64 = 16;
 
@@ -157,7 +157,7 @@ fn fate(net: &Net<'_>) -> Fate {
 
 #[test]
 fn every_damaged_file_is_repaired_or_named() {
-    let place = Place::beside_others(57);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
     let load = Load::start(&net, 2);
     load.progress(200);

@@ -1,11 +1,11 @@
 //! Kills replicas while 32 clients send transactions. Then stops the replicas, and checks their
 //! data directories against the clients' receipts.
 
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::ledgers;
-use crate::support::load::Load;
-use crate::support::timing::within;
 use std::time::{Duration, Instant};
+use support::harness::{Net, Place, all_equal, until};
+use support::ledgers;
+use support::load::Load;
+use support::timing::within;
 
 const CLIENTS: usize = 32;
 const PRIMARY_PAUSE: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ pub(crate) fn stop_and_verify(net: &Net<'_>, load: Load) {
 
 #[test]
 fn ten_killed_primaries_lose_no_acknowledged_transaction() {
-    let place = Place::beside_others(16);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, CLIENTS);
     for round in 0..10 {
@@ -57,7 +57,7 @@ fn ten_killed_primaries_lose_no_acknowledged_transaction() {
 /// process is killed. `power.rs` tests power cuts, which do lose unsynced writes.
 #[test]
 fn twenty_kills_of_all_replicas_lose_no_acknowledged_transaction() {
-    let place = Place::beside_others(17);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "16"]);
     let load = Load::start(&net, CLIENTS);
     for _ in 0..20 {
@@ -77,7 +77,7 @@ fn twenty_kills_of_all_replicas_lose_no_acknowledged_transaction() {
 
 #[test]
 fn commits_resume_while_the_primary_is_paused_for_five_seconds() {
-    let place = Place::new(12);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, CLIENTS);
     load.progress(CLIENTS as u64);

@@ -1,16 +1,16 @@
 //! Kills, stops and damages replicas, and checks receipts and ledgers afterwards.
 
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Place, until};
-use crate::support::scrape::{get, value};
-use crate::support::timing::within;
-use crate::support::writes::{put, verify_ledger};
 use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
+use support::harness::{Place, until};
+use support::scrape::{get, value};
+use support::timing::within;
+use support::writes::{put, verify_ledger};
 
 #[test]
 fn seven_members_with_two_killed_commit_and_with_three_do_not() {
-    let place = Place::beside_others(20);
+    let place = Place::new();
     let net = place.testnet(&["-n", "7"]);
     put(&net, 0);
     // Member 0 is the primary of the first view, so killing it also forces a view change.
@@ -28,7 +28,7 @@ fn seven_members_with_two_killed_commit_and_with_three_do_not() {
 
 #[test]
 fn five_members_with_two_stopped_commit_nothing() {
-    let place = Place::beside_others(13);
+    let place = Place::new();
     let net = place.testnet(&["-n", "5"]);
     put(&net, 0);
     for node in ["3", "4"] {
@@ -49,7 +49,7 @@ fn five_members_with_two_stopped_commit_nothing() {
 
 #[test]
 fn a_replica_whose_log_does_not_sync_stops_with_74() {
-    let place = Place::beside_others(14);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let config = net.dir().join("node2/quorate.toml");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -83,7 +83,7 @@ fn a_replica_whose_log_does_not_sync_stops_with_74() {
 #[test]
 fn commits_wait_for_log_syncs() {
     const SLOW: Duration = Duration::from_millis(200);
-    let place = Place::new(19);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let config = net.dir().join("node2/quorate.toml");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -105,7 +105,7 @@ fn commits_wait_for_log_syncs() {
 /// computes a different result than the other replicas, so it must halt (K4).
 #[test]
 fn a_replica_with_failed_memory_halts_and_recovers() {
-    let place = Place::beside_others(59);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "flag", "up"]);
     let config = net.dir().join("node2/quorate.toml");
@@ -164,7 +164,7 @@ fn a_replica_with_failed_memory_halts_and_recovers() {
 
 #[test]
 fn a_deleted_data_directory_is_refused() {
-    let place = Place::beside_others(15);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.succeed(&["testnet", "kill", "1"]);
     std::fs::remove_dir_all(net.dir().join("node1/data")).unwrap();
@@ -179,7 +179,7 @@ fn a_deleted_data_directory_is_refused() {
 /// errors, the replica must keep running, and `quorate lock` must run the command it was given.
 #[test]
 fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
-    let place = Place::beside_others(171);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.succeed(&["testnet", "kill", "3"]);
     let full = || std::fs::File::options().write(true).open("/dev/full").unwrap();
@@ -198,12 +198,12 @@ fn a_replica_and_a_lock_outlive_a_full_disk_of_logs() {
 /// equivocate.
 #[test]
 fn a_second_process_on_one_store_is_refused() {
-    let place = Place::beside_others(65);
+    let place = Place::new();
     let net = place.testnet(&[]);
     // Give the second process its own ports. It must fail because the store is locked, not because
     // a port is in use.
     let mut second = net.command(&["-o", "json", "node", "run", "--dir", "node1"]);
-    second.env("QUORATE_API__LISTEN", "127.77.65.9:0").env("QUORATE_PEER__LISTEN", "127.77.65.9:0");
+    second.env("QUORATE_API__LISTEN", "127.0.0.1:0").env("QUORATE_PEER__LISTEN", "127.0.0.1:0");
     let refused = second.output().unwrap();
     assert_eq!(refused.status.code(), Some(9));
     let error: Value = serde_json::from_slice(&refused.stderr).unwrap();

@@ -2,12 +2,12 @@
 //! gap, and close it with the help of its peers (D8).
 
 use crate::ledger::http::send;
-use crate::support::harness::{Net, Place, all_equal, copy, until};
-use crate::support::scrape::{get, value};
 use serde_json::Value;
 use std::io::read_to_string;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use support::harness::{Net, Place, all_equal, copy, until};
+use support::scrape::{get, value};
 
 const CHECKPOINT_EVERY: u64 = 8;
 
@@ -100,7 +100,7 @@ fn has_no_gap(net: &Net<'_>, node: usize) -> bool {
 
 #[test]
 fn d8_a_flipped_bit_on_each_replica_costs_no_entry_and_no_receipt() {
-    let place = Place::beside_others(211);
+    let place = Place::new();
     let (net, written) = ledger_with_entries(&place);
     // Two bits lie in the sealed file, which only the background check reads, and two in the file
     // that a start reads. One bit of each kind flips while the replica runs.
@@ -135,7 +135,7 @@ fn d8_a_flipped_bit_on_each_replica_costs_no_entry_and_no_receipt() {
 
 #[test]
 fn d8_a_gap_shows_until_a_peer_closes_it() {
-    let place = Place::beside_others(212);
+    let place = Place::new();
     let (net, written) = ledger_with_entries(&place);
     net.succeed(&["testnet", "down"]);
     flip(&net, 0, &written[3].entry);
@@ -163,7 +163,7 @@ fn d8_a_gap_shows_until_a_peer_closes_it() {
 
 #[test]
 fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() {
-    let place = Place::beside_others(214);
+    let place = Place::new();
     let (net, _) = ledger_with_entries(&place);
     net.succeed(&["testnet", "kill", "3"]);
     let operations = r#"{"operations":[{"append":{"topic":"log","entry":"entry-number-5"}}]}"#;
@@ -207,7 +207,7 @@ fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() 
 
 #[test]
 fn d8_a_replica_that_has_fetched_a_state_fetches_the_blocks_below_it() {
-    let place = Place::beside_others(213);
+    let place = Place::new();
     let (net, written) = ledger_with_entries(&place);
     net.succeed(&["testnet", "kill", "3"]);
     let rotate = ["--timeout", "60s", "member", "rotate", "--dir", "node0", "--key", "keys/operator.pem"];

@@ -2,15 +2,15 @@
 
 use crate::faults::clocks::compile_shim;
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Net, Place, all_equal, copy, until};
-use crate::support::ledgers::verify_all;
-use crate::support::load::Load;
-use crate::support::pair::{ask, assert_stopped, in_step, until_says};
-use crate::support::scrape::{get, total};
-use crate::support::timing::within;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::Duration;
+use support::harness::{Net, Place, all_equal, copy, until};
+use support::ledgers::verify_all;
+use support::load::Load;
+use support::pair::{ask, assert_stopped, in_step, until_says};
+use support::scrape::{get, total};
+use support::timing::within;
 
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -24,7 +24,7 @@ fn has_phase(why: &Value, phase: &str) -> bool {
 
 #[test]
 fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
-    let place = Place::new(226);
+    let place = Place::new();
     let net = place.testnet(&["--standby"]);
     in_step(&net);
     net.json(&["rules", "raise"]);
@@ -102,7 +102,7 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
 
 #[test]
 fn p5_an_old_copy_of_the_primary_signs_nothing() {
-    let place = Place::waiting(227);
+    let place = Place::new();
     let net = place.testnet(&["--standby", "--checkpoint-every", "16"]);
     let (data, old, latest) = (net.dir().join("node0/data"), place.path("old"), place.path("latest"));
     let restart_after = |change: &dyn Fn()| {
@@ -157,7 +157,7 @@ fn p5_an_old_copy_of_the_primary_signs_nothing() {
 
 #[test]
 fn n2_the_standby_warns_of_the_clock_of_the_primary() {
-    let place = Place::waiting(228);
+    let place = Place::new();
     let (net, shim) = (place.testnet(&["--standby"]), compile_shim(&place));
     net.succeed(&["testnet", "kill", "0"]);
     let mut primary = net.command(&["node", "run", "--dir", "node0"]);

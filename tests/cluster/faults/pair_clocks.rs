@@ -2,11 +2,11 @@
 
 use crate::faults::clocks::SharedClock;
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Net, Place, until};
-use crate::support::scrape::get;
 use std::os::unix::fs::FileExt;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
+use support::harness::{Net, Place, until};
+use support::scrape::get;
 
 const YEAR: i64 = 365 * 24 * 3_600;
 
@@ -20,7 +20,7 @@ fn days_ahead(net: &Net<'_>) -> u64 {
 
 #[test]
 fn p8_the_ledger_follows_no_leap_of_the_primary_alone() {
-    let mut place = Place::waiting(345);
+    let mut place = Place::new();
     let _others = SharedClock::preload(&mut place);
     let net = place.testnet(&["--standby", "--private"]);
     net.json(&["kv", "put", "session", "x", "--ttl", "2h"]);
@@ -48,7 +48,7 @@ fn p8_the_ledger_follows_no_leap_of_the_primary_alone() {
 
 #[test]
 fn p8_a_pair_that_has_slept_for_a_year_goes_on_with_or_without_its_standby() {
-    let mut place = Place::waiting(346);
+    let mut place = Place::new();
     let clock = SharedClock::preload(&mut place);
     let net = place.testnet(&["--standby"]);
     clock.set(YEAR);

@@ -3,11 +3,11 @@
 //! their file functions.
 
 use crate::faults::endurance::{kill_all, stop_and_verify};
-use crate::support::disk_shim::DiskShim;
-use crate::support::harness::{Net, Place, until};
-use crate::support::load::Load;
-use crate::support::timing::within;
 use std::time::Duration;
+use support::disk_shim::DiskShim;
+use support::harness::{Net, Place, until};
+use support::load::Load;
+use support::timing::within;
 
 const CLIENTS: usize = 32;
 
@@ -20,7 +20,7 @@ fn all_dead(net: &Net<'_>) -> bool {
 /// writes.
 #[test]
 fn d1_power_cuts_lose_no_acknowledged_transaction() {
-    let mut place = Place::beside_others(60);
+    let mut place = Place::new();
     let disks = DiskShim::preload(&mut place);
     let net = place.testnet(&["--checkpoint-every", "16"]);
     let load = Load::start(&net, CLIENTS);
@@ -55,7 +55,7 @@ fn d1_power_cuts_lose_no_acknowledged_transaction() {
 #[test]
 fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
     const SYNC_MS: u64 = 20;
-    let mut place = Place::beside_others(74);
+    let mut place = Place::new();
     let disks = DiskShim::preload_slow(&mut place, SYNC_MS);
     let net = place.testnet(&["--checkpoint-every", "16"]);
     let load = Load::start(&net, CLIENTS);
@@ -100,7 +100,7 @@ fn d4_a_power_cut_soon_after_a_restart_loses_no_acknowledged_transaction() {
 /// keep running. Once the disk works again, node2 must vote as before.
 #[test]
 fn d3_a_full_or_failing_disk_ends_a_replica_until_it_is_mended() {
-    let mut place = Place::beside_others(61);
+    let mut place = Place::new();
     let disks = DiskShim::preload(&mut place);
     let net = place.testnet(&["--checkpoint-every", "16"]);
     let load = Load::start(&net, 4);

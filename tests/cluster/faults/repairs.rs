@@ -1,11 +1,11 @@
 //! Lets replicas repair themselves while they have the only copy of some blocks (D9, P5).
 
 use crate::operate::reopened::{NEW, start};
-use crate::support::harness::{Net, Place, copy, until};
-use crate::support::process::Process;
-use crate::support::scrape::get;
 use serde_json::Value;
 use std::path::PathBuf;
+use support::harness::{Net, Place, copy, until};
+use support::process::Process;
+use support::scrape::get;
 
 /// A stopped pair with small block files. The `pruning` nodes keep `retain` blocks.
 fn pair<'p>(place: &'p Place, pruning: &[usize], retain: u64) -> Net<'p> {
@@ -73,7 +73,7 @@ fn has_the_writes(net: &Net<'_>, options: &[&str]) {
 
 #[test]
 fn d9_a_primary_executes_its_own_blocks_on_the_state_of_the_standby() {
-    let place = Place::beside_others(400);
+    let place = Place::new();
     let net = pair(&place, &[0, 1], 2);
     let [primary, standby] = ["node0", "node1"].map(|node| start(&net, node, &[]));
     prune(&net, 1);
@@ -102,7 +102,7 @@ fn d9_a_primary_executes_its_own_blocks_on_the_state_of_the_standby() {
 
 #[test]
 fn d9_why_sees_that_nobody_has_the_blocks_and_a_backup_closes_the_gap() {
-    let place = Place::beside_others(401);
+    let place = Place::new();
     let net = pair(&place, &[0, 1], 2);
     let primary = start(&net, "node0", &[]);
     prune(&net, 0);
@@ -119,7 +119,7 @@ fn d9_why_sees_that_nobody_has_the_blocks_and_a_backup_closes_the_gap() {
 
 #[test]
 fn d9_a_fetched_state_costs_no_block_that_the_peers_have_pruned() {
-    let place = Place::beside_others(402);
+    let place = Place::new();
     let net = pair(&place, &[0], 2);
     let [_primary, standby] = ["node0", "node1"].map(|node| start(&net, node, &[]));
     net.json(&["topic", "append", "log", "oldest"]);
@@ -139,8 +139,8 @@ fn d9_a_fetched_state_costs_no_block_that_the_peers_have_pruned() {
 #[test]
 fn p5_why_names_two_histories_and_its_advice_saves_the_earlier_one() {
     // The new history is shorter than the earlier one, as long, longer, or in a later epoch.
-    for (number, length) in [(403, 2), (404, 6), (405, 13), (409, 7)] {
-        let place = Place::beside_others(number);
+    for length in [2, 6, 13, 7] {
+        let place = Place::new();
         let net = pair(&place, &[], 0);
         let [primary, standby] = ["node0", "node1"].map(|node| start(&net, node, &[]));
         net.json(&["topic", "append", "log", "alone"]);

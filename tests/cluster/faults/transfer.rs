@@ -2,8 +2,8 @@
 //! needs.
 
 use crate::ledger::http::old_blocks_are_missing;
-use crate::support::harness::{Net, Place, all_equal, until};
 use serde_json::{Value, json};
+use support::harness::{Net, Place, all_equal, until};
 
 /// Configures all replicas to keep few blocks, in small files, and restarts them.
 pub(crate) fn with_few_blocks(net: &Net<'_>) {
@@ -37,7 +37,7 @@ fn histories_say_what_is_missing(net: &Net<'_>) {
 
 #[test]
 fn t1_a_replica_recovers_though_its_peers_have_pruned_the_blocks() {
-    let place = Place::beside_others(42);
+    let place = Place::new();
     let net = place.testnet(&[]);
     with_few_blocks(&net);
     net.json(&["kv", "put", "early", "1"]);

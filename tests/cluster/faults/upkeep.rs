@@ -1,9 +1,9 @@
 //! Tests what a node does about its own files: it finds damage that no read has met, it prunes
 //! before it writes, and it tells the service manager when another start is of no use.
 
-use crate::support::harness::{Net, Place, until};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use support::harness::{Net, Place, until};
 
 const ALONE: [&str; 5] = ["-n", "1", "--allow-crash-only", "--checkpoint-every", "8"];
 const UNIT: &str = include_str!("../../../deploy/systemd/quorate@.service");
@@ -35,7 +35,7 @@ fn configure(net: &Net<'_>, lines: &str) {
 
 #[test]
 fn d4_a_node_finds_and_repairs_damage_that_nobody_reads() {
-    let place = Place::waiting(201);
+    let place = Place::new();
     for (kind, repair) in [("pages", "executes all blocks again"), ("index", "builds its index")] {
         let net = place.testnet(&ALONE);
         net.succeed(&["kv", "put", "cold", &"rarely read ".repeat(500)]);
@@ -56,7 +56,7 @@ fn d4_a_node_finds_and_repairs_damage_that_nobody_reads() {
 
 #[test]
 fn a_start_prunes_without_waiting_for_a_checkpoint() {
-    let place = Place::beside_others(202);
+    let place = Place::new();
     let net = place.new_testnet(&ALONE);
     configure(&net, "\n[storage]\nblock-file-mib = 1\n");
     net.up();
@@ -71,7 +71,7 @@ fn a_start_prunes_without_waiting_for_a_checkpoint() {
 
 #[test]
 fn the_systemd_unit_does_not_start_a_damaged_store_again() {
-    let place = Place::beside_others(203);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     fill(&net, "1", 26);
     net.succeed(&["testnet", "kill", "0"]);

@@ -7,10 +7,10 @@ mod reads;
 
 use crate::ledger::http::{Answer, ask, send};
 use crate::operate::proposals::{has, json, refusal, text};
-use crate::support::harness::{Net, Place, TIME_LIMIT};
 use crate::tools::commands::check;
 use quorate_client::{Client, ClientError, Ed25519Signer, FailReason, Session};
 use serde_json::json;
+use support::harness::{Net, Place, TIME_LIMIT};
 
 const ONE_MEMBER: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
@@ -37,7 +37,7 @@ pub(crate) async fn connect(net: &Net<'_>, key: &str) -> Client {
 
 #[test]
 fn the_command_line_calls_queries_watches_and_proves() {
-    let place = Place::beside_others(256);
+    let place = Place::new();
     let net = place.testnet(&ONE_MEMBER);
     deploy_counter(&net);
     has(&refusal(&net, 1, "contract call count r", 5), &["has refused the call", "no (decided in block"]);
@@ -80,7 +80,7 @@ fn the_command_line_calls_queries_watches_and_proves() {
 
 #[test]
 fn http_calls_queries_and_counts() {
-    let place = Place::beside_others(257);
+    let place = Place::new();
     let net = place.testnet(&ONE_MEMBER);
     deploy_counter(&net);
     let (address, token) = (net.api(0), text(&net, 1, "-q key token"));
@@ -114,7 +114,7 @@ fn http_calls_queries_and_counts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_rust_client_resumes_uploads_and_signs_a_busy_call_again() {
-    let place = Place::beside_others(258);
+    let place = Place::new();
     let net = place.testnet(&ONE_MEMBER);
     let (operator, client) = (connect(&net, "operator").await, connect(&net, "client").await);
     let number = async || {

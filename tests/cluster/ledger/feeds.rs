@@ -1,13 +1,13 @@
 //! Tests watches that keep their position in a cursor.
 
-use crate::support::harness::{Net, Place, until};
-use crate::support::process::Process;
 use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Write;
 use std::process::Stdio;
 use std::time::Duration;
+use support::harness::{Net, Place, until, words};
+use support::process::Process;
 
 const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
@@ -17,10 +17,6 @@ fn read(net: &Net<'_>, name: &str) -> String {
 
 fn write(net: &Net<'_>, name: &str, content: impl AsRef<[u8]>) {
     std::fs::write(net.dir().join(name), content).unwrap();
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
 }
 
 /// Commits `operations` in one transaction.
@@ -51,7 +47,7 @@ fn says(error: &Value, field: &str, text: &str) {
 #[test]
 fn a_watch_that_is_killed_50_times_delivers_every_change_in_order() {
     const KILLS: usize = 50;
-    let place = Place::beside_others(274);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     // Every seventh run fails.
     let script = r#"echo >> runs; test $(($(wc -l < runs) % 7)) != 0 || exit 1
@@ -93,7 +89,7 @@ fn a_watch_that_is_killed_50_times_delivers_every_change_in_order() {
 
 #[test]
 fn a_cursor_is_exact_and_serves_one_watch() {
-    let place = Place::beside_others(282);
+    let place = Place::new();
     let net = place.new_testnet(&[&ALONE[..], &["--checkpoint-every", "16"]].concat());
     let config = File::options().append(true).open(net.dir().join("node0/quorate.toml"));
     config.unwrap().write_all(b"\n[storage]\nretain-blocks = 1\nblock-file-mib = 1\n").unwrap();

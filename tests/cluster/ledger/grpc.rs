@@ -1,13 +1,13 @@
 //! Tests the gRPC API with a client generated from the proto file, using the gRPC library's default
 //! settings.
 
-use crate::support::harness::{Place, until};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, Query, TopicList, TopicPage};
 use std::time::Duration;
+use support::harness::{Place, until};
 use tonic::transport::Channel;
 
 /// How many outcomes the client waits for at the same time.
@@ -20,7 +20,7 @@ async fn read(client: &mut LedgerClient<Channel>, query: Query) -> v1::ReadLocal
 
 #[test]
 fn a_generated_client_needs_no_settings() {
-    let place = Place::beside_others(107);
+    let place = Place::new();
     let net = place.testnet(&[]);
     // The values written below total more than 4 MiB, the client's maximum message size. So the
     // replica must split a list of these values into several pages.

@@ -1,7 +1,7 @@
 //! Runs the commands of the pages in docs/develop, and compares their output with the pages.
 
-use crate::support::harness::{Net, Place, until};
-use crate::support::{needs, pages, shown};
+use support::harness::{Net, Place, until};
+use support::{needs, pages, shown};
 
 /// Runs the shell code `block` of `page` in the testnet's directory, after the code `setup`. Fails
 /// with a description if the output differs from the page.
@@ -32,7 +32,7 @@ fn the_examples_of_the_http_guide_run() {
         return;
     }
     let page = include_str!("../../../docs/develop/http.md");
-    let place = Place::beside_others(208);
+    let place = Place::new();
     let net = place.testnet(&[]);
     for module in pages::blocks_in(page, "js") {
         let name = module.lines().next().unwrap().strip_prefix("// ").unwrap();
@@ -54,7 +54,7 @@ fn the_examples_of_the_http_guide_run() {
 
 #[test]
 fn the_retried_payments_take_effect_once() {
-    let place = Place::beside_others(209);
+    let place = Place::new();
     let net = place.testnet_with_links();
     run_page(&net, include_str!("../../../docs/develop/retries.md"), 5);
     let mut entries = Vec::new();
@@ -68,12 +68,12 @@ fn the_retried_payments_take_effect_once() {
 
 #[test]
 fn the_examples_of_locks_run() {
-    let place = Place::beside_others(210);
+    let place = Place::new();
     run_page(&place.testnet(&[]), include_str!("../../../docs/develop/coordination.md"), 3);
 }
 
 #[test]
 fn the_examples_of_test_ledgers_and_faults_run() {
-    let place = Place::beside_others(229);
+    let place = Place::new();
     run_page(&place.testnet_with_links(), include_str!("../../../docs/develop/testing.md"), 3);
 }

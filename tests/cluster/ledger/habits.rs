@@ -1,10 +1,10 @@
 //! Tests what a newcomer expects of the commands that read and write.
 
 use crate::ledger::outcomes::late;
-use crate::support::harness::{Net, Place, until};
 use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::process::Stdio;
+use support::harness::{Net, Place, until};
 
 fn text(net: &Net<'_>, arguments: &[&str]) -> String {
     let output = net.run(arguments);
@@ -14,7 +14,7 @@ fn text(net: &Net<'_>, arguments: &[&str]) -> String {
 
 #[test]
 fn the_commands_of_a_client_fit_together() {
-    let place = Place::beside_others(155);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     reading_writes_nothing(&net);
     proofs_are_of_the_right_transaction(&net);

@@ -1,17 +1,17 @@
 //! Tests `GetHeaders` against the blocks of a ledger with one node, which prunes them.
 
 use crate::ledger::readers::{ALONE, client, commit};
-use crate::support::harness::Place;
-use crate::support::verify_ledgers::trust;
 use prost::Message;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{certificate_from, v1};
 use quorate_client::Operation;
 use std::io::Write;
+use support::harness::Place;
+use support::ledgers::trust;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn headers_are_those_of_the_stored_blocks() {
-    let place = Place::beside_others(223);
+    let place = Place::new();
     let net = place.new_testnet(&[&ALONE[..], &["--checkpoint-every", "16"]].concat());
     let config = std::fs::File::options().append(true).open(net.dir().join("node0/quorate.toml"));
     config.unwrap().write_all(b"\n[storage]\nretain-blocks = 1\nblock-file-mib = 1\n").unwrap();

@@ -1,10 +1,10 @@
 //! Tests the JSON HTTP API.
 
 use crate::ledger::web;
-use crate::support::harness::{Net, Place, until};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use support::harness::{Net, Place, until};
 
 /// An HTTP response.
 pub(crate) struct Answer {
@@ -47,7 +47,7 @@ pub(crate) fn ask(address: &str, request: &str, body: &str) -> Answer {
 
 #[test]
 fn a_signed_transaction_is_submitted_and_its_receipt_verifies() {
-    let place = Place::beside_others(70);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let address = net.api(0);
     let operations = r#"{"operations":[{"put":{"key":"sent by/curl","value":"1"}}]}"#;
@@ -233,7 +233,7 @@ fn grpc(address: &str, path: &str, message: &[u8]) -> String {
 
 #[test]
 fn errors_are_problem_documents() {
-    let place = Place::beside_others(71);
+    let place = Place::new();
     let net = web::testnet(&place, &[]);
     let address = net.api(0);
     let mut dry = {
@@ -307,7 +307,7 @@ fn errors_are_problem_documents() {
 /// reveal no ledger data, such as /readyz.
 #[test]
 fn a_private_ledger_asks_for_a_token() {
-    let place = Place::beside_others(104);
+    let place = Place::new();
     let net = web::testnet(&place, &["--private"]);
     let address = net.api(0);
     let height = net.json(&["kv", "put", "a", "1"])["height"].as_u64();
@@ -347,7 +347,7 @@ fn a_private_ledger_asks_for_a_token() {
 /// events.
 #[test]
 fn events_continue_after_a_reconnect() {
-    let place = Place::beside_others(72);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let address = net.api(0);
     let first = net.json(&["kv", "put", "a", "1"])["height"].as_u64().unwrap();
@@ -368,7 +368,7 @@ fn events_continue_after_a_reconnect() {
 /// topics.
 #[test]
 fn events_say_what_changed() {
-    let place = Place::beside_others(106);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let address = net.api(0);
     let events = |from: u64| {
@@ -409,7 +409,7 @@ fn events_say_what_changed() {
 /// a subscriber leaves, the replica accepts a new one.
 #[test]
 fn readers_are_limited() {
-    let place = Place::beside_others(100);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let address = net.api(0);
     let headers = format!("Host: {address}\r\n");

@@ -2,11 +2,11 @@
 
 use crate::ledger::http::{Answer, ask, send};
 use crate::ledger::readers::{ALONE, client, commit};
-use crate::support::harness::{Net, Place, until};
 use quorate_client::Operation;
 use quorate_types::text_file::is_control;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
+use support::harness::{Net, Place, until};
 
 fn get(net: &Net<'_>, path: &str) -> Answer {
     ask(&net.api(0), &format!("GET {path}"), "")
@@ -34,7 +34,7 @@ fn events(net: &Net<'_>, request: &str, headers: &str) -> impl Iterator<Item = S
 
 #[test]
 fn answers_need_no_sdk() {
-    let place = Place::beside_others(164);
+    let place = Place::new();
     let net = place.testnet(&[&ALONE[..], &["--operators", "3"]].concat());
     outcomes_have_the_outputs_of_the_command_line(&net);
     a_lease_is_taken_renewed_and_released(&net);
@@ -208,7 +208,7 @@ fn members_and_proposals_are_listed(net: &Net<'_>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_resumed_stream_reports_an_expiry_or_says_that_it_may_not() {
-    let place = Place::beside_others(165);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let client = client(&net).await;
     let put = |key: &str| Operation::Put { key: key.into(), value: Vec::new() };

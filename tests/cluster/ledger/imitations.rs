@@ -1,10 +1,9 @@
 //! Tests that no value stops a replica by imitating the frames of its log (D4).
 
-use crate::promises::stored_ledgers::unpacked;
-use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
 use quorate_crypto::sha256;
 use quorate_types::LedgerId;
 use std::path::PathBuf;
+use support::harness::{Net, Place, all_equal, same_in_all, until};
 
 const FRAME_BYTES: usize = 28;
 
@@ -52,7 +51,7 @@ pub(crate) fn plant(net: &Net<'_>) {
 
 #[test]
 fn replicas_start_with_a_value_that_imitates_frames() {
-    let place = Place::beside_others(240);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "16"]);
     plant(&net);
     net.succeed(&["testnet", "down"]);
@@ -63,8 +62,8 @@ fn replicas_start_with_a_value_that_imitates_frames() {
 
 #[test]
 fn a_ledger_of_format_3_opens_with_imitations_behind_the_end_of_its_log() {
-    let place = Place::new(108);
-    let net = unpacked(&place, "format-3", "paged");
+    let place = Place::new();
+    let net = place.unpacked("format-3", "paged");
     let ledger = ledger_of(&net);
     for node in 0..4 {
         let last = (1..100).rfind(|number| segment(&net, node, *number).exists()).unwrap();

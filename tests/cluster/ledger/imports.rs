@@ -1,12 +1,12 @@
 //! Tests `kv import` and `topic append --lines`, above all what they leave behind if they stop early.
 
-use crate::support::harness::{Net, Place, signal, until};
 use crate::tools::commands::check;
 use quorate_crypto::sparse::key_hash;
 use quorate_types::StateKey;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::{Child, Stdio};
+use support::harness::{Net, Place, signal, until};
 
 const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
@@ -58,7 +58,7 @@ fn follow(net: &Net<'_>, error: &Value, start: &str, input: &str) {
 
 #[test]
 fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
-    let place = Place::beside_others(216);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let values = [json!({ "hex": "ff00" }), json!("0xff00"), json!("a\tb\r\n"), json!("\"007\" "), json!("")];
     let odd =
@@ -118,7 +118,7 @@ fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
 
 #[test]
 fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
-    let place = Place::beside_others(233);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     // Each key occurs twice, and part 1 has none. The input is several times what the command reads ahead.
     let value = |row: usize| format!("{row:04000}");
@@ -173,7 +173,7 @@ fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
 
 #[test]
 fn lines_are_appended_once_and_in_order_whatever_stops_the_command() {
-    let place = Place::beside_others(217);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let lines: Vec<_> = (1..=12_000).map(|line| line.to_string()).collect();
     let text = lines.join("\n");

@@ -1,10 +1,10 @@
 //! Tests that a list of several pages is the state after one block, or says that it is not.
 
-use crate::support::harness::{Net, Place, until};
 use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::io::Read;
 use std::process::Stdio;
+use support::harness::{Net, Place, until};
 
 fn submit(net: &Net<'_>, operations: impl IntoIterator<Item = Value>) {
     let operations = json!({ "operations": Vec::from_iter(operations) });
@@ -30,7 +30,7 @@ fn interrupted(net: &Net<'_>, arguments: &[&str], meanwhile: impl FnOnce()) -> (
 
 #[test]
 fn a_list_is_one_moment_or_says_that_it_is_not() {
-    let place = Place::beside_others(153);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     let put = |key: String| json!({ "put": { "key": key, "value": "x" } });
     let append = |topic: String| json!({ "append": { "topic": topic, "entry": "x" } });

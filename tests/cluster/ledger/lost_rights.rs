@@ -2,9 +2,6 @@
 
 use crate::ledger::http::send;
 use crate::promises::released_clients::can_read;
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::load::Load;
-use crate::support::verify_ledgers::{read, trust, verify_members};
 use quorate_client::{
     Client, ErrorCode, Outcome, PublicKey, Session, Signer, TransactionResult, VoidReason, transaction_id,
 };
@@ -16,6 +13,9 @@ use std::ops::RangeInclusive;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use support::harness::{Net, Place, all_equal, until};
+use support::ledgers::{read, trust, verify_members};
+use support::load::Load;
 use tokio::task::JoinHandle;
 
 /// The options that make a command sign with the operator's key.
@@ -124,7 +124,7 @@ fn judge(blocks: &[StoredBlock], rights: &Rights) -> BTreeMap<PublicKey, usize> 
 /// writing through one gateway, and none of their transactions may fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_lose_their_rights_while_they_use_them() {
-    let place = Place::beside_others(150);
+    let place = Place::new();
     let net = place.testnet(&["--private"]);
     let load = Load::start_at(&net, 2, vec![net.api(0)]);
     let mut rights = Rights::new();

@@ -1,8 +1,8 @@
 //! Tests a ledger whose genesis names many clients.
 
-use crate::support::harness::Place;
 use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use std::fmt::Write as _;
+use support::harness::Place;
 
 const CLIENTS: u32 = 2_000;
 /// The length in bytes of a comment that the test appends to the genesis file. The comment makes
@@ -12,7 +12,7 @@ const COMMENT: usize = 5 << 20;
 
 #[test]
 fn a_client_fetches_a_large_genesis_and_writes() {
-    let place = Place::beside_others(190);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only"]);
     let path = net.dir().join("genesis.toml");
     let mut genesis = std::fs::read_to_string(&path).unwrap();

@@ -6,9 +6,6 @@ mod wire;
 use crate::ledger::http::{Answer, ask, send};
 use crate::ledger::readers::ALONE;
 use crate::ledger::web;
-use crate::support::harness::{Net, Place};
-use crate::support::scrape;
-use crate::support::timing::within;
 use quorate_api::v1;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_client::{Client, Operation, Operations, Outcome, Session, Signer, TransactionResult};
@@ -19,6 +16,9 @@ use quorate_types::{AccessChange, FailReason, NamedKey, SignedTransaction, gover
 use serde_json::{Value, json};
 use std::io::Read;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use support::harness::{Net, Place};
+use support::scrape;
+use support::timing::within;
 
 /// A private ledger with one node, whose role `default` allows nothing.
 struct Ledger<'p> {
@@ -113,7 +113,7 @@ impl<'p> Ledger<'p> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_taken_role_ends_writes_and_streams_even_after_a_rotation() {
-    let place = Place::new(146);
+    let place = Place::new();
     let ledger = Ledger::start(&place).await;
     let (old, new) = (key(1), key(2));
     let first = ledger.admit("acme", &old, in_acme(Verb::Write)).await;
@@ -173,7 +173,7 @@ async fn a_taken_role_ends_writes_and_streams_even_after_a_rotation() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_key_cannot_read_its_transactions_by_signing_their_numbers_again() {
-    let place = Place::beside_others(249);
+    let place = Place::new();
     let ledger = Ledger::start(&place).await;
     let stolen = key(1);
     let client = ledger.admit("acme", &stolen, in_acme(Verb::Write)).await;
@@ -189,7 +189,7 @@ async fn a_revoked_key_cannot_read_its_transactions_by_signing_their_numbers_aga
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_shows_roles_refusals_and_budgets() {
-    let place = Place::beside_others(147);
+    let place = Place::new();
     let ledger = Ledger::start(&place).await;
     let (shop, other) = (key(1), key(2));
     let mut grants = in_acme(Verb::Write);

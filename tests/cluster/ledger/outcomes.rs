@@ -1,8 +1,8 @@
 //! Tests transactions that expire before they are ordered (C3).
 
-use crate::support::harness::{Net, Place, until};
 use crate::tools::commands::check;
 use std::time::{Duration, Instant};
+use support::harness::{Net, Place, until};
 
 /// Signs a transaction, and waits until it has expired. Returns it in hexadecimal.
 pub(crate) fn late(net: &Net<'_>) -> String {
@@ -16,7 +16,7 @@ pub(crate) fn late(net: &Net<'_>) -> String {
 
 #[test]
 fn c3_an_expired_transaction_is_proven_never_to_commit() {
-    let place = Place::beside_others(68);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let hex = late(&net);
     net.json(&["kv", "put", "a", "1"]);
@@ -45,7 +45,7 @@ fn c3_an_expired_transaction_is_proven_never_to_commit() {
 /// transaction can never commit.
 #[test]
 fn c3_on_an_idle_ledger_another_transaction_uses_the_number() {
-    let place = Place::beside_others(69);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let hex = late(&net);
     let error = net.run(&["-o", "json", "-q", "tx", "submit", "--hex", &hex]);

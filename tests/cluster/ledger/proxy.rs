@@ -7,21 +7,17 @@ mod roles;
 mod starting;
 
 use crate::ledger::http::Answer;
-use crate::support::harness::{Net, Place, TIME_LIMIT, until};
-use crate::support::process::Process;
-use crate::support::scrape;
 use base64::Engine;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
+use support::harness::{Net, Place, TIME_LIMIT, until, words};
+use support::process::Process;
+use support::scrape;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
 const ONE_REPLICA: [&str; 3] = ["-n", "1", "--allow-crash-only"];
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
 
 pub(crate) fn base64(text: &str) -> String {
     base64::engine::general_purpose::STANDARD.encode(text)
@@ -103,7 +99,7 @@ fn revision(answer: &Value) -> i64 {
 
 #[test]
 fn bad_requests_change_nothing_and_a_proxy_without_a_key_only_reads() {
-    let place = Place::beside_others(77);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let proxy = Proxy::start(&net, "");
     let written = proxy.put("a", "1");

@@ -2,7 +2,6 @@
 
 use crate::ledger::http::send;
 use crate::ledger::web;
-use crate::support::harness::{Net, Place, copy, until};
 use quorate_api::v1;
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::v1::read_local_request::{KvList, Query, TopicPage, TopicRead};
@@ -14,6 +13,7 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
+use support::harness::{Net, Place, copy, until};
 use tonic::transport::{Channel, Endpoint};
 
 pub(super) const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
@@ -83,7 +83,7 @@ fn pages(net: &Net<'_>, path: &str, list: &str, name: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_client_loses_the_calls_that_it_has_begun() {
-    let place = Place::beside_others(181);
+    let place = Place::new();
     let net = web::testnet(&place, &[&ALONE[..], &["--private"]].concat());
     let as_operator = |arguments: &[&str]| net.json(&[arguments, &["--key", "keys/operator.pem"]].concat());
     let printed =
@@ -117,7 +117,7 @@ async fn a_removed_client_loses_the_calls_that_it_has_begun() {
 
 #[test]
 fn a_call_needs_a_local_host_name_and_its_body_in_time() {
-    let place = Place::beside_others(182);
+    let place = Place::new();
     let net = web::testnet(&place, &ALONE);
     let late = begin_read(&net, "Host: localhost\r\n");
     net.succeed(&["kv", "put", "k", "secret"]);
@@ -135,7 +135,7 @@ fn a_call_needs_a_local_host_name_and_its_body_in_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_go_on_after_the_empty_key_and_many_expired_keys() {
-    let place = Place::beside_others(183);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let client = client(&net).await;
     let append = |topic: &str| Operation::Append { topic: topic.into(), entry: Vec::new() };
@@ -188,7 +188,7 @@ async fn lists_go_on_after_the_empty_key_and_many_expired_keys() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_do_not_read_make_room_for_others() {
     const UNREAD: usize = 80;
-    let place = Place::beside_others(184);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let client = client(&net).await;
     commit(&client, [put("k", LARGE)]).await;
@@ -215,7 +215,7 @@ async fn clients_that_do_not_read_make_room_for_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_page_of_a_topic_ends_after_many_bytes_read() {
-    let place = Place::beside_others(185);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let client = client(&net).await;
     for _ in 0..36 {
@@ -229,7 +229,7 @@ async fn a_page_of_a_topic_ends_after_many_bytes_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_fetches_a_large_part_of_the_state_in_slices() {
-    let place = Place::beside_others(186);
+    let place = Place::new();
     let net = place.testnet(&[&ALONE[..], &["--checkpoint-every", "16"]].concat());
     let client = client(&net).await;
     let is_in_first_part =

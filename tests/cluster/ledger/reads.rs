@@ -1,10 +1,10 @@
 //! Tests of the reads that a node answers without committing a transaction.
 
-use crate::support::harness::{Place, all_equal, until};
+use support::harness::{Place, all_equal, until};
 
 #[test]
 fn a_proven_read_needs_no_transaction() {
-    let place = Place::beside_others(64);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let put = net.json(&["kv", "put", "a", "1"]);
     let height = put["height"].as_u64().unwrap();
@@ -57,7 +57,7 @@ fn a_proven_read_needs_no_transaction() {
 /// its stale state. It must not answer a read with `--consistency current`.
 #[test]
 fn x1_a_current_read_has_what_was_acknowledged_across_a_partition() {
-    let place = Place::beside_others(73);
+    let place = Place::new();
     let net = place.testnet_with_links();
     net.json(&["kv", "put", "a", "old"]);
     until("all replicas have the same blocks", || all_equal(&net));
@@ -84,7 +84,7 @@ fn x1_a_current_read_has_what_was_acknowledged_across_a_partition() {
 /// to the ledger.
 #[test]
 fn a_key_with_a_ttl_is_gone_after_it() {
-    let place = Place::beside_others(103);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.succeed(&["kv", "put", "seen", "now", "--ttl", "2s"]);
     let modes = ["ordered", "current", "proven", "local"];
@@ -101,7 +101,7 @@ fn a_key_with_a_ttl_is_gone_after_it() {
 /// authenticate each request with their key.
 #[test]
 fn a_private_ledger_is_read_by_registered_keys_only() {
-    let place = Place::beside_others(94);
+    let place = Place::new();
     let net = place.testnet(&["--private"]);
     let height = net.json(&["kv", "put", "a", "1"])["height"].as_u64().unwrap().to_string();
     net.succeed(&["key", "new", "--out", "stranger.pem"]);

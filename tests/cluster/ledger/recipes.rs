@@ -1,11 +1,11 @@
 //! Runs the commands of docs/develop/recipes.md.
 
 use super::guides::run_page;
-use crate::support::harness::Place;
+use support::harness::Place;
 
 #[test]
 fn the_commands_of_the_recipes_run() {
-    let place = Place::beside_others(101);
+    let place = Place::new();
     let net = place.testnet(&[]);
     run_page(&net, include_str!("../../../docs/develop/recipes.md"), 18);
     let read = |name| std::fs::read_to_string(net.dir().join(name)).unwrap();

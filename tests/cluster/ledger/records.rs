@@ -1,19 +1,15 @@
 //! Tests the import of whole records, the formats `csv` and `records`, and `receipt verify --file`.
 
-use crate::support::harness::{Net, Place};
 use crate::tools::commands::check;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::fs::File;
+use support::harness::{Net, Place, words};
 
 const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
 fn write(net: &Net<'_>, name: &str, content: impl AsRef<[u8]>) {
     std::fs::write(net.dir().join(name), content).unwrap();
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
 }
 
 fn printed(net: &Net<'_>, line: &str) -> String {
@@ -24,7 +20,7 @@ fn printed(net: &Net<'_>, line: &str) -> String {
 
 #[test]
 fn records_go_in_whole_or_not_at_all_and_come_out_as_tables() {
-    let place = Place::beside_others(283);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let import = "--timeout 60s kv import - --records --key-column id --prefix s/";
     let piped = |text: &str| {
@@ -80,7 +76,7 @@ fn records_go_in_whole_or_not_at_all_and_come_out_as_tables() {
 
 #[test]
 fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
-    let place = Place::beside_others(285);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let content = "deed ".repeat(30_000);
     write(&net, "deed", &content);

@@ -1,9 +1,9 @@
 //! Tests the CLI as shell scripts use it: the commands run under `sh`, and their output goes to
 //! files and pipes.
 
-use crate::support::harness::{Net, Place};
-use crate::support::pages;
 use serde_json::json;
+use support::harness::{Net, Place};
+use support::pages;
 
 /// Checks that values round-trip byte for byte with each option for writing and reading them.
 const VALUES: &str = r#"
@@ -80,7 +80,7 @@ fn sh(net: &Net<'_>, script: &str) {
 
 #[test]
 fn scripts_get_the_bytes_that_were_stored() {
-    let place = Place::beside_others(140);
+    let place = Place::new();
     let net = place.testnet(&[]);
     for script in [VALUES, TRANSACTIONS, WATCH, LOST_OUTPUT] {
         sh(&net, script);
@@ -109,7 +109,7 @@ fn scripts_get_the_bytes_that_were_stored() {
 
 #[test]
 fn a_list_is_whole_or_says_how_to_go_on() {
-    let place = Place::beside_others(141);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let puts = (0..150).map(|index| json!({ "put": { "key": format!("many/{index:03}"), "value": "x" } }));
     let appends = (0..1_200).map(|index| {

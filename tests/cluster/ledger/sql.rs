@@ -7,14 +7,14 @@ mod guides;
 mod limits;
 mod stops;
 
-use crate::support::harness::{Net, until};
-use crate::support::needs::lacks;
-use crate::support::postgres::Postgres;
-use crate::support::process::Process;
 use crate::tools::commands::check;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
+use support::harness::{Net, until};
+use support::needs::lacks;
+use support::postgres::Postgres;
+use support::process::Process;
 
 const ONE_MEMBER: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
@@ -153,7 +153,7 @@ impl Follower {
     }
 
     fn stop(self) {
-        crate::support::harness::signal(&self.process.0, "-TERM");
+        support::harness::signal(&self.process.0, "-TERM");
         self.ends(0);
     }
 }

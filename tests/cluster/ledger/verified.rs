@@ -9,12 +9,12 @@ use crate::ledger::contracts::deploy_counter;
 use crate::ledger::http::Answer;
 use crate::ledger::proxy::start_and_read;
 use crate::operate::proposals::{has, json, refusal, text};
-use crate::support::harness::{Net, Place, TIME_LIMIT, until};
-use crate::support::process::Process;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
+use support::harness::{Net, Place, TIME_LIMIT, until};
+use support::process::Process;
 
 const ONE_REPLICA: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
@@ -120,7 +120,7 @@ fn column(items: &[Value], name: &str) -> Value {
 
 #[test]
 fn every_outcome_has_its_status_and_a_proof_that_verifies() {
-    let place = Place::beside_others(470);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     deploy_counter(&net);
     let (proxy, other) = (Proxy::start(&net, ""), Proxy::start(&net, ""));
@@ -209,7 +209,7 @@ fn every_outcome_has_its_status_and_a_proof_that_verifies() {
 
 #[test]
 fn lists_are_whole_across_pages_and_a_change_of_members() {
-    let place = Place::beside_others(471);
+    let place = Place::new();
     let net = place.testnet(&["-n", "5", "--checkpoint-every", "16"]);
     deploy_counter(&net);
     let proxy = Proxy::start(&net, "");
@@ -259,7 +259,7 @@ fn lists_are_whole_across_pages_and_a_change_of_members() {
 
 #[test]
 fn a_narrow_key_on_a_private_ledger_reads_lists_and_writes_its_range() {
-    let place = Place::beside_others(472);
+    let place = Place::new();
     let net = place.testnet(&[&ONE_REPLICA[..], &["--private"]].concat());
     let key = text(&net, 1, "-q key new --out acme.pem");
     let stranger = net.fail(&["proxy", "--http", "127.0.0.1:0", "--key", "acme.pem"], 8).to_string();
@@ -307,7 +307,7 @@ fn a_narrow_key_on_a_private_ledger_reads_lists_and_writes_its_range() {
 
 #[test]
 fn a_ledger_without_blocks_and_without_coord_is_served() {
-    let place = Place::beside_others(473);
+    let place = Place::new();
     let net = place.new_testnet(&ONE_REPLICA);
     // A testnet's supervisor would make a block.
     let _node =

@@ -1,15 +1,15 @@
 //! Tests commands that watch the ledger.
 
-use crate::support::harness::{Place, is_alive, until};
 use crate::waiting::held_commands::{hold, written_numbers};
 use serde_json::Value;
 use std::fs::File;
 use std::process::Stdio;
+use support::harness::{Place, is_alive, until};
 
 /// Every gateway is killed once. The watch must neither lose nor repeat an event.
 #[test]
 fn a_watch_survives_its_gateway() {
-    let place = Place::beside_others(66);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "job/before", "0"]);
     let seen = net.dir().join("seen");
@@ -50,7 +50,7 @@ fn a_watch_survives_its_gateway() {
 
 #[test]
 fn a_watch_runs_a_command_for_a_change() {
-    let place = Place::beside_others(67);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let height = net.json(&["kv", "put", "config", "old"])["height"].as_u64().unwrap();
     let from = (height + 1).to_string();

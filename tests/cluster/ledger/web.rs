@@ -2,11 +2,11 @@
 
 use crate::ledger::http::ask;
 use crate::ledger::readers::ALONE;
-use crate::support::harness::{Net, Place, until};
 use prost::Message;
 use quorate_api::v1;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use support::harness::{Net, Place, until};
 
 const PAGE: &str = "Origin: https://app.example\r\n";
 const WEB: &str = "Content-Type: application/grpc-web+proto\r\n";
@@ -37,7 +37,7 @@ fn call(net: &Net<'_>, verb: &str, method: &str, headers: &[&str], message: &imp
     let head =
         format!("{verb} /quorate.v1.Ledger/{method} HTTP/1.0\r\n{headers}Content-Length: {length}\r\n\r\n");
     let mut stream = TcpStream::connect(net.api(0)).unwrap();
-    stream.set_read_timeout(Some(crate::support::harness::TIME_LIMIT)).unwrap();
+    stream.set_read_timeout(Some(support::harness::TIME_LIMIT)).unwrap();
     stream.write_all(&[head.as_bytes(), &body].concat()).unwrap();
     let (mut head, mut body) = (String::new(), BufReader::new(stream));
     while !head.ends_with("\r\n\r\n") {
@@ -83,7 +83,7 @@ impl Answer {
 
 #[test]
 fn a_node_takes_neither_grpc_web_nor_grpc_over_http_1_by_default() {
-    let place = Place::beside_others(224);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     let status = |verb, headers: &[&str]| call(&net, verb, "GetStatus", headers, &());
     status("POST", &["Content-Type: application/grpc\r\n"]).refuses(505, "gRPC needs HTTP/2");
@@ -95,7 +95,7 @@ fn a_node_takes_neither_grpc_web_nor_grpc_over_http_1_by_default() {
 
 #[test]
 fn a_listed_page_reads_a_private_ledger_while_its_token_holds() {
-    let place = Place::beside_others(225);
+    let place = Place::new();
     let net = testnet(&place, &[&ALONE[..], &["--private"]].concat());
     let printed =
         |arguments: &[&str]| String::from_utf8(net.run(arguments).stdout).unwrap().trim().to_owned();

@@ -1,8 +1,8 @@
 //! Tests the features that show who did what: client names next to their keys, the history of keys
 //! and topics, and the access log.
 
-use crate::support::harness::{Net, Place, until};
 use serde_json::{Value, json};
+use support::harness::{Net, Place, until};
 
 /// The lines of a replica's access log.
 fn access_log(net: &Net<'_>, node: usize) -> Vec<Value> {
@@ -96,7 +96,7 @@ fn names_outlast_their_keys(net: &Net<'_>) {
 
 #[test]
 fn a_private_ledger_tells_who_did_what() {
-    let mut place = Place::beside_others(161);
+    let mut place = Place::new();
     place.environment.push(("QUORATE_API__ACCESS_LOG", "access.jsonl".into()));
     let net = place.testnet(&["--private"]);
     keys_have_histories(&net);

@@ -1,13 +1,13 @@
 //! Tests the Rust client's writer on real replicas.
 
-use crate::support::harness::{Net, Place, TIME_LIMIT, all_equal, until};
-use crate::support::verify_ledgers::trust;
 use quorate_client::{
     Builder, Client, ClientError, ErrorCode, Operation, Outcome, PendingWrite, TransactionResult, WriteError,
     Writer, Written,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use support::harness::{Net, Place, TIME_LIMIT, all_equal, until};
+use support::ledgers::trust;
 
 fn builder(net: &Net<'_>, key: &str) -> Builder {
     let builder = Client::builder().genesis_file(net.dir().join("genesis.toml")).unwrap();
@@ -16,7 +16,7 @@ fn builder(net: &Net<'_>, key: &str) -> Builder {
 
 #[test]
 fn a_writer_joins_writes_and_proves_each() {
-    let place = Place::beside_others(144);
+    let place = Place::new();
     let net = place.testnet(&[]);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = builder(&net, "keys/client.pem").connect().await.unwrap();
@@ -157,7 +157,7 @@ impl Stream {
 
 #[test]
 fn writes_keep_their_order_and_take_effect_once_through_outages() {
-    let place = Place::beside_others(145);
+    let place = Place::new();
     let net = place.testnet(&[]);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = builder(&net, "keys/client.pem").connect().await.unwrap();

@@ -1,13 +1,13 @@
 //! Checks the metrics of an idle testnet.
 
-use crate::support::harness::{Place, all_equal, until};
-use crate::support::scrape;
-use crate::support::timing::within;
 use std::time::Duration;
+use support::harness::{Place, all_equal, until};
+use support::scrape;
+use support::timing::within;
 
 #[test]
 fn sixty_idle_seconds_make_no_block() {
-    let place = Place::waiting(21);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     until("all replicas have the same blocks", || all_equal(&net));

@@ -1,9 +1,9 @@
 //! Tests `quorate verify` on the data of running and stopped replicas.
 
-use crate::support::harness::{Net, Place, same_in_all, until};
-use crate::support::load::Load;
 use serde_json::Value;
 use std::path::PathBuf;
+use support::harness::{Net, Place, same_in_all, until};
+use support::load::Load;
 
 fn verified(net: &Net<'_>, node: &str, options: &[&str]) -> Value {
     let document = net.json(&[&["verify", node], options].concat());
@@ -46,7 +46,7 @@ fn at_rest(place: &Place) -> Net<'_> {
 
 #[test]
 fn a_stored_ledger_is_verified_with_nothing_but_the_genesis() {
-    let place = Place::beside_others(34);
+    let place = Place::new();
     let net = at_rest(&place);
     let running = verified(&net, "node0", &[]);
     assert!(running["state"].as_str().unwrap().starts_with("after block "), "{running}");
@@ -86,7 +86,7 @@ fn a_stored_ledger_is_verified_with_nothing_but_the_genesis() {
 
 #[test]
 fn equal_ledgers_compare_as_equal() {
-    let place = Place::beside_others(36);
+    let place = Place::new();
     let net = at_rest(&place);
     place.succeed(&["testnet", "down", "net"]);
     let same = net.json(&["verify", "compare", "node0", "node1"]);
@@ -98,7 +98,7 @@ fn equal_ledgers_compare_as_equal() {
 /// an empty data directory, and so signs a second, different history.
 #[test]
 fn two_signed_histories_are_named() {
-    let place = Place::beside_others(40);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     net.json(&["kv", "put", "a", "first"]);
     place.succeed(&["testnet", "down", "net"]);
@@ -126,7 +126,7 @@ fn verify_alone(net: &Net<'_>, node: &str) {
 
 #[test]
 fn a_directory_without_a_ledger_is_refused() {
-    let place = Place::beside_others(35);
+    let place = Place::new();
     place.succeed(&["testnet", "new", "net", "--base-port", "0"]);
     std::fs::create_dir(place.path("net/empty")).unwrap();
     let failed = place.fail(&["--genesis", "net/genesis.toml", "verify", "net/empty"], 1);

@@ -4,11 +4,11 @@ mod program;
 
 use crate::operate::by_hand::{Nodes, free_port};
 use crate::operate::members::{start, votes};
-use crate::support::harness::{Net, Place, until};
 use quorate::audit::{AuditError, Cause, StoredState};
 use quorate_client::Client;
 use quorate_types::rules;
 use std::time::Duration;
+use support::harness::{Net, Place, until};
 use tokio::runtime::Runtime;
 
 /// Starts a node that waits to join. Returns it with its request.
@@ -32,7 +32,7 @@ fn a_program_raises_the_rules_adds_a_member_and_audits_a_backup() {
     assert!(
         include_str!("../../../docs/develop/automation.md").contains(include_str!("automation/program.rs"))
     );
-    let place = Place::beside_others(367);
+    let place = Place::new();
     let net = place.testnet_with_first_rules(&["--operators", "3", "--checkpoint-every", "4"]);
     let (runtime, genesis) = (Runtime::new().unwrap(), net.dir().join("genesis.toml"));
     let [first, second] = ["keys/operator.pem", "keys/operator2.pem"].map(|key| {

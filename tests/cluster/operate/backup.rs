@@ -1,9 +1,9 @@
 //! Creates backups of running and stopped nodes, verifies them, and restores replicas from them.
 
-use crate::support::harness::{Place, all_equal, until};
-use crate::support::load::Load;
 use crate::tools::commands::check;
 use std::path::Path;
+use support::harness::{Place, all_equal, until};
+use support::load::Load;
 
 /// Damages a file.
 type Damage = fn(&Path);
@@ -22,7 +22,7 @@ fn halve(file: &Path) {
 
 #[test]
 fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
-    let place = Place::beside_others(55);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let put = net.json(&["kv", "put", "first", "1"]);
     let load = Load::start(&net, 4);
@@ -95,7 +95,7 @@ fn a_backup_grows_under_load_and_a_replica_is_made_from_it() {
 
 #[test]
 fn a_damaged_or_empty_backup_is_refused() {
-    let place = Place::beside_others(56);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, 4);
     load.progress(400);
@@ -141,7 +141,7 @@ fn a_damaged_or_empty_backup_is_refused() {
 /// killed before the backup was made.
 #[test]
 fn a_young_ledger_is_backed_up_and_restored() {
-    let place = Place::beside_others(180);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let put = |key: &str| net.json(&["kv", "put", key, "1"]);
     let first = put("first");

@@ -1,10 +1,10 @@
 //! Checks what one run of `backup create` reads, and what damage on either side does to it.
 
 use crate::operate::reopened::start;
-use crate::support::harness::{Net, Place, copy, until};
-use crate::support::scrape::get;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use support::harness::{Net, Place, copy, until};
+use support::scrape::get;
 
 const CREATE: [&str; 5] = ["backup", "create", "copy", "--dir", "node0"];
 
@@ -78,18 +78,18 @@ fn reads_stay_level(place: &Place, megabytes: [usize; 2]) {
 
 #[test]
 fn a_run_reads_only_what_is_new() {
-    reads_stay_level(&Place::beside_others(406), [1, 10]);
+    reads_stay_level(&Place::new(), [1, 10]);
 }
 
 #[test]
 #[ignore = "writes several GB"]
 fn a_run_reads_as_much_from_500_mb_as_from_50() {
-    reads_stay_level(&Place::new(407), [50, 500]);
+    reads_stay_level(&Place::new(), [50, 500]);
 }
 
 #[test]
 fn old_damage_stops_no_backup_and_no_damage_passes_for_whole() {
-    let place = Place::beside_others(408);
+    let place = Place::new();
     let net = sole_member(&place);
     let blocks = net.dir().join("node0/data/blocks/0000000000000001.blk");
     let old = net.json(&["kv", "put", "a", "an old value"]);

@@ -1,10 +1,10 @@
 //! Sets up a ledger with encrypted keys, as four operators do when they follow docs/operate/one-organisation.md.
 
-use crate::support::harness::{Place, until};
 use serde_json::Value;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};
+use support::harness::{Place, until};
 
 const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
@@ -35,14 +35,9 @@ pub(crate) const SECRET: [&str; 2] = ["--passphrase-file", "words"];
 
 /// Sets up and starts a ledger of four members as docs/operate/one-organisation.md describes, with encrypted keys.
 /// `options` are passed to `genesis new`. `api` maps a member's name to extra lines for the `[api]`
-/// section of that member's configuration. The replicas listen on the addresses 127.77.N.1 to
-/// 127.77.N.4, where N is `subnet`. Returns the replicas and their addresses.
-pub(crate) fn set_up(
-    place: &Place,
-    subnet: u8,
-    options: &[&str],
-    api: impl Fn(&str) -> String,
-) -> (Nodes, Vec<String>) {
+/// section of that member's configuration. The replicas listen on the hosts 1 to 4
+/// of `place`. Returns the replicas and their addresses.
+pub(crate) fn set_up(place: &Place, options: &[&str], api: impl Fn(&str) -> String) -> (Nodes, Vec<String>) {
     let words = place.path("words");
     std::fs::write(&words, "open sesame\n").unwrap();
     std::fs::set_permissions(&words, std::fs::Permissions::from_mode(0o600)).unwrap();
@@ -50,7 +45,7 @@ pub(crate) fn set_up(
     let client = with_secret(&["key", "new", "--out", "client.pem"]);
     let addresses: Vec<String> = (1..=4u8)
         .map(|host| {
-            let address = format!("127.77.{subnet}.{host}");
+            let address = place.host(host);
             format!("{address}:{}", free_port(&address))
         })
         .collect();
@@ -84,8 +79,8 @@ pub(crate) fn set_up(
 
 #[test]
 fn four_operators_set_up_a_ledger() {
-    let place = Place::beside_others(23);
-    let (mut nodes, addresses) = set_up(&place, 23, &[], |_| String::new());
+    let place = Place::new();
+    let (mut nodes, addresses) = set_up(&place, &[], |_| String::new());
     let endpoints = addresses.join(",");
     let on_ledger = ["--genesis", "genesis.toml", "-e", &endpoints];
     let signing = [&on_ledger[..], &["-k", "client.pem"]].concat();

@@ -1,12 +1,12 @@
 //! Adds clients and operators whose names or keys the ledger knows already.
 
-use crate::support::harness::Place;
 use crate::tools::commands::check;
 use serde_json::{Value, json};
+use support::harness::Place;
 
 #[test]
 fn names_stay_unique_and_a_list_can_be_imported_again() {
-    let place = Place::beside_others(143);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only", "--private"]);
     let key =
         |name: &str| place.succeed(&["key", "new", "--out", &format!("net/{name}.pem")]).trim().to_owned();

@@ -5,13 +5,13 @@ use crate::faults::clocks::SharedClock;
 use crate::operate::by_hand::{Nodes, free_port};
 use crate::operate::members::{prepare, start, votes};
 use crate::promises::released_clients::can_read;
-use crate::support::harness::{Net, Place, all_equal, end, until};
-use crate::support::verify_ledgers::{nothing_lost, nothing_twice, read};
 use quorate_client::{Client, ErrorCode, Outcome, Receipt, TrustRoot};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use support::harness::{Net, Place, all_equal, end, until};
+use support::ledgers::{nothing_lost, nothing_twice, read};
 
 const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
@@ -49,7 +49,7 @@ fn names(list: &Value) -> Vec<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consortium_changes_for_a_year() {
-    let mut place = Place::beside_others(151);
+    let mut place = Place::new();
     let clock = SharedClock::preload(&mut place);
     clock.set(-365 * DAY);
     let net = place.testnet(&["--operators", "3", "--checkpoint-every", "16"]);
@@ -90,7 +90,7 @@ fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
     write(net, "till.pem");
     agree(net, &["operator", "add", "acme", &operator]);
 
-    let address = prepare(net, "acme", "127.77.151.5");
+    let address = prepare(net, "acme", &net.place.host(5));
     nodes.0.push(start(net, "acme"));
     let add = ["member", "add", "--dir", "acme", "--peer", &address, "--key", "keys/operator.pem"];
     let proposed = net.json(&add);
@@ -106,7 +106,7 @@ fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
 /// The organisation moves its node to a new address, and all other members find the node there.
 fn a_member_moves(net: &Net<'_>, nodes: &mut Nodes, old: &str) {
     end(nodes.0.pop().unwrap());
-    let new = format!("127.77.151.6:{}", free_port("127.77.151.6"));
+    let new = format!("{}:{}", net.place.host(6), free_port(&net.place.host(6)));
     let config = net.dir().join("acme/quorate.toml");
     let text = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, text.replace(old, &new)).unwrap();

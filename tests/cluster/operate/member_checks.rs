@@ -3,14 +3,14 @@
 use crate::operate::by_hand::Nodes;
 use crate::operate::members::newcomer;
 use crate::operate::proposals::{approve, has, json, propose, refusal, show, text};
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::pair::in_step;
+use support::harness::{Net, Place, all_equal, until};
+use support::pair::in_step;
 
 const SMALL: [&str; 5] = ["--allow-crash-only", "--checkpoint-every", "4", "--operators", "2"];
 
 #[test]
 fn no_removal_leaves_the_voting_members_without_a_quorum() {
-    let place = Place::waiting(340);
+    let place = Place::new();
     let net = place.testnet(&[&["-n", "3"], &SMALL[..]].concat());
     let early = propose(&net, 1, "member remove node1");
     net.succeed(&["testnet", "kill", "2"]);
@@ -32,10 +32,10 @@ fn no_removal_leaves_the_voting_members_without_a_quorum() {
 
 #[test]
 fn the_only_member_gets_company_before_it_leaves() {
-    let place = Place::waiting(341);
+    let place = Place::new();
     let net = place.testnet(&[&["-n", "1"], &SMALL[..]].concat());
     let mut nodes = Nodes(Vec::new());
-    let add = format!("member add --dir eve --peer {}", newcomer(&net, &mut nodes, "eve", "127.78.85.2"));
+    let add = format!("member add --dir eve --peer {}", newcomer(&net, &mut nodes, "eve", &place.host(2)));
     has(&refusal(&net, 1, &format!("{add} --replace node0"), 7), &["cannot be replaced in one step"]);
     has(&text(&net, 1, &add), &["eve joins", "warning: commits will need 2 of 2 members, and eve must"]);
     approve(&net, 2, &propose(&net, 1, "member rotate --dir node0"));
@@ -58,7 +58,7 @@ fn overtaken_promotion(net: &Net<'_>) -> (String, String) {
 
 #[test]
 fn g6_a_move_outlasts_the_proposals_and_requests_from_before_it() {
-    let place = Place::waiting(342);
+    let place = Place::new();
     let net = place.testnet(&[&["--standby"], &SMALL[..]].concat());
     let other_move = format!("member address node1 --peer {}:8", place.address);
     let waiting = propose(&net, 2, &other_move);
@@ -78,7 +78,7 @@ fn g6_a_move_outlasts_the_proposals_and_requests_from_before_it() {
 
 #[test]
 fn under_earlier_rules_an_approval_undoes_a_move_only_on_request() {
-    let place = Place::waiting(343);
+    let place = Place::new();
     let net = place.new_testnet(&[&["--standby"], &SMALL[..]].concat());
     up_with_rules_6(&net, "0,1");
     let (id, moved) = overtaken_promotion(&net);
@@ -90,7 +90,7 @@ fn under_earlier_rules_an_approval_undoes_a_move_only_on_request() {
 
 #[test]
 fn under_earlier_rules_an_approval_names_the_f_and_the_keys_that_it_would_undo() {
-    let place = Place::waiting(344);
+    let place = Place::new();
     let net = place.new_testnet(&SMALL);
     up_with_rules_6(&net, "0,1,2,3");
     let [rotation, other] = [0, 1].map(|node| propose(&net, 1, &format!("member rotate --dir node{node}")));
@@ -105,7 +105,7 @@ fn under_earlier_rules_an_approval_names_the_f_and_the_keys_that_it_would_undo()
 
 #[test]
 fn a_promotion_cannot_name_a_data_directory_that_was_lost_meanwhile() {
-    let place = Place::waiting(347);
+    let place = Place::new();
     let net = place.testnet(&[&["--standby"], &SMALL[..]].concat());
     in_step(&net);
     let id = propose(&net, 1, "member promote --dir node1");

@@ -4,24 +4,24 @@
 use crate::faults::transfer::{first_file, with_few_blocks};
 use crate::ledger::outcomes::late;
 use crate::operate::by_hand::{Nodes, free_port};
-use crate::support::harness::{Place, signal, until};
-use crate::support::load::Load;
 use crate::tools::commands::check;
 use quorate_proof::{Receipt, TrustRoot, genesis_file};
 use serde_json::{Value, json};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+use support::harness::{Place, signal, until};
+use support::load::Load;
 
 /// The options that select the operator's key.
 const OPERATOR: [&str; 2] = ["--key", "keys/operator.pem"];
 
 /// Runs a command that changes the membership, retrying for as long as another change is pending.
-fn change(net: &crate::support::harness::Net<'_>, arguments: &[&str]) -> Value {
+fn change(net: &support::harness::Net<'_>, arguments: &[&str]) -> Value {
     change_at(net, &[], arguments)
 }
 
 /// Like [`change`], but also passes `gateways`, the options that select the gateways.
-fn change_at(net: &crate::support::harness::Net<'_>, gateways: &[&str], arguments: &[&str]) -> Value {
+fn change_at(net: &support::harness::Net<'_>, gateways: &[&str], arguments: &[&str]) -> Value {
     let done = std::cell::RefCell::new(Value::Null);
     until("the change is executed", || {
         let output = net.run(&[&["-o", "json", "--timeout", "60s"], gateways, arguments].concat());
@@ -40,7 +40,7 @@ fn change_at(net: &crate::support::harness::Net<'_>, gateways: &[&str], argument
 
 /// Runs a command that changes the membership. Meanwhile, pauses node0 for a few seconds to
 /// simulate an overloaded machine.
-fn change_with_busy_node(net: &crate::support::harness::Net<'_>, arguments: &[&str]) -> Value {
+fn change_with_busy_node(net: &support::harness::Net<'_>, arguments: &[&str]) -> Value {
     /// How long node0 stays paused. This is twice as long as the command waits for a single
     /// request, so a request to node0 times out.
     const BUSY: Duration = Duration::from_secs(4);
@@ -55,12 +55,12 @@ fn change_with_busy_node(net: &crate::support::harness::Net<'_>, arguments: &[&s
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn epoch(net: &crate::support::harness::Net<'_>) -> u64 {
+fn epoch(net: &support::harness::Net<'_>) -> u64 {
     net.json(&["member", "list"])["epoch"].as_u64().unwrap()
 }
 
 /// Waits until every replica votes in `epoch`.
-fn all_in(net: &crate::support::harness::Net<'_>, epoch: u64) {
+fn all_in(net: &support::harness::Net<'_>, epoch: u64) {
     until(&format!("every replica votes in epoch {epoch}"), || {
         let (well, status) = net.status();
         let replicas = status["nodes"].as_array().cloned().unwrap_or_default();
@@ -70,7 +70,7 @@ fn all_in(net: &crate::support::harness::Net<'_>, epoch: u64) {
 
 #[test]
 fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
-    let place = Place::beside_others(49);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let before = net.json(&["member", "list"]);
     assert_eq!((before["epoch"].as_u64(), before["members"].as_array().unwrap().len()), (Some(0), 4));
@@ -138,7 +138,7 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
 /// its signers' keys have been replaced.
 #[test]
 fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
-    let place = Place::beside_others(118);
+    let place = Place::new();
     let net = place.testnet(&[]);
     with_few_blocks(&net);
     let prove = |name: &str| {
@@ -171,7 +171,7 @@ fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
 
 #[test]
 fn a_replica_whose_disk_was_lost_votes_again_with_another_store() {
-    let place = Place::beside_others(50);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, 4);
     load.progress(200);
@@ -204,7 +204,7 @@ fn a_replica_whose_disk_was_lost_votes_again_with_another_store() {
 
 #[test]
 fn an_illegal_change_of_members_is_refused_with_the_reason() {
-    let place = Place::beside_others(51);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let refused = |arguments: &[&str]| {
         let output = net.run(&[&["-o", "json", "-q"], arguments].concat());
@@ -225,7 +225,7 @@ fn an_illegal_change_of_members_is_refused_with_the_reason() {
 
 #[test]
 fn a_member_leaves_once_most_operators_agree() {
-    let place = Place::beside_others(52);
+    let place = Place::new();
     let net = place.testnet(&["-n", "5", "--operators", "3"]);
     let by = |operator: &str, arguments: &[&str]| {
         change(&net, &[arguments, &["--key", &format!("keys/{operator}.pem")]].concat())
@@ -266,7 +266,7 @@ fn a_member_leaves_once_most_operators_agree() {
 /// the stopped replica restarts, it must rejoin them, although it knows none of the new keys.
 #[test]
 fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
-    let place = Place::beside_others(53);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, 4);
     load.progress(50);
@@ -304,9 +304,9 @@ fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
 #[test]
 fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
     const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
-    let place = Place::beside_others(63);
+    let place = Place::new();
     let net = place.testnet(&[]);
-    let host = |index: usize| format!("127.77.63.{}", 5 + index);
+    let host = |index: usize| place.host(5 + u8::try_from(index).unwrap());
     let text = std::fs::read_to_string(net.dir().join("testnet.toml")).unwrap();
     let testnet: toml::Table = text.parse().unwrap();
     let apis =
@@ -361,7 +361,7 @@ fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
         load.progress(50);
     }
     let receipts = load.stop();
-    let trust = crate::support::verify_ledgers::trust(&net.dir());
+    let trust = support::ledgers::trust(&net.dir());
     let epochs: std::collections::BTreeSet<u64> = receipts
         .iter()
         .map(|receipt| receipt.verify(&trust).map(|_| receipt.certificate.epoch.get()).unwrap())
@@ -374,7 +374,7 @@ fn every_replica_is_replaced_and_every_key_changed_while_one_is_down() {
 }
 
 /// Sets up a node that the genesis does not name. Returns its address.
-pub(crate) fn prepare(net: &crate::support::harness::Net<'_>, name: &str, host: &str) -> String {
+pub(crate) fn prepare(net: &support::harness::Net<'_>, name: &str, host: &str) -> String {
     net.succeed(&["key", "new", "--role", "replica", "--name", name, "--out", name]);
     let address = format!("{host}:{}", free_port(host));
     let config = format!(
@@ -386,18 +386,13 @@ pub(crate) fn prepare(net: &crate::support::harness::Net<'_>, name: &str, host: 
 }
 
 /// Starts a node that [`prepare`] has set up.
-pub(crate) fn start(net: &crate::support::harness::Net<'_>, name: &str) -> Child {
+pub(crate) fn start(net: &support::harness::Net<'_>, name: &str) -> Child {
     let log = std::fs::File::create(net.dir().join(name).join("log")).unwrap();
     net.command(&["node", "run", "--dir", name]).stderr(log).stdout(Stdio::null()).spawn().unwrap()
 }
 
 /// Sets up and starts a new node, which waits until the members admit it. Returns its address.
-pub(crate) fn newcomer(
-    net: &crate::support::harness::Net<'_>,
-    nodes: &mut Nodes,
-    name: &str,
-    host: &str,
-) -> String {
+pub(crate) fn newcomer(net: &support::harness::Net<'_>, nodes: &mut Nodes, name: &str, host: &str) -> String {
     let address = prepare(net, name, host);
     for is_last in [false, true] {
         nodes.0.push(start(net, name));
@@ -414,7 +409,7 @@ pub(crate) fn newcomer(
     address
 }
 
-pub(crate) fn votes(net: &crate::support::harness::Net<'_>, address: &str) -> bool {
+pub(crate) fn votes(net: &support::harness::Net<'_>, address: &str) -> bool {
     let output = net.run(&["-o", "json", "-q", "-e", address, "--genesis", "genesis.toml", "status"]);
     let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     status["nodes"][0]["state"] == "normal"
@@ -422,12 +417,12 @@ pub(crate) fn votes(net: &crate::support::harness::Net<'_>, address: &str) -> bo
 
 #[test]
 fn members_join_and_take_the_place_of_others() {
-    let place = Place::beside_others(54);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "3"]);
     let mut nodes = Nodes(Vec::new());
     let load = Load::start(&net, 4);
     load.progress(100);
-    let eve = newcomer(&net, &mut nodes, "eve", "127.77.54.5");
+    let eve = newcomer(&net, &mut nodes, "eve", &place.host(5));
     for (peer, cause) in [(net.api(0).as_str(), "address of another member"), ("10.0.0.5", "no port")] {
         let arguments = ["--timeout", "60s", "member", "add", "--dir", "eve", "--peer", peer];
         let refused = net.fail(&[&arguments[..], &OPERATOR[..]].concat(), 1);
@@ -448,7 +443,7 @@ fn members_join_and_take_the_place_of_others() {
     until("the next epoch", || epoch(&net) == 1);
     until("eve votes", || votes(&net, &eve));
     load.progress(50);
-    let frank = newcomer(&net, &mut nodes, "frank", "127.77.54.6");
+    let frank = newcomer(&net, &mut nodes, "frank", &place.host(6));
     let arguments = ["member", "add", "--dir", "frank", "--peer", &frank, "--replace", "node3"];
     let proposed = change(&net, &[&arguments[..], &OPERATOR[..]].concat());
     assert_eq!(proposed["change"], "frank takes the place of node3");

@@ -1,15 +1,15 @@
 //! Restores nodes onto new disks, from backups that have passed through other storage.
 
-use crate::support::harness::{Place, copy, until};
-use crate::support::needs;
 use crate::tools::commands::check;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
+use support::harness::{Place, copy, until};
+use support::needs;
 
 #[test]
 fn whatever_verifies_is_restored_onto_a_new_disk() {
-    let place = Place::beside_others(142);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only", "--checkpoint-every", "4"]);
     let path = |name: &str| net.dir().join(name);
     // The ledger has no block yet, so storage that drops what is empty keeps only the state.

@@ -1,23 +1,19 @@
 //! Tests the commands that read the keys and the data directory of a stopped node.
 
-use crate::support::harness::Place;
 use quorate_crypto::Ed25519Signer;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use support::harness::{Place, words};
 
 #[test]
 fn d5_a_member_that_may_have_voted_gets_no_first_data_directory() {
-    let place = Place::beside_others(246);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only"]);
     let data = net.dir().join("node0/data");
     net.succeed(&words("node set-aside --dir node0"));
     let refused = net.fail(&words("node init --dir node0"), 9);
     assert!(refused["fix"][0].as_str().unwrap().contains("node recover"), "{refused}");
-    let refused = net.fail(&words("member request --dir node0 --peer 127.77.246.5:7238"), 1);
+    let refused = net.fail(&words("member request --dir node0 --peer 127.0.0.9:7238"), 1);
     assert!(refused["fix"][0].as_str().unwrap().contains("--join"), "{refused}");
 
     std::fs::rename(data.join("set-aside-1"), data.join("restore.unfinished")).unwrap();
@@ -28,7 +24,7 @@ fn d5_a_member_that_may_have_voted_gets_no_first_data_directory() {
 
 #[test]
 fn the_passphrase_option_unlocks_the_keys_of_a_node() {
-    let place = Place::beside_others(247);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only"]);
     let (file, key) = (net.dir().join("words"), net.dir().join("node0/vote.pem"));
     std::fs::write(&file, "secret\n").unwrap();
@@ -41,5 +37,5 @@ fn the_passphrase_option_unlocks_the_keys_of_a_node() {
     net.succeed(&words("node set-aside --dir node0"));
     net.fail(&words("backup restore copy --dir node0"), 8);
     net.succeed(&words("backup restore copy --dir node0 --passphrase-file words"));
-    net.succeed(&words("member request --dir node0 --peer 127.77.247.5:7238 --passphrase-file words"));
+    net.succeed(&words("member request --dir node0 --peer 127.0.0.9:7238 --passphrase-file words"));
 }

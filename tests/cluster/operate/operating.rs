@@ -1,12 +1,12 @@
 //! Runs the commands in the operator documentation exactly as written, on simulated machines.
 
 use crate::operate::organisations::{self, Page, proposal, send};
-use crate::support::harness::{Place, copy};
-use crate::support::machines::{Machine, Network, lacks_machines};
-use crate::support::pages;
 use quorate_types::rules::NEWEST;
 use std::path::Path;
 use std::sync::Mutex;
+use support::harness::{Place, copy};
+use support::machines::{Machine, Network, lacks_machines};
+use support::pages;
 
 pub(crate) const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 const ACCESS: &str = include_str!("../../../docs/operate/access.md");
@@ -127,7 +127,7 @@ fn start(machines: &[Machine; 4], blocks: &Blocks, prepare: impl Fn(&Machine, &s
 /// Then a new member joins and leaves, and an existing member gets new keys. In the end, two
 /// members lose their disks at once.
 fn one_organisation(blocks: &Blocks) {
-    let place = Place::beside_others(131);
+    let place = Place::new();
     let network = Network::new(&place);
     let [alice, bob, carol, dave] = set_up(&network, blocks, |_, _| ());
     alice.run(blocks.take(UPGRADING, "quorate rules show"));
@@ -224,7 +224,7 @@ fn one_organisation(blocks: &Blocks) {
 /// Four organisations found a private ledger, and one of them encrypts its node's keys. Their
 /// operators approve changes, and admit a node that they cannot reach.
 fn consortium(blocks: &Blocks) {
-    let place = Place::beside_others(132);
+    let place = Place::new();
     let network = Network::new(&place);
     let machines = four_machines(&network);
     let [alice, bob, carol, dave] = &machines;
@@ -288,7 +288,7 @@ fn consortium(blocks: &Blocks) {
 
 /// A ledger that began without TLS gets it, one node at a time.
 fn tls_later(blocks: &Blocks) {
-    let place = Place::beside_others(215);
+    let place = Place::new();
     let network = Network::new(&place);
     let machines = four_machines(&network);
     let alice = &machines[0];

@@ -2,11 +2,11 @@
 //! has a machine of its own, and files get from one to another only through [`send`].
 
 use crate::operate::operating::{ALL_VOTE, NAMES, address, with_short_epochs};
-use crate::support::harness::Place;
-use crate::support::machines::{Machine, Network, lacks_machines};
-use crate::support::{pages, shown};
 use quorate_types::rules::NEWEST;
 use std::cell::RefCell;
+use support::harness::Place;
+use support::machines::{Machine, Network, lacks_machines};
+use support::{pages, shown};
 
 const PAGE: &str = include_str!("../../../docs/operate/consortium.md");
 const EACH: &str = "Each organisation";
@@ -149,7 +149,7 @@ fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
     if lacks_machines() {
         return;
     }
-    let place = Place::beside_others(245);
+    let place = Place::new();
     let network = Network::new(&place);
     let machines = [0, 1, 2, 3].map(|number| network.machine(NAMES[number], &address(number)));
     let ([alice, bob, carol, dave], page) = (&machines, Page::new());

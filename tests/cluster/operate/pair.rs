@@ -1,13 +1,13 @@
 //! Sets up a pair, swaps its roles, and changes its members.
 
-use crate::support::console::{Console, steps};
-use crate::support::harness::{Net, Place, TIME_LIMIT, all_equal, until};
-use crate::support::pair::{ask, in_step, until_says};
-use crate::support::register::Register;
 use crate::tools::commands::check;
 use quorate_client::Client;
 use quorate_types::{Governance, governance};
 use serde_json::Value;
+use support::console::{Console, steps};
+use support::harness::{Net, Place, TIME_LIMIT, all_equal, until};
+use support::pair::{ask, in_step, until_says};
+use support::register::Register;
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap()
@@ -16,20 +16,20 @@ fn text(value: &Value) -> &str {
 #[test]
 fn the_page_on_two_machines_prints_what_it_shows() {
     let page = include_str!("../../../docs/operate/two-machines.md");
-    let place = Place::waiting(230);
+    let place = Place::new();
     // Stops the page's testnet if a step fails.
     let _net = Net { place: &place };
-    let mut console = Console::new(&place, "127.77.230.1").installed();
+    let mut console = Console::new(&place).installed();
     let steps = steps(page);
     assert!(steps.iter().any(|step| step.command.contains("member promote")), "{steps:?}");
     steps.iter().for_each(|step| console.run(step));
 
-    let set_up = crate::support::pages::blocks(page)[0];
-    crate::support::pages::run(set_up, env!("CARGO_BIN_EXE_quorate"), place.dir.path(), &place.path("home"));
-    let shown = crate::support::shown::output_of(page, set_up);
+    let set_up = support::pages::blocks(page)[0];
+    support::pages::run(set_up, env!("CARGO_BIN_EXE_quorate"), place.dir.path(), &place.path("home"));
+    let shown = support::shown::output_of(page, set_up);
     let printed = std::fs::read_to_string(place.path("output")).unwrap();
     assert!(shown.contains("alice is the primary"));
-    assert_eq!(crate::support::shown::first_missing(shown, &printed), None, "{printed}");
+    assert_eq!(support::shown::first_missing(shown, &printed), None, "{printed}");
     let checked =
         serde_json::from_str(&place.succeed(&["-o", "json", "genesis", "check", "genesis.toml"])).unwrap();
     check(&place, &checked);
@@ -42,7 +42,7 @@ fn the_page_on_two_machines_prints_what_it_shows() {
 
 #[test]
 fn p6_the_history_stays_linearizable_while_the_roles_are_swapped() {
-    let place = Place::beside_others(232);
+    let place = Place::new();
     let net = place.new_testnet(&["--standby", "--checkpoint-every", "32"]);
     net.up_with(&["--links"]);
     in_step(&net);
@@ -88,7 +88,7 @@ fn approve_unchecked(net: &Net<'_>, proposal: &str, ready: &str) {
 
 #[test]
 fn p7_a_standby_that_fails_during_its_promotion_takes_over_when_it_returns() {
-    let place = Place::waiting(234);
+    let place = Place::new();
     let net = place.testnet(&["--standby", "--operators", "2", "--checkpoint-every", "32"]);
     let propose = |node| text(&net.json(&["member", "promote", "--dir", node])["proposal"]).to_owned();
     in_step(&net);
@@ -126,7 +126,7 @@ fn p7_a_standby_that_fails_during_its_promotion_takes_over_when_it_returns() {
 
 #[test]
 fn p1_no_change_of_the_members_leaves_a_pair_without_its_primary() {
-    let place = Place::waiting(235);
+    let place = Place::new();
     let net = place.testnet(&["--standby", "-n", "3", "--checkpoint-every", "4"]);
     let refused = |arguments: &[&str], exit, what: &str| {
         let refused = net.fail(arguments, exit);
@@ -154,7 +154,7 @@ fn p1_no_change_of_the_members_leaves_a_pair_without_its_primary() {
     refused(&["node", "recover", "--dir", "node0"], 4, "cannot get another data directory");
     net.succeed(&["key", "new", "--role", "replica", "--name", "eve", "--out", "eve"]);
     std::fs::copy(net.dir().join("genesis.toml"), net.dir().join("eve/genesis.toml")).unwrap();
-    let address = format!("127.77.235.2:{}", crate::operate::by_hand::free_port("127.77.235.2"));
+    let address = format!("{}:{}", place.host(2), crate::operate::by_hand::free_port(&place.host(2)));
     let config = format!(
         "[node]\ngenesis = \"genesis.toml\"\n[api]\nlisten = \"{address}\"\n[peer]\nlisten = \"{address}\"\n"
     );

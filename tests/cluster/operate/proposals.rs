@@ -1,12 +1,12 @@
 //! Tests `quorate proposal` and `--wait` as several operators use them.
 
 use crate::faults::clocks::SharedClock;
-use crate::support::harness::{Net, Place, signal, until};
 use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use support::harness::{Net, Place, signal, until};
 
 const DAY: i64 = 24 * 3_600;
 
@@ -110,7 +110,7 @@ impl Drop for Waiting {
 
 #[test]
 fn operators_read_approve_withdraw_and_wait_for_changes_of_access() {
-    let mut place = Place::beside_others(122);
+    let mut place = Place::new();
     let clock = SharedClock::preload(&mut place);
     clock.set(-2 * DAY);
     let net = place.testnet(&["-n", "1", "--allow-crash-only", "--operators", "3"]);
@@ -247,10 +247,10 @@ fn an_impossible_proposal_has_a_way_out(net: &Net<'_>) {
 
 #[test]
 fn a_terminal_gets_a_bar() {
-    if crate::support::needs::lacks(&["script"]) {
+    if support::needs::lacks(&["script"]) {
         return;
     }
-    let place = Place::beside_others(124);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only", "--operators", "2"]);
     let id = propose(&net, 1, "operator approvals 1");
     let (line, log) = (format!("\"$Q\" proposal show {id} --wait"), net.dir().join("terminal.log"));
@@ -267,7 +267,7 @@ fn a_terminal_gets_a_bar() {
 
 #[test]
 fn a_wait_for_new_keys_outlasts_a_gateway_and_the_epoch() {
-    let place = Place::beside_others(123);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "2", "--checkpoint-every", "16"]);
     let proposed = text(&net, 1, "member rotate --dir node3");
     let id = &proposed.split_once("quorate proposal approve ").unwrap().1[..64];
@@ -291,7 +291,7 @@ fn a_wait_for_new_keys_outlasts_a_gateway_and_the_epoch() {
 
 #[test]
 fn a_member_that_leaves_can_wait_at_its_own_gateway() {
-    let place = Place::beside_others(125);
+    let place = Place::new();
     let net = place.testnet(&["-n", "5", "--checkpoint-every", "32"]);
     let line = format!("--genesis genesis.toml -e {} member remove node4 --wait", net.api(4));
     has(

@@ -1,19 +1,15 @@
 //! Tests how several operators reach the newest rules with one approval each: by a proposal that
 //! the nodes hold, and by files.
 
-use crate::support::harness::{Net, Place, until};
 use quorate_types::rules::NEWEST;
 use serde_json::Value;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use support::harness::{Net, Place, until, words};
 
 const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
 const ALICE: &str = "--key keys/operator.pem";
 const BOB: &str = "--key keys/operator2.pem";
 const CAROL: &str = "--key keys/operator3.pem";
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
@@ -49,7 +45,7 @@ fn start(net: &Net<'_>) {
 
 #[test]
 fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
-    let place = Place::beside_others(126);
+    let place = Place::new();
     // Three of the four operators must approve.
     let net = place.testnet_with_first_rules(&["--operators", "4", "--private"]);
     let command = format!("to reach version {NEWEST}: quorate rules propose");
@@ -107,7 +103,7 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
 
 #[test]
 fn the_last_approval_of_a_proposal_raises_the_rules_and_ends_the_wait() {
-    let place = Place::beside_others(129);
+    let place = Place::new();
     let net = place.testnet_with_first_rules(&["--operators", "4"]);
     let lines = on_the_page("rules propose");
     let proposed = said(&net, &lines[0]).0;
@@ -137,7 +133,7 @@ fn the_last_approval_of_a_proposal_raises_the_rules_and_ends_the_wait() {
 
 #[test]
 fn approvals_in_files_accumulate_and_say_what_they_sign() {
-    let place = Place::beside_others(127);
+    let place = Place::new();
     let net = place.testnet_with_first_rules(&["--operators", "4"]);
     let missing = net.fail(&words("rules raise nowhere.txt"), 1);
     assert!(text(&missing["why"]).contains("does not exist"), "{missing}");
@@ -158,7 +154,7 @@ fn approvals_in_files_accumulate_and_say_what_they_sign() {
 
 #[test]
 fn without_operators_every_member_approves_once() {
-    let place = Place::beside_others(128);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     let path = net.dir().join("genesis.toml");
     let mut genesis: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();

@@ -1,10 +1,10 @@
 //! Records the inputs of a node's protocol core, replays them in another process, and checks that
 //! the outcomes are the same, byte for byte.
 
-use crate::support::harness::{Net, Place};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use support::harness::{Net, Place};
 
 /// The recordings in the QUORATE_NODE__RECORD directory, sorted by the nodes' start times.
 pub(crate) fn recordings(place: &Place) -> Vec<PathBuf> {
@@ -28,8 +28,8 @@ fn frames(bytes: &[u8]) -> Vec<usize> {
 
 #[test]
 fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
-    let place = Place::beside_others(31);
-    place.succeed(&["testnet", "new", "net", "--base-port", "0", "--address", "127.77.31.1"]);
+    let place = Place::new();
+    place.succeed(&["testnet", "new", "net", "--base-port", "0", "--address", &place.address]);
     let up = place
         .command(&["testnet", "up", "net", "--detach"])
         .env("QUORATE_NODE__RECORD", place.path("recordings"))
@@ -39,7 +39,7 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let net = Net { place: &place };
     let mut load =
         net.command(&["tx", "bench", "-c", "16", "-d", "4s", "--warmup", "100ms"]).spawn().unwrap();
-    crate::support::harness::until("blocks are executed", || {
+    support::harness::until("blocks are executed", || {
         net.status().1["nodes"][0]["executed"].as_u64() > Some(20)
     });
     let primary = net.primary().to_string();
@@ -48,15 +48,11 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     net.succeed(&["testnet", "start", &primary]);
     load.wait().unwrap();
     // The load may have ended before the restart, and the new recording needs votes too.
-    crate::support::harness::until("the restarted replica has caught up", || {
-        crate::support::harness::all_equal(&net)
-    });
+    support::harness::until("the restarted replica has caught up", || support::harness::all_equal(&net));
     for _ in 0..20 {
         net.succeed(&["kv", "put", "after", "the restart"]);
     }
-    crate::support::harness::until("all have executed the writes", || {
-        crate::support::harness::all_equal(&net)
-    });
+    support::harness::until("all have executed the writes", || support::harness::all_equal(&net));
     net.succeed(&["testnet", "down"]);
 
     let recorded = recordings(&place);

@@ -1,11 +1,11 @@
 //! Tests nodes on the data directories that a reopening leaves: those of the new ledger, and the sealed
 //! ones of the old ledger.
 
-use crate::support::harness::{Net, Place, until};
-use crate::support::process::Process;
-use crate::support::scrape::get;
 use serde_json::{Value, json};
 use std::process::{Output, Stdio};
+use support::harness::{Net, Place, until};
+use support::process::Process;
+use support::scrape::get;
 
 /// The options with which a command in the testnet's directory uses the new ledger.
 pub(crate) const NEW: [&str; 4] = ["--genesis", "new/genesis.toml", "--key", "keys/client.pem"];
@@ -71,7 +71,7 @@ fn refusal(net: &Net<'_>, arguments: &[&str]) -> String {
 #[test]
 fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     const ALL: [&str; 3] = ["first entry", "second entry", "third entry"];
-    let place = Place::beside_others(136);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let old = status(&net.api(0))["ledger"].clone();
     let (last, old_token) = write_and_reopen(&net);
@@ -185,7 +185,7 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
 
 #[test]
 fn o1_a_sealed_node_is_an_archive_and_nothing_revives_it() {
-    let place = Place::beside_others(137);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let (last, _) = write_and_reopen(&net);
     let (api, peer) = (net.api(2), net.api(0));

@@ -8,20 +8,16 @@ pub(crate) mod past;
 mod step_by_step;
 mod testnets;
 
-use crate::support::harness::{Net, until};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use support::harness::{Net, until, words};
 
 /// The options of a testnet with one replica, which reaches checkpoints soon.
 const ALONE: [&str; 5] = ["-n", "1", "--allow-crash-only", "--checkpoint-every", "4"];
-
-pub(crate) fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
 
 /// Runs a command that must succeed, and returns its JSON document.
 pub(crate) fn json(net: &Net<'_>, line: &str) -> Value {

@@ -3,10 +3,10 @@
 
 use crate::operate::by_hand::{Nodes, free_port};
 use crate::operate::members::{start, votes};
-use crate::support::harness::{Net, Place, end, until};
 use crate::tools::commands::check;
 use serde_json::Value;
 use std::process::Output;
+use support::harness::{Net, Place, end, until};
 
 /// Runs a command on the newcomer's machine, which knows no testnet and has no registered key.
 fn at_home(net: &Net<'_>, line: &str) -> Output {
@@ -53,9 +53,9 @@ fn configure(net: &Net<'_>, address: &str, more: &str) {
 
 #[test]
 fn g3_only_a_node_that_runs_and_follows_is_admitted_by_its_request() {
-    let place = Place::beside_others(243);
+    let place = Place::new();
     let net = place.testnet(&["--private", "--operators", "3", "--checkpoint-every", "4"]);
-    let address = format!("127.77.243.5:{}", free_port("127.77.243.5"));
+    let address = format!("{}:{}", place.host(5), free_port(&place.host(5)));
     net.succeed(&["key", "new", "--role", "replica", "--name", "eve", "--out", "home"]);
     configure(&net, &address, "");
     done_at_home(&net, "node init --dir net/home --join");
@@ -147,7 +147,7 @@ fn rotates(net: &Net<'_>, address: &str) {
 
 #[test]
 fn a_refused_removal_and_a_recovery_get_advice_that_fits() {
-    let place = Place::beside_others(244);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let too_few = net.fail(&["--timeout", "60s", "member", "remove", "node0"], 4);
     assert_eq!(too_few["why"], "3 members would remain, and cannot tolerate f=1 faulty: that takes 4");

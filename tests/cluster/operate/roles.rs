@@ -1,15 +1,11 @@
 //! Tests the commands for applications, roles and budgets, and runs docs/operate/roles.md.
 
-use crate::support::console::{Console, steps};
-use crate::support::harness::{Net, Place, until};
 use crate::tools::commands::check;
 use serde_json::{Value, json};
+use support::console::{Console, steps};
+use support::harness::{Net, Place, until, words};
 
 const SECOND: &str = "--key keys/operator2.pem";
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
@@ -36,16 +32,16 @@ impl Drop for Cleanup<'_> {
 
 #[test]
 fn the_page_on_roles_prints_what_it_shows() {
-    let place = Place::beside_others(93);
+    let place = Place::new();
     let _cleanup = Cleanup(&place);
-    let mut console = Console::new(&place, "127.77.93.1").installed();
+    let mut console = Console::new(&place).installed();
     steps(include_str!("../../../docs/operate/roles.md")).iter().for_each(|step| console.run(step));
 }
 
 /// Neither operator may read blocks once the first proposal is carried out.
 #[test]
 fn a_second_operator_reads_what_a_change_of_roles_does() {
-    let place = Place::beside_others(109);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "2", "--private"]);
     let agree = |line: &str| {
         let id = net.json(&words(line))["proposal"].take();
@@ -93,7 +89,7 @@ fn a_second_operator_reads_what_a_change_of_roles_does() {
 
 #[test]
 fn commands_work_for_a_narrow_reader_or_name_the_missing_right() {
-    let place = Place::beside_others(218);
+    let place = Place::new();
     let net = place.testnet(&["--private"]);
     let own = net.json(&words("client list"))["clients"][0]["name"].take();
     let give = format!("role give shop {}", text(&own));
@@ -140,7 +136,7 @@ fn commands_work_for_a_narrow_reader_or_name_the_missing_right() {
 
 #[test]
 fn a_change_that_would_mislead_is_refused_or_gets_a_warning() {
-    let place = Place::beside_others(219);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let roles = || net.json(&words("role list"))["roles"].take();
     let warnings = |line: &str| net.json(&words(line))["warnings"].to_string();

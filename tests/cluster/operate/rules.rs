@@ -1,8 +1,8 @@
 //! Tests a *raise*, which upgrades a ledger to the next version of its rules. The tests check who
 //! must agree to a raise, and which versions of the program can open a data directory afterwards.
 
-use crate::support::harness::{Net, Place, all_equal, until};
 use serde_json::Value;
+use support::harness::{Net, Place, all_equal, until};
 
 const NEWEST: u64 = quorate_types::rules::NEWEST as u64;
 
@@ -23,7 +23,7 @@ fn meta(net: &Net<'_>, node: usize) -> String {
 
 #[test]
 fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
-    let place = Place::beside_others(80);
+    let place = Place::new();
     let net = place.testnet(&[]);
     assert_eq!(versions(&net), [(NEWEST, NEWEST); 4]);
     assert!((0..4).all(|node| meta(&net, node).contains("[[rules]]")));
@@ -34,7 +34,7 @@ fn a_testnet_follows_the_newest_rules_once_it_is_ready() {
 /// still follow the new rules.
 #[test]
 fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
-    let place = Place::beside_others(81);
+    let place = Place::new();
     let net = place.testnet_with_first_rules(&["--checkpoint-every", "64"]);
     assert_eq!(versions(&net), [(1, NEWEST); 4]);
     assert!((0..4).all(|node| !meta(&net, node).contains("[[rules]]")));
@@ -74,7 +74,7 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
 /// If raising the rules version requires two operators, a single approval changes nothing.
 #[test]
 fn approvals_of_several_operators_are_put_together() {
-    let place = Place::beside_others(82);
+    let place = Place::new();
     let net = place.testnet_with_first_rules(&["--operators", "2"]);
     let refused = net.fail(&["rules", "raise"], 4);
     assert!(refused["why"].as_str().unwrap().contains("2 operators must approve"), "{refused}");

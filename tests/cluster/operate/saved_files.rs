@@ -1,8 +1,8 @@
 //! Tests how the commands that create a genesis handle their input files. Files that an editor or a
 //! Windows tool has saved again must still work, and wrong input must be refused.
 
-use crate::support::harness::Place;
 use std::os::unix::fs::PermissionsExt;
+use support::harness::Place;
 
 const NAMES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
@@ -16,7 +16,7 @@ fn save_as_notepad(place: &Place, name: &str) {
 
 #[test]
 fn a_genesis_comes_from_files_as_people_pass_them_on() {
-    let place = Place::beside_others(231);
+    let place = Place::new();
     let mut new = vec!["genesis".to_owned(), "new".to_owned(), "--name".to_owned(), "trade".to_owned()];
     for (host, name) in NAMES.iter().enumerate() {
         place.succeed(&["key", "new", "--role", "replica", "--out", name]);

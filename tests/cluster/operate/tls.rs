@@ -2,8 +2,8 @@
 //! only purpose here is to keep the traffic private.
 
 use crate::operate::by_hand::{SECRET, set_up};
-use crate::support::harness::{Place, until};
 use rcgen::{CertificateParams, KeyPair};
+use support::harness::{Place, until};
 
 /// A self-signed certificate for `hosts`, and its key.
 fn certificate(hosts: &[&str]) -> (String, String) {
@@ -14,8 +14,9 @@ fn certificate(hosts: &[&str]) -> (String, String) {
 
 #[test]
 fn a_ledger_behind_tls() {
-    let place = Place::beside_others(90);
-    let hosts = ["127.77.90.1", "127.77.90.2", "127.77.90.3", "127.77.90.4"];
+    let place = Place::new();
+    let hosts = [1, 2, 3, 4].map(|number| place.host(number));
+    let hosts = hosts.each_ref().map(String::as_str);
     let (nodes_pem, nodes_key) = certificate(&hosts);
     let (client_pem, client_key) = certificate(&["client"]);
     for (name, text) in [
@@ -29,7 +30,7 @@ fn a_ledger_behind_tls() {
     }
     let with_tls = "tls-cert = \"../tls.pem\"\ntls-key = \"../tls-key.pem\"\n";
     // Dave's replica requires a client certificate.
-    let (_nodes, addresses) = set_up(&place, 90, &["--https"], |name| {
+    let (_nodes, addresses) = set_up(&place, &["--https"], |name| {
         let clients = if name == "dave" { "tls-clients = \"../clients.pem\"\n" } else { "" };
         format!("{with_tls}{clients}")
     });

@@ -3,12 +3,12 @@
 //! `.ci/full upgrades` builds these programs and runs the test.
 
 use crate::promises::released_clients::{old_command, old_python};
-use crate::support::harness::{Net, Place, TIME_LIMIT, until};
-use crate::support::process::Process;
 use quorate_client::{Client, Outcome};
 use quorate_types::{Operation, Operations, coord};
 use serde_json::Value;
 use std::fs::File;
+use support::harness::{Net, Place, TIME_LIMIT, until};
+use support::process::Process;
 
 const VECTORS: &str = include_str!("../../../docs/reference/vectors/coord.json");
 
@@ -30,7 +30,7 @@ async fn send_bundles(net: &Net<'_>) {
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn released_clients_read_blocks_with_bundles_and_see_no_change_of_kv() {
-    let place = Place::beside_others(254);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.succeed(&["kv", "put", "before", "1"]);
     tokio::runtime::Runtime::new().unwrap().block_on(send_bundles(&net));

@@ -5,13 +5,13 @@ use super::bundles_for_released_clients::see_no_change_in_between;
 use super::released_clients::{old_command, old_python};
 use crate::ledger::contracts::{connect, counter};
 use crate::operate::proposals::{approve, propose};
-use crate::support::harness::Place;
 use quorate_types::{FailReason, Operation, OperationOutput, Operations};
+use support::harness::Place;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 async fn released_clients_verify_calls_and_see_no_change_of_kv() {
-    let place = Place::beside_others(266);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "3"]);
     net.succeed(&["kv", "put", "before", "1"]);
     // Whatever it gets, this contract answers as `kv` does to a put.

@@ -4,13 +4,12 @@
 //! ledgers to format 1 again. The comment at the top of `upgrades.rs` says how to build the old
 //! version.
 
-use crate::promises::stored_ledgers::unpacked;
 use crate::promises::upgrades::{OLD, program};
-use crate::support::disk_shim::DiskShim;
-use crate::support::harness::{Net, Place, copy, until};
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
+use support::disk_shim::DiskShim;
+use support::harness::{Net, Place, copy, until};
 
 const SIGKILL: i32 = 9;
 
@@ -31,7 +30,7 @@ fn migrate(net: &Net<'_>, kill_at: u32) -> bool {
 
 fn survives_kills_and_goes_back(mut place: Place, name: &str) {
     DiskShim::preload(&mut place);
-    let net = unpacked(&place, "format-1", name);
+    let net = place.unpacked("format-1", name);
     let (data, image) = (net.dir().join("node0/data"), place.path("image"));
     copy(&data, &image);
     let state = net.json(&["verify", "node0"])["state"].as_str().unwrap().to_owned();
@@ -65,11 +64,11 @@ fn survives_kills_and_goes_back(mut place: Place, name: &str) {
 #[test]
 #[ignore = "needs the program of an older version: see the top of upgrades.rs"]
 fn a_whole_ledger_migrates_with_a_kill_at_every_write_and_goes_back() {
-    survives_kills_and_goes_back(Place::new(120), "whole");
+    survives_kills_and_goes_back(Place::new(), "whole");
 }
 
 #[test]
 #[ignore = "needs the program of an older version: see the top of upgrades.rs"]
 fn a_pruned_ledger_migrates_with_a_kill_at_every_write_and_goes_back() {
-    survives_kills_and_goes_back(Place::new(121), "pruned");
+    survives_kills_and_goes_back(Place::new(), "pruned");
 }

@@ -3,10 +3,10 @@
 //! documentation. The test takes the configuration and the scripts from that documentation.
 
 use crate::operate::operating::{ALL_VOTE, NAMES};
-use crate::support::harness::{Place, TIME_LIMIT};
-use crate::support::machines::{Machine, Network, lacks_machines};
-use crate::support::pages;
 use std::os::unix::net::UnixDatagram;
+use support::harness::{Place, TIME_LIMIT};
+use support::machines::{Machine, Network, lacks_machines};
+use support::pages;
 
 const UNIT: &str = include_str!("installed/quorate@.service");
 const OPERATING: &str = include_str!("installed/operating.txt");
@@ -25,7 +25,7 @@ fn files_and_scripts_of_an_old_installation_work_unchanged() {
     if lacks_machines() {
         return;
     }
-    let place = Place::beside_others(134);
+    let place = Place::new();
     let network = Network::new(&place);
     let machines =
         [0, 1, 2, 3].map(|number| network.machine(NAMES[number], &format!("10.0.0.{}", number + 1)));

@@ -3,13 +3,13 @@
 
 use crate::promises::released_clients::old_command;
 use crate::promises::upgrades::{OLD, old_is_0_2_or_later, program};
-use crate::support::harness::Place;
 use std::process::{Command, Stdio};
+use support::harness::Place;
 
 #[test]
 #[ignore = "needs QUORATE_OLD"]
 fn released_programs_use_a_pair_or_refuse_its_genesis() {
-    let place = Place::beside_others(236);
+    let place = Place::new();
     let net = place.testnet(&["--standby"]);
     if old_is_0_2_or_later() {
         let put = old_command(&net, &["--timeout", "60s", "kv", "put", "a", "1"]).output().unwrap();

@@ -2,11 +2,11 @@
 //! and operators changes. `.ci/full upgrades` builds these programs and runs the test.
 
 use crate::promises::upgrades::{OLD, program};
-use crate::support::harness::{Net, Place, all_equal, until};
 use quorate_client::transaction_id;
 use quorate_storage::StoredBlock;
 use std::fs::File;
 use std::process::{Child, Command, Output, Stdio};
+use support::harness::{Net, Place, all_equal, until};
 
 /// Checks that the released clients can read the results of all transactions. A released client
 /// aborts its block stream when it meets an unknown kind of result or an unknown reason code.
@@ -95,7 +95,7 @@ fn make_all_changes(net: &Net<'_>) {
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn released_clients_follow_every_change_of_clients_and_operators() {
-    let place = Place::new(152);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "3"]);
     let watches = [
         ("changes", old_command(&net, &["-o", "jsonl", "kv", "watch", "--prefix", "log/", "--from", "1"])),

@@ -1,12 +1,11 @@
 //! Reopens ledgers that released programs have written, and uses the new ledger with released clients.
 
 use crate::operate::reopening::{
-    Nodes, client_of, json, lose_disks, old_ledger_stays_still, until_it_commits, words,
+    Nodes, client_of, json, lose_disks, old_ledger_stays_still, until_it_commits,
 };
-use crate::promises::stored_ledgers::unpacked;
 use crate::promises::upgrades::{OLD, program};
-use crate::support::harness::{Net, Place, all_equal, copy, until};
 use std::process::{Command, Stdio};
+use support::harness::{Net, Place, all_equal, copy, until, words};
 
 /// Makes each stored ledger a clone, which needs no address of the original to be free.
 #[test]
@@ -14,12 +13,15 @@ fn the_stored_ledgers_of_every_format_can_be_reopened() {
     for (format, name) in
         [("format-1", "whole"), ("format-1", "pruned"), ("format-3", "paged"), ("format-4", "paged")]
     {
-        let place = Place::beside_others(178);
-        let net = unpacked(&place, format, name);
+        let place = Place::new();
+        let net = place.unpacked(format, name);
         let verified = json(&net, "verify node0");
         let report = json(
             &net,
-            "reopen all node0 --clone copy --out copy --member solo@127.77.178.1:7238 --allow-crash-only",
+            &format!(
+                "reopen all node0 --clone copy --out copy --member solo@{}:7238 --allow-crash-only",
+                place.address
+            ),
         );
         assert!(report["end_height"].as_u64() >= verified["certified"].as_u64(), "{format} {name}: {report}");
         let _nodes = Nodes::start(&net, "copy/solo");
@@ -53,7 +55,7 @@ with Client("new/genesis.toml", key="keys/client.pem") as ledger:
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn released_programs_write_the_sources_and_use_the_reopened_ledger() {
-    let place = Place::new(179);
+    let place = Place::new();
     let net = Net { place: &place };
     std::fs::create_dir(net.dir()).unwrap();
     let old = |line: &str| {
@@ -61,7 +63,10 @@ fn released_programs_write_the_sources_and_use_the_reopened_ledger() {
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
-    old("testnet new . --chain-name old --base-port 0 --address 127.77.179.1 --checkpoint-every 8");
+    old(&format!(
+        "testnet new . --chain-name old --base-port 0 --address {} --checkpoint-every 8",
+        place.address
+    ));
     old("testnet up --detach");
     for number in 0..10 {
         old(&format!("topic append log entry{number}"));

@@ -3,14 +3,14 @@
 
 use crate::operate::reopened::{LOCK, NEW, start, token, write_and_reopen};
 use crate::promises::released_clients::old_command;
-use crate::support::harness::{Place, until};
-use crate::support::process::Process;
 use std::fs::File;
+use support::harness::{Place, until};
+use support::process::Process;
 
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn released_clients_read_write_lock_and_watch_on_a_reopened_ledger() {
-    let place = Place::beside_others(138);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let (_, old_token) = write_and_reopen(&net);
     let _nodes: Vec<_> = (0..4).map(|at| start(&net, &format!("new/node{at}"), &[])).collect();

@@ -4,8 +4,6 @@
 
 use crate::operate::by_hand::set_up;
 use crate::promises::upgrades::{OLD, old_is_0_2_or_later, program};
-use crate::support::harness::{Place, TIME_LIMIT, appears, signal, until};
-use crate::support::process::Process;
 use quorate_client::{Client, Outcome, Session};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_types::roles::{Budget, DEFAULT, Grant, KeyRange, LedgerChange, Permission, Verb};
@@ -16,6 +14,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use support::harness::{Place, TIME_LIMIT, appears, signal, until};
+use support::process::Process;
 use tokio::task::JoinSet;
 
 /// The released programs, in the directory of `place`, which has the ledger's genesis.
@@ -196,9 +196,9 @@ impl Drop for Dev {
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn on_a_ledger_from_dev() {
-    let place = Place::beside_others(250);
+    let place = Place::new();
     let arguments =
-        ["dev", "--no-console", "--port", "0", "--address", "127.77.250.1", "--ready-file", "ready"];
+        ["dev", "--no-console", "--port", "0", "--address", &place.address, "--ready-file", "ready"];
     let mut dev = Dev(place.command(&arguments).stderr(Stdio::null()).spawn().unwrap());
     appears(&place.path("ready"), &mut dev.0);
     let ready = || std::fs::read_to_string(place.path("ready")).unwrap();
@@ -211,7 +211,7 @@ fn on_a_ledger_from_dev() {
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn on_a_ledger_from_testnet_new() {
-    let place = Place::beside_others(251);
+    let place = Place::new();
     let net = place.testnet(&[]);
     std::fs::copy(net.dir().join("genesis.toml"), place.path("genesis.toml")).unwrap();
     released_clients_use_the_ledger(&place, &net.dir().join("keys/operator.pem"));
@@ -220,9 +220,9 @@ fn on_a_ledger_from_testnet_new() {
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn on_a_ledger_from_genesis_new() {
-    let place = Place::beside_others(252);
+    let place = Place::new();
     let operator = place.succeed(&["key", "new", "--role", "operator", "--out", "operator.pem"]);
-    let _nodes = set_up(&place, 252, &["--operator", operator.trim()], |_| String::new());
+    let _nodes = set_up(&place, &["--operator", operator.trim()], |_| String::new());
     until("all four vote", || place.run(&["--genesis", "genesis.toml", "status"]).status.success());
     place.succeed(&["--genesis", "genesis.toml", "-k", "operator.pem", "--timeout", "60s", "rules", "raise"]);
     released_clients_use_the_ledger(&place, &place.path("operator.pem"));

@@ -1,20 +1,7 @@
 //! Opens the ledgers in tests/ledgers, which were written by older versions, and commits new
 //! transactions to them.
 
-use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
-use std::path::Path;
-use std::process::Command;
-
-/// Unpacks a testnet from an archive in `tests/ledgers`. Its replicas will listen on the addresses
-/// that they had when the archive was made.
-pub(crate) fn unpacked<'p>(place: &'p Place, format: &str, name: &str) -> Net<'p> {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/ledgers").join(format).join(name);
-    let archive = archive.with_extension("tar.gz");
-    let unpacked = Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(place.dir.path()).status();
-    assert!(unpacked.unwrap().success(), "{} is unpacked", archive.display());
-    std::fs::rename(place.path(name), place.path("net")).unwrap();
-    Net { place }
-}
+use support::harness::{Net, Place, all_equal, same_in_all, until};
 
 fn executed(net: &Net<'_>) -> u64 {
     let (_, status) = net.status();
@@ -69,8 +56,8 @@ fn commits_new_transactions(net: &Net<'_>) {
 /// operation, a key that is too long, and a premature attempt to raise the rules version.
 #[test]
 fn a_whole_ledger_of_format_1_replays_to_the_same_headers_and_goes_on() {
-    let place = Place::beside_others(91);
-    let net = unpacked(&place, "format-1", "whole");
+    let place = Place::new();
+    let net = place.unpacked("format-1", "whole");
     for node in ["node0", "node1", "node2", "node3"] {
         let verified = net.json(&["verify", node, "--replay"]);
         assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &WHOLE_BLOCKS.into()));
@@ -85,26 +72,26 @@ const WHOLE_HEAD: &str = "f2cbd1f057af68c8df977d24340438717732b3d6a77ba8a3c7afdd
 
 #[test]
 fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
-    let place = Place::beside_others(92);
-    let net = unpacked(&place, "format-1", "pruned");
+    let place = Place::new();
+    let net = place.unpacked("format-1", "pruned");
     assert!(net.json(&["verify", "node0"])["pruned"].as_u64().unwrap() > 0);
     commits_new_transactions(&net);
 }
 
 #[test]
 fn a_ledger_of_format_3_opens_whole_and_goes_on() {
-    opens_whole_and_goes_on(&Place::beside_others(108), "format-3");
+    opens_whole_and_goes_on(&Place::new(), "format-3");
 }
 
 #[test]
 fn a_ledger_of_format_4_opens_whole_and_goes_on() {
-    opens_whole_and_goes_on(&Place::beside_others(241), "format-4");
+    opens_whole_and_goes_on(&Place::new(), "format-4");
 }
 
 /// The stored ledger for this test contains a topic and several index files. It also has sealed
 /// block files, to which the replica no longer appends.
 fn opens_whole_and_goes_on(place: &Place, format: &str) {
-    let net = unpacked(place, format, "paged");
+    let net = place.unpacked(format, "paged");
     assert!(
         net.json(&["verify", "node0", "--replay"])["state"].as_str().unwrap().starts_with("after block ")
     );
@@ -121,8 +108,8 @@ fn opens_whole_and_goes_on(place: &Place, format: &str) {
 /// fails if version 4 of the rules computes anything else, such as another charge.
 #[test]
 fn a_ledger_with_roles_replays_to_the_same_headers_and_keeps_its_roles() {
-    let place = Place::beside_others(253);
-    let net = unpacked(&place, "rules-4", "roles");
+    let place = Place::new();
+    let net = place.unpacked("rules-4", "roles");
     let verified = net.json(&["verify", "node0", "--replay"]);
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &37.into()));
     assert_eq!(verified["head"], "1d979aaf3705d79e544422963f52b6eca20da29e7b85ac46e63f78e391e26c8f");
@@ -139,8 +126,8 @@ fn a_ledger_with_roles_replays_to_the_same_headers_and_keeps_its_roles() {
 /// else, such as another weight.
 #[test]
 fn a_ledger_with_bundles_replays_to_the_same_headers() {
-    let place = Place::beside_others(255);
-    let verified = unpacked(&place, "rules-5", "coord").json(&["verify", "node0", "--replay"]);
+    let place = Place::new();
+    let verified = place.unpacked("rules-5", "coord").json(&["verify", "node0", "--replay"]);
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &38.into()));
     assert_eq!(verified["head"], "919d90587775ae5b29b01db1be03a447923b815ec8160362b6a42a4d21802814");
 }
@@ -149,8 +136,8 @@ fn a_ledger_with_bundles_replays_to_the_same_headers() {
 /// of heavy calls. So this test fails if version 6 of the rules computes anything else, such as another price.
 #[test]
 fn a_ledger_with_contracts_replays_to_the_same_headers() {
-    let place = Place::beside_others(267);
-    let verified = unpacked(&place, "rules-6", "contracts").json(&["verify", "node0", "--replay"]);
+    let place = Place::new();
+    let verified = place.unpacked("rules-6", "contracts").json(&["verify", "node0", "--replay"]);
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &46.into()));
     assert_eq!(verified["head"], "50c4e075eb8e12cd9199557dbf28739cce5fd2c4a9e8caeb27a998cf26aeba5a");
 }
@@ -159,8 +146,8 @@ fn a_ledger_with_contracts_replays_to_the_same_headers() {
 /// and the upgraded `coord`. So this test fails if version 7 of the rules computes anything else.
 #[test]
 fn a_ledger_with_trades_replays_to_the_same_headers() {
-    let place = Place::beside_others(284);
-    let verified = unpacked(&place, "rules-7", "trades").json(&["verify", "node0", "--replay"]);
+    let place = Place::new();
+    let verified = place.unpacked("rules-7", "trades").json(&["verify", "node0", "--replay"]);
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &96.into()));
     assert_eq!(verified["head"], "8aad60d3fe30e38949346a4f980801251b6b5a93557842cd62a362de299a3cb7");
 }

@@ -7,8 +7,7 @@
 mod since_0_2;
 mod whole_way;
 
-use crate::support::harness::{Net, Place, all_equal, same_in_all, until};
-use quorate_client::{Client, Outcome};
+use quorate_client::Outcome;
 use quorate_types::{
     Approval, Declaration, FailReason, LedgerTime, PublicKey, Raise, RaiseTarget, Signature, StoreId,
     TransactionResult, governance, raise,
@@ -16,6 +15,7 @@ use quorate_types::{
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use support::harness::{Net, Place, all_equal, same_in_all, until};
 
 /// The path in the environment variable `variable`, or this build's binary if `variable` is `THIS`.
 pub(crate) fn program(variable: &str) -> PathBuf {
@@ -85,7 +85,7 @@ impl<'p> Mixed<'p> {
 
     fn stop(&mut self, node: usize) {
         let mut replica = self.replicas[node].take().unwrap();
-        crate::support::harness::signal(&replica, "-TERM");
+        support::harness::signal(&replica, "-TERM");
         replica.wait().unwrap();
     }
 
@@ -152,19 +152,13 @@ fn end(mut load: Child) {
     let _ = load.wait();
 }
 
-async fn client(mixed: &Mixed<'_>) -> Client {
-    let dir = mixed.net.dir();
-    let builder = Client::builder().genesis_file(dir.join("genesis.toml")).unwrap();
-    builder.key_file(dir.join("keys/client.pem")).unwrap().connect().await.unwrap()
-}
-
 /// A transaction tries to raise the rules version, but the required signatures are missing or
 /// invalid. Checks that the old and the new program both treat the transaction as malformed, so
 /// that their replicas do not diverge.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an older version: see the top of this file"]
 async fn an_early_raise_does_not_fork_the_ledger() {
-    let place = Place::new(95);
+    let place = Place::new();
     for upgraded in 0..4 {
         let programs = [0, 1, 2, 3].map(|node| if node < upgraded { THIS } else { OLD });
         let mut mixed = Mixed::start(&place, programs);
@@ -173,7 +167,7 @@ async fn an_early_raise_does_not_fork_the_ledger() {
         if !old_knows_raises() {
             assert_eq!(mixed.net.fail(&["rules", "raise"], 4)["code"], "Q0702");
         }
-        let client = client(&mixed).await;
+        let client = mixed.net.client().await;
         for declared in [0, 4] {
             let garbage = Signature([7; 64]);
             let until = LedgerTime(u64::MAX);
@@ -220,7 +214,7 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 #[test]
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
-    let place = Place::new(96);
+    let place = Place::new();
     let mut mixed = Mixed::start(&place, [THIS; 4]);
     mixed.net.succeed(&["rules", "raise"]);
     let load = load(&mixed);
@@ -261,7 +255,7 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
-    let place = Place::new(97);
+    let place = Place::new();
     let mut mixed = Mixed::start(&place, [THIS, THIS, THIS, OLD]);
     let load = load(&mixed);
     mixed.upgrade(0, OLD);
@@ -302,7 +296,7 @@ fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn a_ledger_that_a_value_has_stopped_starts_after_the_upgrade() {
-    let place = Place::new(242);
+    let place = Place::new();
     let mut mixed = Mixed::start(&place, [OLD; 4]);
     crate::ledger::imitations::plant(&mixed.net);
     (0..4).for_each(|node| mixed.stop(node));
@@ -319,7 +313,7 @@ fn a_ledger_that_a_value_has_stopped_starts_after_the_upgrade() {
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
 fn old_clients_verify_answers_of_a_raised_ledger() {
-    let place = Place::new(98);
+    let place = Place::new();
     let mixed = Mixed::start(&place, [THIS; 4]);
     mixed.net.succeed(&["rules", "raise"]);
     let old = |arguments: &[&str]| mixed.command(OLD, &[&["-q"], arguments].concat()).output().unwrap();
@@ -345,7 +339,7 @@ fn old_clients_verify_answers_of_a_raised_ledger() {
 #[test]
 #[ignore = "needs the Python client of an older version: see the top of this file"]
 fn the_old_python_client_verifies_answers_of_a_raised_ledger() {
-    let place = Place::new(99);
+    let place = Place::new();
     let mixed = Mixed::start(&place, [THIS; 4]);
     mixed.net.succeed(&["rules", "raise"]);
     let python = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/python/bin/python");

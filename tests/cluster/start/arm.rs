@@ -1,12 +1,11 @@
 //! Runs the program for Arm under qemu. `.ci/platforms arm` builds it, and names it in `QUORATE_ARM`.
 
 use crate::ledger::contracts::deploy_counter;
-use crate::promises::stored_ledgers::unpacked;
-use crate::support::harness::{Net, Place, all_equal, until};
-use crate::support::process::Process;
 use serde_json::Value;
 use std::fs::File;
 use std::process::Command;
+use support::harness::{Net, Place, all_equal, until};
+use support::process::Process;
 
 fn on_arm(net: &Net<'_>, line: &str) -> Command {
     let mut qemu = Command::new("qemu-aarch64-static");
@@ -39,14 +38,14 @@ fn arm_replays_the_stored_ledgers_of_x86() {
         ("rules-6", "contracts"),
         ("rules-7", "trades"),
     ] {
-        both_replay_alike(&unpacked(&Place::beside_others(488), folder, name), "node0");
+        both_replay_alike(&Place::new().unpacked(folder, name), "node0");
     }
 }
 
 #[test]
 #[ignore = "needs the program for Arm: see the top of this file"]
 fn a_quorum_of_arm_and_x86_executes_a_contract() {
-    let place = Place::new(489);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2"]);
     let log = File::create(net.dir().join("node3/node.log")).unwrap();

@@ -6,8 +6,6 @@ mod page;
 
 use crate::operate::by_hand::{Nodes, SECRET, set_up};
 use crate::operate::members::newcomer;
-use crate::support::harness::{Place, until};
-use crate::support::timing::within;
 use crate::tools::commands::check;
 use page::{Page, column, decoded};
 use quorate_api::v1;
@@ -15,6 +13,8 @@ use quorate_client::{Cause, Reason, TrustRoot, genesis_file};
 use serde_json::{Value, json};
 use std::io::Read;
 use std::time::{Duration, Instant};
+use support::harness::{Place, until};
+use support::timing::within;
 use tonic::Code;
 
 const STATUS: v1::GetStatusRequest = v1::GetStatusRequest {};
@@ -32,7 +32,7 @@ fn finds(cluster: &Value, text: &str) -> bool {
 
 #[test]
 fn the_page_is_served_although_all_replicas_are_down() {
-    let place = Place::beside_others(196);
+    let place = Place::new();
     let _net = place.new_testnet(&[]);
     let page = Page::open(&place, place.command(&["-o", "json", "console", "--genesis", "net/genesis.toml"]));
     check(&place, &page.document);
@@ -81,8 +81,8 @@ fn the_page_is_served_although_all_replicas_are_down() {
 
 #[test]
 fn dev_has_a_console_that_shows_and_disturbs_its_replicas() {
-    let place = Place::beside_others(197);
-    let mut dev = place.command(&["-o", "json", "dev", "--port", "0", "--address", "127.77.197.1"]);
+    let place = Place::new();
+    let mut dev = place.command(&["-o", "json", "dev", "--port", "0", "--address", &place.address]);
     // These variables name another ledger, which `dev` must ignore.
     dev.env("QUORATE_GENESIS", "other.toml").env("QUORATE_KEY", "other.pem");
     let page = Page::open(&place, dev);
@@ -216,11 +216,11 @@ fn kills_change_the_view_and_then_block(place: &Place, page: &Page) {
 
 #[test]
 fn the_relay_reads_a_private_ledger_behind_tls() {
-    let place = Place::beside_others(198);
-    let hosts = "127.77.198.1,127.77.198.2,127.77.198.3,127.77.198.4";
-    place.succeed(&["tls", "new", "--host", hosts, "--out", "tls"]);
+    let place = Place::new();
+    let hosts = [1, 2, 3, 4].map(|number| place.host(number)).join(",");
+    place.succeed(&["tls", "new", "--host", &hosts, "--out", "tls"]);
     let with_tls = |_: &str| "tls-cert = \"../tls/tls.pem\"\ntls-key = \"../tls/tls-key.pem\"\n".to_owned();
-    let _nodes = set_up(&place, 198, &["--https", "--private"], with_tls);
+    let _nodes = set_up(&place, &["--https", "--private"], with_tls);
     let options = ["-o", "json", "console", "--genesis", "genesis.toml", "--tls-trust", "ca.pem"];
     let read = |page: &Page| page.call::<v1::Genesis>(2, "GetGenesis", &v1::GetGenesisRequest {});
 
@@ -241,14 +241,14 @@ fn the_relay_reads_a_private_ledger_behind_tls() {
 
 #[test]
 fn the_console_follows_a_change_of_members() {
-    let place = Place::beside_others(200);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "8"]);
     let page = Page::open(&place, net.command(&["-o", "json", "console"]));
     let refused = page.try_control("cut-off", 0).json();
     assert!(refused["fix"].as_str().unwrap().ends_with("--links"), "{refused}");
 
     let mut nodes = Nodes(Vec::new());
-    let eve = newcomer(&net, &mut nodes, "eve", "127.77.200.5");
+    let eve = newcomer(&net, &mut nodes, "eve", &place.host(5));
     net.json(&["member", "add", "--dir", "eve", "--peer", &eve, "--key", "keys/operator.pem"]);
     let cluster = page.sees("five vote and answer", |cluster| {
         is_healthy(cluster, 5) && cluster["gateways"][4]["waits"].is_string()

@@ -1,13 +1,13 @@
 //! Tests commands under real-world conditions: empty environment variables, an unusable home
 //! directory, and a binary that has been rebuilt.
 
-use crate::support::harness::{Place, is_alive, until};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
+use support::harness::{Place, is_alive, until};
 
 #[test]
 fn ordinary_environments_stop_no_command() {
-    let place = Place::beside_others(172);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     net.succeed(&["kv", "put", "hello", "world"]);
     let said = |command: &mut Command| {
@@ -48,7 +48,7 @@ fn ordinary_environments_stop_no_command() {
 
 #[test]
 fn a_restart_runs_the_program_that_was_built_meanwhile() {
-    let place = Place::beside_others(173);
+    let place = Place::new();
     let program = place.path("quorate");
     let built = std::path::Path::new(env!("CARGO_BIN_EXE_quorate"));
     let build = || {

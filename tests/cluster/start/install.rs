@@ -1,11 +1,11 @@
 //! Runs the commands of `docs/start/install.md` in empty folders, with a clone of the last commit.
 //! Each program that they install must then run the README's session.
 
-use crate::support::harness::Place;
-use crate::support::pages;
-use crate::support::readme::run_session;
 use std::path::Path;
 use std::process::Command;
+use support::harness::Place;
+use support::pages;
+use support::readme::run_session;
 
 #[test]
 #[ignore = "builds everything anew, which takes minutes, and needs the registries of Rust, Python and npm"]
@@ -47,7 +47,7 @@ fn the_commands_in_install_md_work() {
             .env("CARGO_TARGET_DIR", root.join("target/install"))
             .status();
         assert!(status.unwrap().success(), "{block}");
-        let mut reader = Place::new(487);
+        let mut reader = Place::new();
         reader.program = if block.contains("cargo install") {
             installed.join("bin/quorate")
         } else if block.contains("release.sh") {

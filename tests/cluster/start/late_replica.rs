@@ -1,9 +1,9 @@
 //! A new testnet needs all its replicas to reach the newest rules and `coord`, but only a quorum to commit.
 
-use crate::support::harness::{Net, Place, end, until};
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use support::harness::{Net, Place, end, until};
 
 /// How long the last replica answers without voting.
 const OUTAGE: Duration = Duration::from_secs(4);
@@ -40,7 +40,7 @@ fn has_coord(net: &Net<'_>) -> bool {
 
 #[test]
 fn a_detached_testnet_waits_for_its_last_replica() {
-    let place = Place::beside_others(271);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     assert!(start_with_a_late_replica(&net, &["--detach"]).wait().unwrap().success(), "{}", said(&net));
     assert!(has_coord(&net) && !said(&net).contains("warning"), "{}", said(&net));
@@ -49,7 +49,7 @@ fn a_detached_testnet_waits_for_its_last_replica() {
 /// Here the thread that waits is the supervisor's, which also carries the packets of the links.
 #[test]
 fn a_testnet_in_the_foreground_works_while_it_waits_for_its_last_replica() {
-    let place = Place::beside_others(491);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     let up = start_with_a_late_replica(&net, &[]);
     until("the testnet is ready", || said(&net).contains("ready in"));
@@ -59,7 +59,7 @@ fn a_testnet_in_the_foreground_works_while_it_waits_for_its_last_replica() {
 
 #[test]
 fn a_testnet_with_a_replica_down_says_what_it_lacks_and_gains_it_at_the_next_start() {
-    let place = Place::beside_others(492);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     let settings = net.dir().join("node3/quorate.toml");
     let text = std::fs::read_to_string(&settings).unwrap();

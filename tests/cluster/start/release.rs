@@ -1,12 +1,12 @@
 //! Runs `deploy/release.sh` and checks the release that the script packs.
 
-use crate::support::harness::Place;
 use std::path::Path;
 use std::process::Command;
+use support::harness::Place;
 
 #[test]
 fn a_release_has_everything_that_a_machine_needs() {
-    let place = Place::beside_others(130);
+    let place = Place::new();
     // Avoid a real release build. Give `release.sh` a fake `cargo` that does nothing, and link the
     // already built `quorate` to the path where the script expects the release binary.
     let (tools, built) = (place.path("tools"), place.path("target/dist"));

@@ -1,7 +1,7 @@
 //! Runs the commands of docs/start/tutorial.md, and compares their output with the page.
 
-use crate::support::console::{Console, steps};
-use crate::support::harness::Place;
+use support::console::{Console, steps};
+use support::harness::Place;
 
 /// Stops the tutorial's testnet if a step fails.
 struct Cleanup<'p>(&'p Place);
@@ -16,9 +16,9 @@ impl Drop for Cleanup<'_> {
 fn the_tutorial_prints_what_its_page_shows() {
     let steps = steps(include_str!("../../../docs/start/tutorial.md"));
     assert!(steps.last().unwrap().command.starts_with("quorate verify"), "{steps:?}");
-    let place = Place::waiting(206);
+    let place = Place::new();
     let _cleanup = Cleanup(&place);
-    let mut console = Console::new(&place, "127.77.206.1").installed();
+    let mut console = Console::new(&place).installed();
     for step in &steps {
         console.run(step);
     }

@@ -1,10 +1,10 @@
 //! Tests `quorate tx bench --writer`.
 
-use crate::support::harness::Place;
+use support::harness::Place;
 
 #[test]
 fn a_benchmark_with_a_writer_counts_writes_and_their_transactions() {
-    let place = Place::beside_others(237);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let bench =
         |more: &[&'static str]| [&["tx", "bench", "--writer", "--warmup", "0s", "-d", "2s"], more].concat();

@@ -1,8 +1,8 @@
 //! Runs every command, and checks its help text, JSON schema and exit codes.
 
-use crate::support::harness::Place;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use support::harness::Place;
 
 /// Asserts that `document` fits its schema, and that the schema declares each of its fields.
 pub(crate) fn check(place: &Place, document: &Value) {
@@ -76,7 +76,7 @@ fn commands(place: &Place) -> BTreeSet<String> {
 /// until you add the command to one of the lists below.
 #[test]
 fn every_command_runs_against_a_live_testnet() {
-    let place = Place::beside_others(25);
+    let place = Place::new();
     let net = place.testnet_with_links();
     let mut run = BTreeSet::from(["testnet new".to_owned(), "testnet up".to_owned()]);
     let operations = r#"{"operations": [{"put": {"key": "a", "value": "1"}}]}"#;
@@ -108,7 +108,7 @@ fn every_command_runs_against_a_live_testnet() {
     check(&place, &net.json(&["receipt", "verify", "disclosure.json"]));
     run.insert("receipt disclose".to_owned());
     for (command, arguments) in [
-        ("dev", "--port 0 --address 127.77.26.1 -- true"),
+        ("dev", "--port 0 -- true"),
         ("tx submit", "--file operations.json"),
         ("tx status", txid),
         ("tx show", txid),
@@ -267,7 +267,7 @@ fn every_command_runs_against_a_live_testnet() {
 
 #[test]
 fn documents_match_their_schemas() {
-    let place = Place::beside_others(29);
+    let place = Place::new();
     let net = place.testnet_with_links();
     let receipt = net.dir().join("receipt.json");
     let receipt = receipt.to_str().unwrap();
@@ -357,7 +357,7 @@ fn documents_match_their_schemas() {
 
 #[test]
 fn a_view_shows_all_of_a_transaction() {
-    let place = Place::beside_others(471);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     let text = |line: &str| String::from_utf8(net.run(&Vec::from_iter(line.split(' '))).stdout).unwrap();
     let record = json!({ "lines": vec!["bolt"; 500], "state": "CANCELLED" }).to_string();
@@ -379,7 +379,7 @@ fn a_view_shows_all_of_a_transaction() {
 
 #[test]
 fn every_refusal_has_its_own_error_code() {
-    let place = Place::beside_others(32);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let fail = |arguments: &[&str], exit: i32, code: &str| {
         let output = net.run(&[&["-o", "json", "-q"], arguments].concat());
@@ -415,7 +415,7 @@ fn every_refusal_has_its_own_error_code() {
 
 #[test]
 fn a_receipt_with_any_damage_is_refused() {
-    let place = Place::beside_others(33);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let path = net.dir().join("receipt.json");
     net.json(&["kv", "put", "a", "1", "--receipt", path.to_str().unwrap()]);
@@ -431,7 +431,7 @@ fn a_receipt_with_any_damage_is_refused() {
 
 #[test]
 fn errors_for_bad_input_have_codes_and_reasons() {
-    let place = Place::beside_others(24);
+    let place = Place::new();
     let error = place.fail(&["kv", "get", "a"], 1);
     assert_eq!(error["code"], "Q0104");
     let error = place.fail(&["testnet", "status", "nowhere"], 9);

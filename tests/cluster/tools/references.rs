@@ -1,9 +1,9 @@
 //! Generates the references for commands and for HTTP from the program itself, and checks that the
 //! pages are current.
 
-use crate::support::harness::Place;
-use crate::support::scrape;
 use serde_json::Value;
+use support::harness::Place;
+use support::scrape;
 
 /// People write a page up to this line, and a test writes the rest.
 const MARK: &str = "<!-- A test writes the rest of this page. To update it: \
@@ -136,7 +136,7 @@ fn command_sections(place: &Place, command: &str) -> String {
 
 #[test]
 fn the_reference_of_commands_is_current() {
-    let place = Place::beside_others(220);
+    let place = Place::new();
     let top = Help::of(&place, "quorate");
     let mut text = "\n## All commands\n".to_owned();
     for (heading, commands) in &top.groups {
@@ -227,7 +227,7 @@ fn schema_section(name: &str, schema: &Value) -> String {
 
 #[test]
 fn the_reference_of_http_is_current() {
-    let place = Place::beside_others(221);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     let answer = scrape::get(&net.api(0), "/v1/openapi.json");
     let document: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();

@@ -1,9 +1,9 @@
 //! Tests what commands show to a person: colour, advice, and the check of a node's files.
 
-use crate::support::harness::{Place, end, until};
 use crate::tools::commands::check;
 use serde_json::Value;
 use std::process::{Command, Output};
+use support::harness::{Place, end, until};
 
 /// Everything that a command has printed.
 pub(crate) fn printed(output: &Output) -> String {
@@ -19,10 +19,10 @@ fn without_colour(text: &str) -> String {
 
 #[test]
 fn a_terminal_gets_colour_in_the_same_columns() {
-    if crate::support::needs::lacks(&["script"]) {
+    if support::needs::lacks(&["script"]) {
         return;
     }
-    let place = Place::beside_others(191);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     let on_terminal = |variable: &str, line: &str| {
         let line = format!("{variable} '{}' {line}", env!("CARGO_BIN_EXE_quorate"));
@@ -50,7 +50,7 @@ fn a_terminal_gets_colour_in_the_same_columns() {
 
 #[test]
 fn testnet_commands_take_their_directory_in_both_forms_and_say_what_to_do() {
-    let place = Place::beside_others(192);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only"]);
     assert!(printed(&net.run(&["status"])).contains("quorate testnet up"));
     let stopped = place.fail(&["node", "status", "--dir", "net/node0"], 7);
@@ -73,13 +73,13 @@ fn testnet_commands_take_their_directory_in_both_forms_and_say_what_to_do() {
     // Inside the testnet's directory, a chosen gateway needs no genesis.
     until("the replica votes", || net.status().0);
     net.succeed(&["-e", &net.api(0), "status"]);
-    let elsewhere = net.command(&["status"]).env("QUORATE_ENDPOINT", "127.77.192.1:1").output().unwrap();
-    assert!(printed(&elsewhere).contains("127.77.192.1:1:"), "{}", printed(&elsewhere));
-    let elsewhere = net.fail(&["node", "status", "--dir", "node0", "-e", "127.77.192.1:1"], 7);
-    assert!(elsewhere["why"].as_str().unwrap().contains("127.77.192.1:1:"), "{elsewhere}");
+    let elsewhere = net.command(&["status"]).env("QUORATE_ENDPOINT", "127.0.0.9:1").output().unwrap();
+    assert!(printed(&elsewhere).contains("127.0.0.9:1:"), "{}", printed(&elsewhere));
+    let elsewhere = net.fail(&["node", "status", "--dir", "node0", "-e", "127.0.0.9:1"], 7);
+    assert!(elsewhere["why"].as_str().unwrap().contains("127.0.0.9:1:"), "{elsewhere}");
 
     // A ledger that the user names wins over one that is merely found, and gets none of its keys.
-    let new = "testnet new other --base-port 0 --address 127.77.192.1 -n 1 --allow-crash-only";
+    let new = "testnet new other --base-port 0 -n 1 --allow-crash-only";
     place.succeed(&Vec::from_iter(new.split(' ')));
     let named = |command: &[&str]| {
         let mut command = place.command(command);
@@ -97,7 +97,7 @@ fn testnet_commands_take_their_directory_in_both_forms_and_say_what_to_do() {
 
 #[test]
 fn node_check_finds_what_would_stop_a_start_and_a_testnet_may_use_tls() {
-    let place = Place::beside_others(193);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only"]);
     let path = net.dir().join("node0/quorate.toml");
     let good = std::fs::read_to_string(&path).unwrap();
@@ -123,7 +123,7 @@ fn node_check_finds_what_would_stop_a_start_and_a_testnet_may_use_tls() {
     }
     assert!(!net.dir().join("node0/none").exists() && !net.dir().join("node0/data/LOCK").exists());
 
-    net.succeed(&["tls", "new", "--host", "127.77.193.1", "--out", "node0"]);
+    net.succeed(&["tls", "new", "--host", &place.address, "--out", "node0"]);
     assert_eq!(checked("[api]", tls), (0, "warn certificates".to_owned()), "the genesis has http://");
     net.up();
     net.succeed(&["kv", "put", "a", "1"]);

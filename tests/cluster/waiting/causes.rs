@@ -1,8 +1,8 @@
 //! Checks that `quorate why` names the faults of a testnet.
 
-use crate::support::harness::{Net, Place, all_equal, copy, until};
 use serde_json::Value;
 use std::process::{Child, Stdio};
+use support::harness::{Net, Place, all_equal, copy, until};
 
 /// Runs `quorate why`. Returns its exit code and its JSON document.
 fn why(net: &Net<'_>) -> (i32, Value) {
@@ -44,7 +44,7 @@ impl Drop for Waiting {
 
 #[test]
 fn replicas_that_are_down_are_named_with_the_blocked_slots() {
-    let place = Place::waiting(37);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     until("all replicas have the same blocks", || all_equal(&net));
@@ -84,7 +84,7 @@ fn replicas_that_are_down_are_named_with_the_blocked_slots() {
 
 #[test]
 fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
-    let place = Place::waiting(38);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "a", "b"]);
     net.succeed(&["testnet", "pause", "1"]);
@@ -106,7 +106,7 @@ fn a_frozen_replica_and_one_that_may_not_vote_yet_are_named() {
 /// `quorate why` names the broken links, even if a replica fails at the same time.
 #[test]
 fn links_that_fail_are_named() {
-    let place = Place::waiting(48);
+    let place = Place::new();
     let net = place.testnet_with_links();
     net.json(&["kv", "put", "a", "b"]);
     until_found(&net, &[]);
@@ -312,7 +312,7 @@ const FAULTS: [Fault; 12] = [
 /// once the test has undone the fault.
 #[test]
 fn twelve_faults_are_named() {
-    let place = Place::waiting(58);
+    let place = Place::new();
     let net = place.testnet_with_links();
     net.json(&["kv", "put", "a", "b"]);
     for fault in FAULTS {
@@ -334,7 +334,7 @@ fn twelve_faults_are_named() {
 /// replica must not vote.
 #[test]
 fn a_replica_that_forgot_its_votes_is_named() {
-    let place = Place::waiting(39);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let operations = r#"{"operations": [{"put": {"key": "a", "value": "1"}}]}"#;
     std::fs::write(net.dir().join("operations.json"), operations).unwrap();

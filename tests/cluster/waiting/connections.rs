@@ -2,15 +2,15 @@
 //! certificates, and that they say why if they cannot.
 
 use crate::operate::by_hand::Nodes;
-use crate::support::harness::{Place, TIME_LIMIT, until};
-use crate::support::machines::lacks_machines;
-use crate::support::relay::{Mode, Relay};
-use crate::support::timing::within;
 use quorate_client::Client;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use support::harness::{Place, TIME_LIMIT, until};
+use support::machines::lacks_machines;
+use support::relay::{Mode, Relay};
+use support::timing::within;
 
 /// How long a client may take to recover. It needs about 4 s; the rest is for a busy machine.
 const RECOVERY: Duration = Duration::from_secs(15);
@@ -58,10 +58,11 @@ fn says(place: &Place, name: &str, text: &str) {
 
 #[test]
 fn writes_a_watch_and_a_lease_outlive_lost_connections_and_an_outage() {
-    let mut place = Place::waiting(174);
-    let api = set_up(&mut place, "127.77.174.2");
+    let mut place = Place::new();
+    let host = place.host(2);
+    let api = set_up(&mut place, &host);
     let _node = start_node(&place);
-    let relay = Relay::start("127.77.174.2:0", &api);
+    let relay = Relay::start(&format!("{host}:0"), &api);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (client, mut lease) = runtime.block_on(async {
         let builder = Client::builder().endpoints([format!("https://{}", relay.address)]).timeout(TIME_LIMIT);
@@ -110,11 +111,11 @@ fn commands_follow_a_name_to_its_new_address() {
     if lacks_machines() {
         return;
     }
-    let mut place = Place::waiting(175);
+    let mut place = Place::new();
     let api = set_up(&mut place, "gateway.test");
     let _node = start_node(&place);
-    let old = Relay::start("127.77.175.2:0", &api);
-    let new = Relay::start(&format!("127.77.175.3:{}", old.address.port()), &api);
+    let old = Relay::start(&format!("{}:0", place.host(2)), &api);
+    let new = Relay::start(&format!("{}:{}", place.host(3), old.address.port()), &api);
     // The file is never empty, so that no question goes to a name server.
     let hosts = File::create(place.path("hosts")).unwrap();
     let point_to = |relay: &Relay| {
@@ -151,7 +152,7 @@ fn commands_follow_a_name_to_its_new_address() {
 
 #[test]
 fn commands_name_a_refused_certificate_and_take_a_renewed_one() {
-    let mut place = Place::waiting(176);
+    let mut place = Place::new();
     let api = set_up(&mut place, "localhost");
     let text = |place: &Place, name: &str| std::fs::read_to_string(place.path(name)).unwrap();
     for name in ["old", "new"] {
@@ -207,7 +208,7 @@ fn commands_name_a_refused_certificate_and_take_a_renewed_one() {
 
 #[test]
 fn commands_end_and_say_why_once_their_key_is_revoked() {
-    let place = Place::waiting(177);
+    let place = Place::new();
     let net = place.testnet(&[&ONE_REPLICA[..], &["--private"]].concat());
     let mut commands = [
         start(&place, "watch", net.command(&["kv", "watch", "k", "--from", "1"])),

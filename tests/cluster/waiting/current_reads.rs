@@ -1,10 +1,10 @@
 //! Tests current reads over HTTP at a gateway that falls behind the others.
 
 use crate::ledger::http::{Answer, send};
-use crate::support::harness::{Net, Place, same_in_all, until};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use support::harness::{Net, Place, same_in_all, until};
 
 const BEHIND: usize = 3;
 
@@ -68,7 +68,7 @@ const CURRENT: &str = "/v1/kv/k?read=current";
 
 #[test]
 fn x7_a_gateway_that_is_behind_returns_no_stale_state() {
-    let place = Place::waiting(163);
+    let place = Place::new();
     let net = place.new_testnet(&["--private", "--checkpoint-every", "16"]);
     net.up_with(&["--links"]);
     let token = String::from_utf8(net.run(&["key", "token"]).stdout).unwrap().trim().to_owned();

@@ -1,6 +1,5 @@
 //! Requests that wait, expire or are repeated must cost nobody else anything.
 
-use crate::support::harness::{Net, Place, TIME_LIMIT, until};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::v1::outcome::Result::{Receipt, Refused};
 use quorate_api::{transaction_to, v1};
@@ -8,6 +7,7 @@ use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_types::{
     LedgerId, LedgerTime, Number, Operation, Operations, SessionId, SignedTransaction, Transaction,
 };
+use support::harness::{Net, Place, TIME_LIMIT, until};
 use tokio::time::timeout;
 
 /// One connection to a gateway.
@@ -52,7 +52,7 @@ impl Gateway {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_that_expire_in_an_outage_block_no_read_and_are_answered() {
-    let place = Place::waiting(294);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let mut gateway = Gateway::of(&net, 1).await;
     let both = |command| ["0", "2"].map(|node| net.succeed(&["testnet", command, node]));
@@ -77,7 +77,7 @@ async fn writes_that_expire_in_an_outage_block_no_read_and_are_answered() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replay_spends_nothing_of_its_authors_rate() {
-    let mut place = Place::waiting(295);
+    let mut place = Place::new();
     place.environment.push(("QUORATE_API__CLIENT_RATE", "5".into()));
     let net = place.testnet(&[]);
     // The testnet has just spent the rate of its own client.
@@ -93,7 +93,7 @@ async fn a_replay_spends_nothing_of_its_authors_rate() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_twin_that_arrives_before_the_certificate_stays_in_no_pool() {
-    let place = Place::waiting(296);
+    let place = Place::new();
     let net = place.testnet_with_links();
     for node in ["0", "1", "2", "3"] {
         net.succeed(&["testnet", "net", node, "--delay", "60ms"]);
@@ -111,7 +111,7 @@ async fn a_twin_that_arrives_before_the_certificate_stays_in_no_pool() {
 
 #[tokio::test]
 async fn a_node_votes_while_all_threads_of_its_api_are_blocked() {
-    let place = Place::waiting(297);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     place.succeed(&["testnet", "up", "net", "--detach", "--only", "0,1"]);
     let config =

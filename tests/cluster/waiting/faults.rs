@@ -4,13 +4,13 @@
 
 use crate::faults::clocks::compile_shim;
 use crate::operate::operating::{ALL_VOTE, Blocks, NAMES, set_up};
-use crate::support::harness::{Place, pause};
-use crate::support::machines::{Machine, Network, lacks_machines};
-use crate::support::prometheus::{Prometheus, lacks_prometheus};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use support::harness::{Place, pause};
+use support::machines::{Machine, Network, lacks_machines};
+use support::prometheus::{Prometheus, lacks_prometheus};
 
 /// Alerts that can fire without an injected fault, because the test host is busy or low on disk
 /// space.
@@ -232,7 +232,7 @@ fn all_tools_say_the_same_about_faults_of_machines_and_links() {
     if lacks_machines() || lacks_prometheus() {
         return;
     }
-    let place = Place::waiting(133);
+    let place = Place::new();
     let network = Network::new(&place);
     let shim = compile_shim(&place);
     let prepare = |machine: &Machine, name: &str| match name {
@@ -313,7 +313,7 @@ fn all_tools_say_the_same_about_faults_of_identity_and_quorum() {
     if lacks_machines() || lacks_prometheus() {
         return;
     }
-    let place = Place::waiting(135);
+    let place = Place::new();
     let network = Network::new(&place);
     let shim = compile_shim(&place);
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), |_, _| {});

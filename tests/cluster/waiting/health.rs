@@ -1,11 +1,11 @@
 //! Tests `quorate health`. Scripts rely on its exit code.
 
-use crate::support::harness::{Place, all_equal, until};
 use std::net::TcpListener;
+use support::harness::{Place, all_equal, until};
 
 #[test]
 fn health_checks_one_replica_and_the_whole_ledger() {
-    let place = Place::waiting(47);
+    let place = Place::new();
     let net = place.testnet(&[]);
     until("all replicas have the same blocks", || all_equal(&net));
     let document = net.json(&["health", "--deep"]);
@@ -50,7 +50,7 @@ fn health_checks_one_replica_and_the_whole_ledger() {
 /// running.
 #[test]
 fn a_full_disk_is_reported() {
-    let place = Place::waiting(62);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let config = net.dir().join("node1/quorate.toml");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -81,7 +81,7 @@ fn a_full_disk_is_reported() {
 /// keep committing, but `health --deep` must fail and name node1.
 #[test]
 fn a_halted_replica_is_not_healthy() {
-    let place = Place::waiting(87);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.json(&["kv", "put", "flag", "up"]);
     let config = net.dir().join("node1/quorate.toml");

@@ -1,10 +1,10 @@
 //! Tests that `quorate lock` and `quorate elect` avoid the known faults of similar commands in
 //! other systems. The rows `locks-*` of docs/internals/known-failures.md list these faults.
 
-use crate::support::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use support::harness::{Net, Place, all_equal, appears, end, is_alive, signal, until};
 
 /// A lease duration just above the minimum, which depends on the testnet's `max-clock-skew`. If
 /// `quorate lock` cannot renew such a lease, it stops its child command after 3 seconds.
@@ -26,7 +26,7 @@ pub(crate) fn written_numbers(path: &Path, holder: &mut Child) -> Vec<u64> {
 
 #[test]
 fn a_signal_ends_the_command_and_what_it_started() {
-    let place = Place::waiting(110);
+    let place = Place::new();
     let net = place.testnet(&[]);
     for (name, number) in [("HUP", 1), ("INT", 2), ("QUIT", 3), ("TERM", 15)] {
         let script = format!("sleep 1000 & echo $$ $! > new.{name}; mv new.{name} {name}; wait");
@@ -49,7 +49,7 @@ fn a_signal_ends_the_command_and_what_it_started() {
 /// by `setsid`).
 #[test]
 fn what_the_command_started_in_other_groups_ends_with_the_lock() {
-    let place = Place::waiting(105);
+    let place = Place::new();
     let net = place.testnet(&[]);
     for name in ["TERM", "KILL"] {
         let worker = |with: &str| {
@@ -74,7 +74,7 @@ fn what_the_command_started_in_other_groups_ends_with_the_lock() {
 
 #[test]
 fn a_lost_lease_ends_a_command_that_ignores_signals() {
-    let place = Place::waiting(111);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let script = "trap '' TERM; sleep 1000 & echo $$ $! > new; mv new pids; wait; wait";
     // A long lease leaves a busy machine enough time to end the command.
@@ -95,7 +95,7 @@ fn a_lost_lease_ends_a_command_that_ignores_signals() {
 /// the next client.
 #[test]
 fn a_command_that_is_cut_off_ends_before_another_starts() {
-    let place = Place::waiting(112);
+    let place = Place::new();
     let net = place.testnet_with_links();
     let script = |who: &str| {
         format!(
@@ -117,7 +117,7 @@ fn a_command_that_is_cut_off_ends_before_another_starts() {
 
 #[test]
 fn the_loss_of_any_one_replica_keeps_the_lease() {
-    let place = Place::waiting(113);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let script = "echo $QUORATE_FENCE > new; mv new fence; sleep 1000";
     let mut holder = hold(&net, &["lock", "job", "--ttl", "8s"], script).spawn().unwrap();
@@ -140,7 +140,7 @@ fn the_loss_of_any_one_replica_keeps_the_lease() {
 /// the lock.
 #[test]
 fn a_waiting_client_that_is_stopped_starts_no_command() {
-    let place = Place::waiting(114);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let count = "echo $$ >> new; cp new first.new; mv first.new first; while :; do sleep 0.1; done";
     let elect = [&["elect", "job", "--restart"], &TTL[..]].concat();
@@ -177,7 +177,7 @@ fn a_waiting_client_that_is_stopped_starts_no_command() {
 /// lease before it starts the command.
 #[test]
 fn a_grant_that_comes_late_is_renewed_before_the_command_starts() {
-    let place = Place::waiting(115);
+    let place = Place::new();
     let net = place.testnet_with_links();
     net.succeed(&["testnet", "partition", "0,1|2,3"]);
     let script = "echo $$ >> runs; sleep 0.5";
@@ -191,7 +191,7 @@ fn a_grant_that_comes_late_is_renewed_before_the_command_starts() {
 
 #[test]
 fn the_command_gets_its_arguments_and_input_unchanged() {
-    let place = Place::waiting(116);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let printed = net.run(&["lock", "job", "--", "printf", "%s|", "-v", "--help", "a  b", "$HOME"]);
     assert_eq!(String::from_utf8_lossy(&printed.stdout), "-v|--help|a  b|$HOME|");
@@ -206,7 +206,7 @@ fn the_command_gets_its_arguments_and_input_unchanged() {
 /// wait.
 #[test]
 fn a_client_that_can_never_get_the_lock_fails_at_once() {
-    let place = Place::waiting(117);
+    let place = Place::new();
     let net = place.testnet(&[]);
     net.succeed(&["key", "new", "--out", "stranger.pem"]);
     let long = "n".repeat(256);

@@ -1,8 +1,6 @@
 //! Runs four nodes in one process, each with its own threads, sockets and data directory. The tests
 //! commit transactions, and stop and restart the nodes.
 
-use crate::support::harness::{TIME_LIMIT, pause};
-use crate::support::turns::{Kind, Turn};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{receipt_from, transaction_to, v1};
 use quorate_crypto::{Ed25519Signer, Signer};
@@ -15,17 +13,12 @@ use quorate_types::{
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use support::harness::{Place, TIME_LIMIT, pause};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// Each test uses its own loopback addresses, so that no two tests share a port.
-fn addresses(test: u8) -> Vec<SocketAddr> {
-    (1..=4)
-        .map(|node| {
-            let any = SocketAddr::from(([127, 71, test, node], 0));
-            UdpSocket::bind(any).unwrap().local_addr().unwrap()
-        })
-        .collect()
+fn addresses(place: &Place) -> Vec<SocketAddr> {
+    (1..=4).map(|node| UdpSocket::bind((place.host(node), 0)).unwrap().local_addr().unwrap()).collect()
 }
 
 fn now_ms() -> u64 {
@@ -35,12 +28,11 @@ fn now_ms() -> u64 {
 type Node = JoinHandle<Result<(), NodeError>>;
 
 struct Cluster {
-    directory: tempfile::TempDir,
+    place: Place,
     trust: TrustRoot,
     client: Ed25519Signer,
     peers: Vec<SocketAddr>,
     running: Vec<(SocketAddr, oneshot::Sender<()>, Node)>,
-    _turn: Turn,
 }
 
 fn make_keys(base: &Path, peers: &[SocketAddr]) -> Vec<GenesisMember> {
@@ -66,10 +58,9 @@ fn make_keys(base: &Path, peers: &[SocketAddr]) -> Vec<GenesisMember> {
 }
 
 impl Cluster {
-    async fn new(test: u8) -> Self {
-        let turn = Turn::take(Kind::Waiting);
-        let directory = tempfile::tempdir().unwrap();
-        let peers = addresses(test);
+    async fn new() -> Self {
+        let place = Place::new();
+        let peers = addresses(&place);
         let client = Ed25519Signer::generate();
         let genesis = Genesis {
             name: "test".to_owned(),
@@ -78,15 +69,15 @@ impl Cluster {
             faults: 1,
             allow_crash_only: false,
             parameters: Parameters { checkpoint_every: 8, window: 16, ..Parameters::default() },
-            members: make_keys(directory.path(), &peers),
+            members: make_keys(place.dir.path(), &peers),
             clients: vec![NamedKey { name: "client".to_owned(), key: client.public_key() }],
             operators: Vec::new(),
             approvals: 3,
             registry: RegistryMode::Closed,
         };
-        std::fs::write(directory.path().join("genesis.toml"), genesis_file::print(&genesis)).unwrap();
+        std::fs::write(place.dir.path().join("genesis.toml"), genesis_file::print(&genesis)).unwrap();
         let trust = TrustRoot::from_genesis(genesis).unwrap();
-        let mut cluster = Self { directory, trust, client, peers, running: Vec::new(), _turn: turn };
+        let mut cluster = Self { place, trust, client, peers, running: Vec::new() };
         for index in 0..4 {
             init(&cluster.config(index)).unwrap();
         }
@@ -95,7 +86,7 @@ impl Cluster {
     }
 
     fn config(&self, index: usize) -> FileConfig {
-        let base = self.directory.path();
+        let base = self.place.dir.path();
         let mut config = FileConfig::default();
         config.node.dir = base.join(format!("node{index}/data"));
         config.node.genesis = base.join("genesis.toml");
@@ -182,7 +173,7 @@ async fn commit(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commits_survive_a_stop_of_all_nodes() {
-    let mut cluster = Cluster::new(1).await;
+    let mut cluster = Cluster::new().await;
     let mut transactions = Vec::new();
     for number in 0..40 {
         let transaction = cluster.put(number);
@@ -218,7 +209,7 @@ async fn commits_survive_a_stop_of_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
-    let mut cluster = Cluster::new(2).await;
+    let mut cluster = Cluster::new().await;
     cluster.stop().await;
     let mut config = cluster.config(0);
     config.peer.addresses.insert("nobody".to_owned(), cluster.peers[1].to_string());
@@ -228,14 +219,14 @@ async fn a_node_starts_with_an_address_for_a_member_that_has_yet_to_join() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_notice_that_two_nodes_use_the_keys_of_one_member() {
-    let mut cluster = Cluster::new(3).await;
+    let mut cluster = Cluster::new().await;
     // Start a second node with the keys of node0, and another with the keys of node3. The members
     // must notice both copies. The copy of node0 is easy to notice, because node0 dials all other
     // members. The copy of node3 is harder to notice: node3 normally waits to be dialled, and the
     // members know only the original's address.
     for member in [0, 3] {
         let mut copy = cluster.config(member);
-        copy.node.dir = cluster.directory.path().join(format!("copy{member}"));
+        copy.node.dir = cluster.place.dir.path().join(format!("copy{member}"));
         copy.peer.listen.set_port(0);
         init(&copy).unwrap();
         cluster.start_node(copy).await;

@@ -1,7 +1,7 @@
 //! Tests faulty links between replicas, and `testnet chaos`.
 
-use crate::support::harness::{Net, Place, all_equal, until};
 use serde_json::Value;
+use support::harness::{Net, Place, all_equal, until};
 
 fn links(net: &Net<'_>) -> Vec<Value> {
     net.json(&["testnet", "status"])["links"].as_array().unwrap().clone()
@@ -20,7 +20,7 @@ fn commits(net: &Net<'_>, timeout: &str) -> bool {
 /// the other three commit, and the fourth catches up after `testnet heal`.
 #[test]
 fn a_partition_stops_only_the_side_without_a_quorum() {
-    let place = Place::waiting(43);
+    let place = Place::new();
     let net = place.testnet_with_links();
     assert_eq!(links(&net).len(), 12);
     net.succeed(&["testnet", "partition", "0,1|2,3"]);
@@ -44,7 +44,7 @@ fn a_partition_stops_only_the_side_without_a_quorum() {
 /// node3 grows by the delay once, not twice.
 #[test]
 fn a_slow_link_shows_in_round_trips() {
-    let place = Place::waiting(44);
+    let place = Place::new();
     let net = place.testnet_with_links();
     net.succeed(&["testnet", "net", "3", "--delay", "80ms", "--jitter", "20ms"]);
     let round_trip = || {
@@ -59,7 +59,7 @@ fn a_slow_link_shows_in_round_trips() {
 
 #[test]
 fn chaos_leaves_one_ledger_and_loses_no_transaction() {
-    let place = Place::waiting(45);
+    let place = Place::new();
     let net = place.testnet_with_links();
     let plan = ["testnet", "chaos", "--for", "15s", "--load", "40", "--seed", "11", "--delay", "10ms"];
     // The first round cuts the primary off. So a link that has lost packets and is not cut has seen a fault end.
@@ -88,7 +88,7 @@ fn chaos_leaves_one_ledger_and_loses_no_transaction() {
 
 #[test]
 fn chaos_refuses_links_on_which_nothing_commits() {
-    let place = Place::waiting(490);
+    let place = Place::new();
     let net = place.testnet_with_links();
     let refused = net.fail(&["testnet", "chaos", "--for", "1s", "--delay", "1h"], 2);
     assert_eq!(refused["fix"][0], "choose a shorter --delay or a higher --rate");
@@ -100,7 +100,7 @@ fn chaos_refuses_links_on_which_nothing_commits() {
 
 #[test]
 fn faults_need_simulated_links() {
-    let place = Place::waiting(46);
+    let place = Place::new();
     let net = place.testnet(&[]);
     for arguments in [&["testnet", "net", "0"][..], &["testnet", "heal"], &["testnet", "chaos"]] {
         let failed = net.run(arguments);

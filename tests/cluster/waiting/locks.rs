@@ -1,9 +1,9 @@
 //! Tests `quorate lock` and `quorate elect`. Only one process at a time runs its command, even if
 //! the lock holder is killed or paused.
 
-use crate::support::harness::{Net, Place, end, is_alive, signal, until};
 use crate::waiting::held_commands::{hold, written_numbers};
 use std::process::Child;
+use support::harness::{Net, Place, end, is_alive, signal, until};
 
 /// A short TTL, for tests in which a lease must expire. It is just above the shortest TTL that is
 /// allowed with the testnet's `max-clock-skew`.
@@ -28,7 +28,7 @@ fn held(net: &Net<'_>, file: &str, holder: &mut Child) -> (u64, u64) {
 
 #[test]
 fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
-    let place = Place::waiting(83);
+    let place = Place::new();
     let net = place.testnet(&[]);
     assert_eq!(hold(&net, &["lock", "job", "--ttl", SHORT], "exit 7").status().unwrap().code(), Some(7));
     let missing = net.command(&["lock", "job", "--", "./nowhere"]).output().unwrap();
@@ -53,7 +53,7 @@ fn a_lock_runs_one_command_at_a_time_and_returns_its_exit_code() {
 /// client gets the lock when the lease expires.
 #[test]
 fn a_standby_takes_over_from_one_that_is_killed() {
-    let place = Place::waiting(84);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let mut first = holder(&net, SHORT, "first");
     let (first_fence, pid) = held(&net, "first", &mut first);
@@ -70,7 +70,7 @@ fn a_standby_takes_over_from_one_that_is_killed() {
 /// lost the lock, so the ledger must refuse writes that carry the holder's old fencing token.
 #[test]
 fn a_paused_holder_is_refused_by_its_fencing_token() {
-    let place = Place::waiting(85);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let mut first = holder(&net, SHORT, "first");
     let (old, pid) = held(&net, "first", &mut first);
@@ -94,7 +94,7 @@ fn a_paused_holder_is_refused_by_its_fencing_token() {
 
 #[test]
 fn an_elected_command_runs_again_after_it_ends() {
-    let place = Place::waiting(86);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let script = "echo $QUORATE_FENCE >> terms; sleep 0.2";
     let elected = hold(&net, &["elect", "job", "--restart", "--ttl", LONG], script).spawn().unwrap();

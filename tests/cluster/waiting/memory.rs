@@ -1,10 +1,10 @@
 //! Tests the settings that limit the memory of a node.
 
-use crate::support::harness::{Place, until};
+use support::harness::{Place, until};
 
 #[test]
 fn a_node_with_a_small_cache_avoids_huge_pages() {
-    let place = Place::waiting(199);
+    let place = Place::new().with_huge_pages();
     let net = place.new_testnet(&[]);
     let config = net.dir().join("node1/quorate.toml");
     let text = std::fs::read_to_string(&config).unwrap();

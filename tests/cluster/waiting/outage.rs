@@ -1,13 +1,13 @@
 //! Tests that a program's watch, lock and wait for a lock outlast an outage of the whole ledger.
 
-use crate::support::harness::{Place, TIME_LIMIT};
 use quorate_client::{Client, ErrorCode, Operations};
 use std::time::Duration;
+use support::harness::{Place, TIME_LIMIT};
 use tokio::time::timeout;
 
 #[test]
 fn a_watch_and_a_lock_outlast_an_outage() {
-    let place = Place::waiting(156);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let builder = Client::builder().genesis_file(net.dir().join("genesis.toml")).unwrap();

@@ -1,15 +1,15 @@
 //! Lets each member of a pair fail, and checks the alerts about quorums.
 
-use crate::support::harness::{Place, until};
-use crate::support::pair::in_step;
-use crate::support::prometheus::{Prometheus, lacks_prometheus};
+use support::harness::{Place, until};
+use support::pair::in_step;
+use support::prometheus::{Prometheus, lacks_prometheus};
 
 #[test]
 fn the_alerts_tell_which_member_of_a_pair_is_away() {
     if lacks_prometheus() {
         return;
     }
-    let place = Place::waiting(290);
+    let place = Place::new();
     let net = place.testnet(&["--standby"]);
     let prometheus = Prometheus::beside(place.dir.path(), &[net.api(0), net.api(1)]);
     let expect = |expected: &[&str]| {

@@ -2,11 +2,11 @@
 
 use super::held_commands::{hold, written_numbers};
 use crate::faults::clocks::SharedClock;
-use crate::support::harness::{Place, is_alive, until};
+use support::harness::{Place, is_alive, until};
 
 #[test]
 fn a_lease_ends_when_only_the_wall_clock_jumps_past_it() {
-    let mut place = Place::waiting(485);
+    let mut place = Place::new();
     let clock = SharedClock::preload(&mut place);
     let net = place.testnet(&[]);
     // By the monotonic clock, this lease outlasts the patience of `until`.
@@ -24,7 +24,7 @@ fn a_lease_ends_when_only_the_wall_clock_jumps_past_it() {
 
 #[test]
 fn an_orphan_in_the_group_of_the_command_ends_with_the_lock() {
-    let place = Place::waiting(486);
+    let place = Place::new();
     let net = place.testnet(&[]);
     assert!(hold(&net, &["lock", "job"], "sleep 1000 & echo $! > pid").status().unwrap().success());
     assert!(!is_alive(std::fs::read_to_string(net.dir().join("pid")).unwrap().trim().parse().unwrap()));

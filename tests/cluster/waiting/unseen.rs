@@ -1,12 +1,12 @@
 //! Checks that `status`, `why` and `health` call a member down only if it is.
 
-use crate::support::harness::{Place, until};
 use crate::tools::terminal::printed;
 use serde_json::Value;
+use support::harness::{Place, until};
 
 #[test]
 fn a_stranger_to_a_private_ledger_learns_who_is_down_and_what_stays_unseen() {
-    let place = Place::waiting(194);
+    let place = Place::new();
     let net = place.testnet(&["--private"]);
     place.succeed(&["key", "new", "--out", "stranger.pem"]);
     // Outside the testnet's directory, commands know only what the genesis says.
@@ -50,7 +50,7 @@ fn a_stranger_to_a_private_ledger_learns_who_is_down_and_what_stays_unseen() {
 
 #[test]
 fn a_forwarded_port_whose_node_is_down_refuses_nobody() {
-    let place = Place::beside_others(248);
+    let place = Place::new();
     place.new_testnet(&[]);
     place.succeed(&["tls", "new", "--host", "127.0.0.1", "--out", "node"]);
     let forwarder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -6,8 +6,6 @@ mod builds;
 mod circles;
 mod errors;
 mod links;
-#[path = "../../cluster/support/needs.rs"]
-mod needs;
 mod packages;
 mod skipping;
 mod tidy;

@@ -1,10 +1,10 @@
 //! Checks the contents and dependencies of the published crates. Also checks that `.dockerignore`
 //! lets only source files into the container build.
 
-use crate::needs;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use support::needs;
 
 /// The crates that users depend on directly. Their dependencies must be published too.
 const USED: [&str; 2] = ["quorate", "quorate-client"];

@@ -1,7 +1,7 @@
 //! Tests how a test that lacks a program ends, by running one in a child process.
 
-use crate::needs;
 use std::process::Command;
+use support::needs;
 
 #[test]
 fn a_missing_program_skips_a_test_aloud_and_fails_it_in_ci() {

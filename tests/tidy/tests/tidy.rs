@@ -1,9 +1,9 @@
 //! Checks the rules of the repository that the compiler cannot check: dependencies between crates,
 //! banned calls, and the table of known failures.
 
-use crate::needs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use support::needs;
 
 /// Crates that must not use threads, sockets or clocks.
 const PURE: &[&str] =
@@ -39,8 +39,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ),
     ("examples", "crypto client"),
     ("test-signer", "types crypto"),
+    ("test-support", "types crypto ledger storage proof client"),
     ("simulator", "types crypto codec pbft ledger storage engine test-signer"),
-    ("bench", "types crypto codec sandbox ledger storage proof client simulator"),
+    ("bench", "types crypto codec sandbox ledger storage proof client simulator test-support"),
     ("byz", "system types crypto codec proof api network node simulator"),
     ("driver", "client"),
     ("features", "state simulator model"),

@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
+use support::harness::{self, Place, until, words};
 use tokio::runtime::Runtime;
 
 /// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
@@ -27,11 +28,10 @@ const OTHERS: &str = "app get, app keys, app list, backup, block, client list, c
 const FIRST: &str = "--key net/keys/operator.pem";
 const SECOND: &str = "--key net/keys/operator2.pem";
 const CLIENT: &str = "--key net/keys/client.pem";
-const TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// A testnet of four replicas and two operators, with a liar in front of replica 0.
-struct Net {
-    dir: tempfile::TempDir,
+struct Net<'p> {
+    testnet: harness::Net<'p>,
     runtime: Runtime,
     honest: Vec<String>,
     /// This liar also forges receipts, so no command can succeed through it alone.
@@ -43,20 +43,6 @@ struct Net {
     tested: RefCell<Vec<String>>,
 }
 
-impl Drop for Net {
-    fn drop(&mut self) {
-        self.run("testnet down net");
-    }
-}
-
-fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIME_LIMIT, "waited too long until {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 fn stdout(line: &str, output: Output) -> String {
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
@@ -66,24 +52,18 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
 }
 
-impl Net {
-    fn start() -> Self {
+impl<'p> Net<'p> {
+    fn start(place: &'p Place) -> Self {
+        let testnet = place.testnet_with_first_rules(&["--operators", "2", "--checkpoint-every", "16"]);
         let mut net = Self {
-            dir: tempfile::tempdir().unwrap(),
+            honest: (0..4).map(|node| testnet.api(node)).collect(),
+            testnet,
             runtime: Runtime::new().unwrap(),
-            honest: Vec::new(),
             liar: String::new(),
             lone_liar: String::new(),
             plot: Arc::default(),
             tested: RefCell::default(),
         };
-        net.local("testnet new net --base-port 0 --address 127.77.239.1 --operators 2 --checkpoint-every 16");
-        // With `--only`, the ledger stays at the first version of its rules.
-        net.local("testnet up net --detach --only 0,1,2,3");
-        let testnet: toml::Table =
-            std::fs::read_to_string(net.path("net/testnet.toml")).unwrap().parse().unwrap();
-        net.honest = (0..4).map(|node| testnet["node"][node]["api"].as_str().unwrap().to_owned()).collect();
-        net.until_all_vote(0);
         let lie = lies(net.plot.clone());
         let also_receipts: Box<Lie> =
             Box::new(move |path, encoded, request| match path.ends_with("/SubmitStream") {
@@ -96,14 +76,11 @@ impl Net {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+        self.testnet.place.path(name)
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        command.args(line.split_whitespace()).current_dir(self.dir.path()).stdin(Stdio::null()).env_clear();
-        command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("HOME", self.path("home"));
-        command
+        self.testnet.place.command(&words(line))
     }
 
     fn run(&self, line: &str) -> Output {
@@ -213,7 +190,8 @@ fn bytes_of(key: &str) -> Vec<u8> {
 /// If you add a command, this test fails until it runs the command, or `OTHERS` names it.
 #[test]
 fn every_command_that_signs_does_right_beside_a_liar() {
-    let net = Net::start();
+    let place = Place::new();
+    let net = Net::start(&place);
     rules(&net);
     writes(&net);
     sealing(&net);
@@ -235,7 +213,7 @@ fn every_command_that_signs_does_right_beside_a_liar() {
     assert!(untested.is_empty(), "{untested:?}");
 }
 
-fn sealing(net: &Net) {
+fn sealing(net: &Net<'_>) {
     let made = net.truth("reader new --out reader.pem")["fingerprint"].take();
     assert_eq!(net.json(&format!("reader publish reader.pem {CLIENT}"))["fingerprint"], made);
     assert_eq!(net.json("reader show client")["fingerprint"], made);
@@ -243,7 +221,7 @@ fn sealing(net: &Net) {
     assert_eq!(net.truth("kv get sealed --open reader.pem")["value"], "40");
 }
 
-fn rules(net: &Net) {
+fn rules(net: &Net<'_>) {
     let approved = net.json(&format!("rules approve --to 2 --valid-for 1h {FIRST}"));
     assert_eq!(approved["version"], 2);
     assert!(approved["until_ms"].as_u64().unwrap().abs_diff(now_ms() + 3_600_000) < 120_000, "{approved}");
@@ -262,7 +240,7 @@ fn rules(net: &Net) {
     assert_eq!(raise(format!("rules raise {SECOND}")), NEWEST);
 }
 
-fn writes(net: &Net) {
+fn writes(net: &Net<'_>) {
     std::fs::write(net.path("put.json"), r#"{"operations": [{"put": {"key": "b", "value": "3"}}]}"#).unwrap();
     std::fs::write(net.path("keys.csv"), "key,value\nc,4\nc,5\n").unwrap();
     for line in [
@@ -316,7 +294,7 @@ fn writes(net: &Net) {
     assert_eq!(net.agree("lease end stuck"), "the lease stuck ends");
 }
 
-fn clients(net: &Net) {
+fn clients(net: &Net<'_>) {
     let (shop, bank) = (net.new_key("shop"), net.new_key("bank"));
     net.plot.lock().unwrap().other_client = bytes_of(&bank);
     net.agree(&format!("client add shop {shop}"));
@@ -338,7 +316,7 @@ fn clients(net: &Net) {
 }
 
 /// The liar hides a grant of each role, and invents a role and an application.
-fn roles(net: &Net) {
+fn roles(net: &Net<'_>) {
     net.agree("role allow till write a*");
     assert_eq!(net.agree("role allow till read b*"), "role till may read b* in kv");
     assert_eq!(net.agree("role budget till 1MiB"), "role till has a budget of 1MiB per day");
@@ -366,7 +344,7 @@ fn roles(net: &Net) {
     assert!(net.agree("app upgrade coord").starts_with("the application coord is upgraded for good"));
 }
 
-fn contracts(net: &Net) {
+fn contracts(net: &Net<'_>) {
     let wasm = wat::parse_str(include_str!("../../../simulator/src/counter.wat")).unwrap();
     std::fs::write(net.path("count.wasm"), &wasm).unwrap();
     let hash = quorate_crypto::sha256(&wasm).to_string();
@@ -381,7 +359,7 @@ fn contracts(net: &Net) {
     assert_eq!(net.json(&format!("contract prune {FIRST}"))["parts"], 0);
 }
 
-fn operators(net: &Net) {
+fn operators(net: &Net<'_>) {
     let (ann, spare) = (net.new_key("ann"), net.new_key("spare"));
     net.plot.lock().unwrap().other_operator = bytes_of(&net.local("key show net/keys/operator2.pem"));
     let id = net.json(&format!("operator add ann {ann} {FIRST}"))["proposal"].take();
@@ -409,7 +387,7 @@ fn operators(net: &Net) {
     assert_eq!(net.truth("operator list")["proposals"], json!([]));
 }
 
-fn settings(net: &Net) {
+fn settings(net: &Net<'_>) {
     net.agree("operator set --view-timeout 3s --view-timeout-max 50s");
     assert!(net.agree("operator set --view-timeout-max 40s").contains("after 3000 ms"));
     // The only gateway still has a valid proof of earlier timeouts.
@@ -419,7 +397,7 @@ fn settings(net: &Net) {
 }
 
 /// The liar rewords every proposal, hides spare keys, and says that one approval is enough.
-fn proposals(net: &Net) {
+fn proposals(net: &Net<'_>) {
     let (mallory, spare) = (net.new_key("mallory"), net.new_key("second-spare"));
     net.agree(&format!("operator add second-spare {spare} --spare-of operator2"));
     let id = net.json(&format!("operator add mallory {mallory} --key second-spare.pem"))["proposal"].take();
@@ -447,7 +425,7 @@ fn proposals(net: &Net) {
     net.plot.lock().unwrap().hides_proposals = false;
 }
 
-fn members(net: &Net) {
+fn members(net: &Net<'_>) {
     // With f = 0, as the liar has it, the ledger would give another reason.
     let line = format!("member remove node3 {FIRST}");
     let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
@@ -461,9 +439,10 @@ fn members(net: &Net) {
     net.agree(&format!("member address node1 --api http://{}", net.honest[1]));
 
     net.local("key new --role replica --name eve --out eve");
+    let host = net.testnet.place.host(2);
     let gateways = net.with_liar().replace(',', "\", \"");
     let config = format!(
-        "[node]\ngenesis = \"../net/genesis.toml\"\n[api]\nlisten = \"127.77.239.2:0\"\n[peer]\ngateways = [\"{gateways}\"]\n"
+        "[node]\ngenesis = \"../net/genesis.toml\"\n[api]\nlisten = \"{host}:0\"\n[peer]\ngateways = [\"{gateways}\"]\n"
     );
     std::fs::write(net.path("eve/quorate.toml"), config).unwrap();
     net.local("node init --dir eve --join");
@@ -480,10 +459,13 @@ fn members(net: &Net) {
     let height = net.truth("member list")["height"].as_u64();
     let ready = net.json("member ready --dir eve")["height"].as_u64();
     assert!(height <= ready && ready <= net.truth("member list")["height"].as_u64());
-    let added = net.json(&format!("member add --dir eve --peer 127.77.239.2:7238 {FIRST}"));
+    let added = net.json(&format!("member add --dir eve --peer {host}:7238 {FIRST}"));
     assert_eq!(added["arithmetic"], "5 members -> tolerates f=1 faulty; commits need 4 signatures");
     let (listed, vote) = (net.said("member list -q"), net.local("key show eve/vote.pem"));
-    assert!(["eve joins", &vote, "127.77.239.2:7238"].iter().all(|part| listed.contains(part)), "{listed}");
+    assert!(
+        ["eve joins", &vote, &format!("{host}:7238")].iter().all(|part| listed.contains(part)),
+        "{listed}"
+    );
     let show = format!("proposal show {}", text(&added["proposal"]));
     assert_eq!(net.json(&show)["changes"], net.truth(&show)["changes"]);
     net.said(&format!("member withdraw {} {FIRST}", text(&added["proposal"])));
@@ -491,7 +473,7 @@ fn members(net: &Net) {
     eve.wait().unwrap();
 }
 
-fn rotation(net: &Net) {
+fn rotation(net: &Net<'_>) {
     // G3: a healthy member signs nothing that a stranger could send in a RECOVER.
     assert_eq!(net.ready_of(3).of, []);
     let request = net.json("member request --dir net/node3 --rotate");
@@ -515,7 +497,7 @@ fn rotation(net: &Net) {
     assert!(net.ready_of(3).of.iter().any(|of| of.vote == bytes_of(text(&again["joiner"]["vote"]))));
 }
 
-fn recovery(net: &Net) {
+fn recovery(net: &Net<'_>) {
     net.plot.lock().unwrap().ready = net.ready_of(2);
     net.local("testnet kill 2 --dir net");
     std::fs::remove_dir_all(net.path("net/node2/data")).unwrap();
@@ -532,7 +514,7 @@ fn recovery(net: &Net) {
 }
 
 /// A private ledger proves nothing to a stranger, but its members are public.
-fn private_ledger(net: &Net) {
+fn private_ledger(net: &Net<'_>) {
     net.agree("operator set --registry private");
     let truth = net.truth(&format!("member list {CLIENT}"));
     let listed = net.json("member list");

@@ -1,10 +1,10 @@
 //! A lying gateway changes no row of a copy.
 
 use super::{Liar, Lie};
-use crate::postgres::Postgres;
 use quorate::DevLedger;
 use std::process::{Command, Output};
 use std::sync::atomic::Ordering;
+use support::postgres::Postgres;
 
 #[test]
 fn a_liar_changes_no_row() {

@@ -1,8 +1,6 @@
 use super::*;
 
-#[path = "../../../../tests/cluster/support/needs.rs"]
-mod needs;
-
+use support::needs;
 #[test]
 fn a_key_file_round_trips_and_is_never_overwritten() {
     let directory = tempfile::tempdir().expect("tempdir");

@@ -1,8 +1,5 @@
 mod failures;
 
-#[path = "../../../../tests/cluster/support/timing.rs"]
-mod timing;
-
 use super::*;
 use crate::application::{Application, Execution, TransactionContext};
 use crate::testing::{CREATED, Ledger, VALIDITY, append, batch, genesis, get, key, outputs, program_of, put};
@@ -14,6 +11,7 @@ use quorate_types::{
     Digest, Epoch, FailReason, Number, Operation, RegistryMode, SessionId, SignedTransaction,
     TransactionNonce, TransactionResult, VoidReason, Wall,
 };
+use support::timing;
 
 fn void(reason: VoidReason) -> TransactionResult {
     TransactionResult::Void { reason }

@@ -6,14 +6,15 @@ use super::etcd::{self, Etcd};
 use super::programs::Program;
 use super::relay;
 use super::systems::{Kind, key, unique};
+use crate::Runs;
 use crate::net::{Net, START_TIME_LIMIT};
 use crate::table::spread;
 use crate::writers::{Sample, load_after, put, signing};
-use crate::{Runs, scrape};
 use clap::{Args, value_parser};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use support::scrape;
 use tokio::runtime::Runtime;
 
 const DELAY: Duration = Duration::from_millis(40);

@@ -1,32 +1,28 @@
 //! Runs a testnet of real processes, one of which may be `quorate-byz`. All processes are children
 //! of the test and end with it.
 
-use crate::load::Load;
-use crate::verify_ledgers::{trust, verify_members};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use quorate_client::v1::{GetStatusRequest, Status, ledger_client::LedgerClient};
 use quorate_client::{Ed25519Signer, Receipt};
+use quorate_crypto::Signer as _;
 use serde_json::Value;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+use support::harness::{Place, TIME_LIMIT, signal, until};
+use support::ledgers::{trust, verify_members};
+use support::load::Load;
 
-/// The time limit for every wait. With the default timeouts, the protocol guarantees the next
-/// commit in less time than this (V6).
-pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
+/// The longest permitted gap between two commits. Protocol clause V6 allows a gap of n − q + 2 view
+/// timeouts, each of at most 8 s. With n = 7 members and a quorum of q = 5, that comes to 32 s. The
+/// limit adds 8 s for network round trips.
+const NEXT_COMMIT: Duration = Duration::from_secs(40);
 /// The most resident memory that an honest process may use in a test, in KiB.
 const MAX_RESIDENT_KIB: u64 = 256 * 1024;
 /// The maximum virtual memory of an honest process, in KiB. This limit catches a process that
 /// trusts a wrong length in a message and allocates that much memory. Virtual memory grows even if
 /// the process never touches the allocation.
 const MAX_VIRTUAL_KIB: u64 = 768 * 1024;
-
-/// A lock that lets only one test run at a time. If several testnets ran at once, they would slow
-/// each other down, and the tests would exceed their time limits.
-static TURN: Mutex<()> = Mutex::new(());
 
 /// The number of members and the checkpoint interval of a testnet.
 #[derive(Clone, Copy)]
@@ -35,32 +31,19 @@ pub(crate) struct Plan {
     pub(crate) checkpoint_every: u64,
 }
 
-/// The path of the honest `quorate` binary, which is built next to `quorate-byz`.
-fn quorate() -> PathBuf {
-    let path = Path::new(env!("CARGO_BIN_EXE_quorate-byz")).with_file_name("quorate");
-    assert!(
-        path.exists(),
-        "{} is not built: `cargo test --workspace` builds it, or `cargo build --bin quorate` in the same profile",
-        path.display()
-    );
-    path
-}
-
 /// A running testnet.
 pub(crate) struct Net {
     honest: Vec<(usize, Option<Child>)>,
     /// The Byzantine process, with its log file.
     liar: Option<(Child, PathBuf)>,
-    place: tempfile::TempDir,
-    _turn: MutexGuard<'static, ()>,
+    place: Place,
 }
 
 impl Net {
     /// Starts a testnet with one Byzantine member, whose index is `liar`. `ways` lists that
-    /// member's Byzantine behaviours, numbered as in docs/internals/assurance.md. The replicas listen on
-    /// 127.78.`number`.1.
-    pub(crate) fn new(number: u8, plan: Plan, liar: usize, ways: &[u16]) -> Self {
-        let mut net = Self::prepare(number, plan);
+    /// member's Byzantine behaviours, numbered as in docs/internals/assurance.md.
+    pub(crate) fn new(plan: Plan, liar: usize, ways: &[u16]) -> Self {
+        let mut net = Self::prepare(plan);
         net.honest = (0..plan.n).filter(|index| *index != liar).map(|index| (index, None)).collect();
         let node = net.node(liar);
         net.set_up_liar(&["node", "--dir", node.to_str().unwrap()], ways, &node.join("node.log"));
@@ -69,8 +52,8 @@ impl Net {
     }
 
     /// Starts a testnet of honest members.
-    pub(crate) fn without_liar(number: u8, plan: Plan) -> Self {
-        let mut net = Self::prepare(number, plan);
+    pub(crate) fn without_liar(plan: Plan) -> Self {
+        let mut net = Self::prepare(plan);
         net.honest = (0..plan.n).map(|index| (index, None)).collect();
         net.start_all();
         net
@@ -78,46 +61,27 @@ impl Net {
 
     /// Starts all members of a testnet except the one with index `away`, so that an attacker can
     /// use that member's key.
-    pub(crate) fn without(number: u8, plan: Plan, away: usize) -> Self {
-        let mut net = Self::prepare(number, plan);
+    pub(crate) fn without(plan: Plan, away: usize) -> Self {
+        let mut net = Self::prepare(plan);
         net.honest = (0..plan.n).filter(|index| *index != away).map(|index| (index, None)).collect();
         net.start_all();
         net
     }
 
-    fn prepare(number: u8, plan: Plan) -> Self {
-        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        let place = tempfile::tempdir().unwrap();
-        let net = Self { honest: Vec::new(), liar: None, place, _turn: turn };
+    fn prepare(plan: Plan) -> Self {
+        let mut place = Place::new().with_huge_pages();
+        // Stop the allocators from reserving much address space in advance. The size of the
+        // virtual memory then reflects what the process really allocated.
+        place
+            .environment
+            .extend([("MIMALLOC_ARENA_RESERVE", "65536".into()), ("MALLOC_ARENA_MAX", "1".into())]);
         let (n, every) = (plan.n.to_string(), plan.checkpoint_every.to_string());
-        let address = format!("127.78.{number}.1");
-        let made = net
-            .command(&quorate())
-            .args(["testnet", "new", "net", "--base-port", "0", "--address", &address])
-            .args(["-n", &n, "--checkpoint-every", &every, "--open"])
-            .output()
-            .unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-        net
-    }
-
-    fn command(&self, program: &Path) -> Command {
-        let mut command = Command::new(program);
-        command
-            .current_dir(self.place.path())
-            .env_clear()
-            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-            .env("HOME", self.place.path())
-            // Stop the allocators from reserving much address space in advance. The size of the
-            // virtual memory then reflects what the process really allocated.
-            .env("MIMALLOC_ARENA_RESERVE", "65536")
-            .env("MALLOC_ARENA_MAX", "1")
-            .stdin(Stdio::null());
-        command
+        place.new_testnet(&["-n", &n, "--checkpoint-every", &every, "--open"]);
+        Self { honest: Vec::new(), liar: None, place }
     }
 
     pub(crate) fn dir(&self) -> PathBuf {
-        self.place.path().join("net")
+        self.place.path("net")
     }
 
     fn node(&self, index: usize) -> PathBuf {
@@ -126,8 +90,8 @@ impl Net {
 
     fn spawn(&self, program: &Path, arguments: &[&str], log: &Path) -> Child {
         let log = OpenOptions::new().create(true).append(true).open(log).unwrap();
-        self.command(program)
-            .args(arguments)
+        self.place
+            .command_of(program, arguments)
             .args(["--with-parent", &std::process::id().to_string()])
             .stdout(Stdio::null())
             .stderr(log)
@@ -145,7 +109,7 @@ impl Net {
     }
 
     fn report(&self) -> PathBuf {
-        self.place.path().join("lies.json")
+        self.place.path("lies.json")
     }
 
     fn start_all(&mut self) {
@@ -158,7 +122,7 @@ impl Net {
     pub(crate) fn start(&mut self, index: usize) {
         let node = self.node(index);
         let arguments = ["node", "run", "--dir", node.to_str().unwrap()];
-        let child = self.spawn(&quorate(), &arguments, &node.join("node.log"));
+        let child = self.spawn(&self.place.program, &arguments, &node.join("node.log"));
         let place = self.honest.iter_mut().find(|(other, _)| *other == index).unwrap();
         assert!(place.1.replace(child).is_none(), "node{index} ran already");
     }
@@ -176,18 +140,18 @@ impl Net {
     }
 
     pub(crate) fn pause(&mut self, index: usize) {
-        send(self.child(index), Signal::SIGSTOP);
+        signal(self.child(index), "-STOP");
     }
 
     pub(crate) fn resume(&mut self, index: usize) {
-        send(self.child(index), Signal::SIGCONT);
+        signal(self.child(index), "-CONT");
     }
 
     /// Runs a Byzantine client that attacks one gateway, signing with a new key. One gateway is
     /// enough, because every member verifies all transactions anyway. Attacking all gateways would
     /// only overload the machine.
     pub(crate) fn attack_as_new_client(&mut self, ways: &[u16]) {
-        let key = self.place.path().join("deaf.pem");
+        let key = self.place.path("deaf.pem");
         Ed25519Signer::generate().write_file(&key, None).unwrap();
         self.attack_as_client(&key, ways);
     }
@@ -198,7 +162,7 @@ impl Net {
         let endpoint = &self.endpoints()[0];
         let (genesis, key) = (genesis.to_str().unwrap(), key.to_str().unwrap());
         let arguments = ["client", "--endpoint", endpoint, "--genesis", genesis, "--key", key];
-        let log = self.place.path().join("client.log");
+        let log = self.place.path("client.log");
         self.set_up_liar(&arguments, ways, &log);
     }
 
@@ -215,12 +179,13 @@ impl Net {
         until("the gateways listen", || {
             endpoints.iter().all(|one| std::net::TcpStream::connect(one).is_ok())
         });
-        Load::start(&self.dir(), endpoints, count)
+        let keys = (0..count).map(|index| key_in_half(index % 2 == 0));
+        Load::with_keys(self.dir(), keys.collect(), endpoints).with_longest_gap(NEXT_COMMIT)
     }
 
     /// Runs a `quorate` command, which must succeed.
     pub(crate) fn succeed(&self, arguments: &[&str]) {
-        let output = self.command(&quorate()).current_dir(self.dir()).args(arguments).output().unwrap();
+        let output = self.place.command(arguments).current_dir(self.dir()).output().unwrap();
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
@@ -294,7 +259,7 @@ impl Net {
             "the Byzantine process ended before the test did: {}",
             end_of(&log)
         );
-        send(&liar, Signal::SIGTERM);
+        signal(&liar, "-TERM");
         let status = liar.wait().unwrap();
         assert!(
             status.success(),
@@ -355,7 +320,7 @@ impl Net {
         }
         self.end_of_liar();
         for index in &honest {
-            send(self.child(*index), Signal::SIGTERM);
+            signal(self.child(*index), "-TERM");
         }
         for index in &honest {
             let status = self.child(*index).wait().unwrap();
@@ -368,6 +333,13 @@ impl Net {
     fn log(&self, index: usize) -> String {
         end_of(&self.node(index).join("node.log"))
     }
+}
+
+/// Generates a key pair. The first byte of the public key is below 128 if `lower` is true, and at
+/// least 128 otherwise. A Byzantine member that censors clients picks its victims by this byte.
+fn key_in_half(lower: bool) -> Ed25519Signer {
+    let mut keys = std::iter::repeat_with(Ed25519Signer::generate);
+    keys.find(|key| (key.public_key().0[0] < 128) == lower).unwrap()
 }
 
 fn end_of(log: &Path) -> String {
@@ -383,18 +355,6 @@ impl Drop for Net {
             let _ = child.kill();
             let _ = child.wait();
         }
-    }
-}
-
-fn send(child: &Child, signal: Signal) {
-    kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), signal).unwrap();
-}
-
-fn until(what: &str, condition: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIME_LIMIT, "timed out after {TIME_LIMIT:?} waiting for: {what}");
-        std::thread::sleep(Duration::from_millis(20));
     }
 }
 

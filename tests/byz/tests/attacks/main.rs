@@ -3,16 +3,11 @@
 //! the Byzantine process did lie.
 
 mod harness;
-mod load;
-#[path = "../../../cluster/support/scrape.rs"]
-#[allow(dead_code, reason = "other tests use the rest")]
-mod scrape;
-#[path = "../../../cluster/support/verify_ledgers.rs"]
-mod verify_ledgers;
 
 use harness::{Net, Plan};
 use quorate_types::rules;
 use std::time::Duration;
+use support::scrape;
 
 const FOUR: Plan = Plan { n: 4, checkpoint_every: 128 };
 
@@ -20,7 +15,7 @@ const FOUR: Plan = Plan { n: 4, checkpoint_every: 128 };
 /// halves of the members.
 #[test]
 fn one_member_equivocates() {
-    let net = Net::new(1, FOUR, 0, &[1, 2, 3, 5, 48]);
+    let net = Net::new(FOUR, 0, &[1, 2, 3, 5, 48]);
     let load = net.load(4);
     net.until_lied(&[1, 2, 3, 5, 48]);
     load.progress(40);
@@ -30,9 +25,9 @@ fn one_member_equivocates() {
 /// Forces up to 20 view changes, and stops once the Byzantine member has performed every behaviour
 /// whose number is in `ways`. One view change may not be enough, because some lies need the member
 /// to be the new primary. The member is the primary only in views 1, 5, 9 and so on.
-fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
+fn with_view_changes(checkpoint_every: u64, ways: &[u16]) {
     let liar = 1;
-    let mut net = Net::new(number, Plan { n: 4, checkpoint_every }, liar, ways);
+    let mut net = Net::new(Plan { n: 4, checkpoint_every }, liar, ways);
     let load = net.load(4);
     for _ in 0..20 {
         load.progress(20);
@@ -50,7 +45,7 @@ fn with_view_changes(number: u8, checkpoint_every: u64, ways: &[u16]) {
 /// test makes checkpoints frequent, so that an outdated one exists.
 #[test]
 fn one_member_lies_about_what_it_prepared_and_splits_its_new_view() {
-    with_view_changes(2, 8, &[20, 22, 24, 25]);
+    with_view_changes(8, &[20, 22, 24, 25]);
 }
 
 /// One of the Byzantine member's lies is to omit prepared slots from its VIEW-CHANGE. A VIEW-CHANGE
@@ -58,14 +53,14 @@ fn one_member_lies_about_what_it_prepared_and_splits_its_new_view() {
 /// such slots exist.
 #[test]
 fn one_member_sends_two_view_changes_and_a_wrong_new_view() {
-    with_view_changes(3, 128, &[21, 23, 26, 27]);
+    with_view_changes(128, &[21, 23, 26, 27]);
 }
 
 /// One of seven members sends wrong data to peers that are catching up. To create such a peer, the
 /// test repeatedly kills and restarts an honest member.
 #[test]
 fn one_member_sends_wrong_repairs() {
-    let mut net = Net::new(4, Plan { n: 7, checkpoint_every: 4 }, 6, &[29, 30, 31, 32, 33, 34]);
+    let mut net = Net::new(Plan { n: 7, checkpoint_every: 4 }, 6, &[29, 30, 31, 32, 33, 34]);
     let load = net.load(4);
     for _ in 0..6 {
         net.kill(2);
@@ -84,7 +79,7 @@ fn one_member_sends_wrong_repairs() {
 #[test]
 fn one_primary_proposes_badly() {
     for ways in [&[13, 14][..], &[10, 15], &[11], &[12], &[17]] {
-        let net = Net::new(8, FOUR, 0, ways);
+        let net = Net::new(FOUR, 0, ways);
         let load = net.load(4);
         net.until_lied(ways);
         load.progress(20);
@@ -97,7 +92,7 @@ fn one_primary_proposes_badly() {
 #[test]
 fn one_primary_skips_requests() {
     for way in [16, 18] {
-        let net = Net::new(10, FOUR, 0, &[way]);
+        let net = Net::new(FOUR, 0, &[way]);
         let load = net.load(4);
         net.until_lied(&[way]);
         load.progress_of_everyone(10);
@@ -109,7 +104,7 @@ fn one_primary_skips_requests() {
 /// seconds.
 #[test]
 fn one_member_is_silent_after_its_new_view() {
-    with_view_changes(11, 128, &[28]);
+    with_view_changes(128, &[28]);
 }
 
 /// The Byzantine member sends COMMITs for slots that are not prepared. It also sends votes under
@@ -118,7 +113,7 @@ fn one_member_is_silent_after_its_new_view() {
 #[test]
 fn one_member_sends_votes_that_do_not_count() {
     let ways = [4, 6, 7, 8, 19];
-    let net = Net::new(9, FOUR, 3, &ways);
+    let net = Net::new(FOUR, 3, &ways);
     let load = net.load(4);
     net.until_lied(&ways);
     load.progress(40);
@@ -129,7 +124,7 @@ fn one_member_sends_votes_that_do_not_count() {
 /// others.
 #[test]
 fn one_member_changes_its_messages() {
-    let net = Net::new(5, FOUR, 0, &[0]);
+    let net = Net::new(FOUR, 0, &[0]);
     let load = net.load(4);
     load.progress(80);
     net.until_lied(&[0]);
@@ -140,7 +135,7 @@ fn one_member_changes_its_messages() {
 /// and misuses streams.
 #[test]
 fn one_member_abuses_frames_and_streams() {
-    let net = Net::new(6, FOUR, 0, &[40, 41, 42]);
+    let net = Net::new(FOUR, 0, &[40, 41, 42]);
     let load = net.load(4);
     let abused = std::time::Instant::now() + Duration::from_secs(8);
     while std::time::Instant::now() < abused {
@@ -153,7 +148,7 @@ fn one_member_abuses_frames_and_streams() {
 /// Clients open and drop connections, and never read their answers.
 #[test]
 fn clients_flood_and_read_no_answers() {
-    let mut net = Net::without_liar(7, FOUR);
+    let mut net = Net::without_liar(FOUR);
     net.attack_as_new_client(&[46, 47]);
     let load = net.load(4);
     let bothered = std::time::Instant::now() + Duration::from_secs(6);
@@ -169,7 +164,7 @@ fn clients_flood_and_read_no_answers() {
 /// refuses further RECOVERs for an hour.
 #[test]
 fn one_member_recovers_repeatedly() {
-    let mut net = Net::without(12, Plan { n: 4, checkpoint_every: 16 }, 0);
+    let mut net = Net::without(Plan { n: 4, checkpoint_every: 16 }, 0);
     net.attack_as_client(&net.dir().join("node0/vote.pem"), &[35]);
     let load = net.load(4);
     net.until_epoch(rules::first().recoveries_in_a_row);
@@ -188,7 +183,7 @@ fn one_member_recovers_repeatedly() {
 /// else.
 #[test]
 fn one_operator_proposes_bad_members() {
-    let mut net = Net::without_liar(13, Plan { n: 4, checkpoint_every: 16 });
+    let mut net = Net::without_liar(Plan { n: 4, checkpoint_every: 16 });
     net.attack_as_client(&net.dir().join("keys/operator.pem"), &[36]);
     let load = net.load(4);
     load.progress(100);
@@ -203,7 +198,7 @@ fn one_operator_proposes_bad_members() {
 /// those votes nor treat them as evidence of equivocation.
 #[test]
 fn one_member_signs_with_a_retired_key() {
-    let net = Net::new(14, Plan { n: 4, checkpoint_every: 16 }, 3, &[37]);
+    let net = Net::new(Plan { n: 4, checkpoint_every: 16 }, 3, &[37]);
     let load = net.load(4);
     load.progress(40);
     net.succeed(&["--timeout", "60s", "member", "rotate", "--dir", "node3", "--key", "keys/operator.pem"]);

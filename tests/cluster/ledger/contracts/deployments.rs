@@ -2,14 +2,14 @@
 
 use super::{ONE_MEMBER, connect, counter, counter_with};
 use crate::operate::proposals::{approve, has, json, propose, refusal, show, text};
-use crate::support::harness::{Place, same_in_all, until};
-use crate::support::load::Load;
 use quorate_client::contracts::ContractRefusal;
 use quorate_crypto::sha256;
+use support::harness::{Place, same_in_all, until};
+use support::load::Load;
 
 #[test]
 fn two_of_three_operators_deploy_under_load_and_every_copy_reaches_the_same_root() {
-    let place = Place::beside_others(259);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "3", "--checkpoint-every", "16"]);
     let load = Load::start(&net, 2);
     let constants =
@@ -62,7 +62,7 @@ fn two_of_three_operators_deploy_under_load_and_every_copy_reaches_the_same_root
 
 #[test]
 fn a_bad_module_is_refused_before_any_ledger_is_asked() {
-    let place = Place::beside_others(260);
+    let place = Place::new();
     let module = |fields: &str| wat::parse_str(format!("(module {fields})")).unwrap();
     for (wasm, why, fix) in [
         (b"(module)".to_vec(), "not valid WebAssembly", "pass a binary module"),
@@ -87,7 +87,7 @@ fn a_bad_module_is_refused_before_any_ledger_is_asked() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bad_module_from_another_program_gets_no_approval_or_ends_with_it() {
-    let place = Place::beside_others(261);
+    let place = Place::new();
     let net = place.testnet(&[&ONE_MEMBER[..], &["--operators", "2"]].concat());
     let (first, second) = (connect(&net, "operator").await, connect(&net, "operator2").await);
     let id = first.contract("count").deploy(&counter(1)[..200], Vec::new()).await.unwrap().id();
@@ -103,7 +103,7 @@ async fn a_bad_module_from_another_program_gets_no_approval_or_ends_with_it() {
 
 #[test]
 fn version_7_brings_the_later_imports_and_the_removal_of_uploads() {
-    let place = Place::beside_others(275);
+    let place = Place::new();
     let net = place.new_testnet(&ONE_MEMBER);
     net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
     until("the replica votes", || net.status().0);

@@ -2,12 +2,12 @@
 
 use super::{ONE_MEMBER, deploy_counter};
 use crate::operate::proposals::{has, json, refusal};
-use crate::support::harness::{Place, until};
+use support::harness::{Place, until};
 
 /// W6: a replica that cannot run a call stops, and records no result. With one member, any result that the replica recorded would be the ledger's.
 #[test]
 fn a_failed_engine_fails_a_query_and_stops_the_node_at_a_call() {
-    let place = Place::beside_others(262);
+    let place = Place::new().with_huge_pages();
     let net = place.new_testnet(&ONE_MEMBER);
     let config = net.dir().join("node0/quorate.toml");
     let healthy = std::fs::read_to_string(&config).unwrap();
@@ -35,7 +35,7 @@ fn a_failed_engine_fails_a_query_and_stops_the_node_at_a_call() {
 /// W8: each step has 16 MiB of memory and the deepest stack, and sends itself a message.
 #[test]
 fn seventeen_steps_need_the_memory_of_one() {
-    let place = Place::beside_others(276);
+    let place = Place::new().with_huge_pages();
     let net = place.testnet(&ONE_MEMBER);
     let module = format!(
         r#"(module (import "quorate" "input" (func $input (param i32 i32) (result i32)))

@@ -1,4 +1,4 @@
-//! Builds contracts in Rust. `.ci/run contracts` provides the WebAssembly target, and runs the ignored tests.
+//! Builds contracts in Rust. `.ci/contracts with` provides the WebAssembly target.
 
 #[allow(dead_code, unreachable_pub, unused_imports, unused_macros, reason = "only the keys are tested here")]
 #[path = "../../../../crates/cli/contract/quorate.rs"]
@@ -7,23 +7,29 @@ mod trades;
 
 use super::ONE_MEMBER;
 use crate::operate::proposals::{has, json, refusal};
-use crate::support::console::{Console, steps};
-use crate::support::harness::{Place, copy as copy_folder, end, until};
-use crate::support::pages::blocks_in;
 use crate::tools::commands::check;
 use serde_json::Value;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use support::console::{Console, steps};
+use support::harness::{Place, copy as copy_folder, end, until};
+use support::needs;
+use support::pages::blocks_in;
 
 fn cargo_home() -> PathBuf {
     std::env::var_os("CARGO_HOME").map_or_else(|| std::env::home_dir().unwrap().join(".cargo"), PathBuf::from)
 }
 
 /// A place whose commands find the toolchain in `QUORATE_WASM_RUST` first, and reach cargo's registry.
-fn with_rust(number: u16) -> Place {
-    let mut place = Place::beside_others(number);
-    let path = format!("{}:{}", std::env::var("QUORATE_WASM_RUST").unwrap(), std::env::var("PATH").unwrap());
+/// Skips the test if there is none.
+fn with_rust() -> Option<Place> {
+    let Ok(rust) = std::env::var("QUORATE_WASM_RUST") else {
+        needs::skip("it needs Rust's WebAssembly target: run it through `.ci/contracts with`");
+        return None;
+    };
+    let mut place = Place::new();
+    let path = format!("{rust}:{}", std::env::var("PATH").unwrap());
     let is_passed = |name: &str| {
         ["CARGO_HTTP_", "CARGO_REGISTR", "SSL_"].iter().any(|start| name.starts_with(start))
             || name.to_lowercase().ends_with("_proxy")
@@ -32,7 +38,7 @@ fn with_rust(number: u16) -> Place {
         .filter(|(name, _)| is_passed(name))
         .map(|(name, value)| (&*name.leak(), value.into()));
     place.environment = passed.chain([("PATH", path.into()), ("CARGO_HOME", cargo_home())]).collect();
-    place
+    Some(place)
 }
 
 fn document(place: &Place, line: &str) -> Value {
@@ -48,7 +54,7 @@ fn follow(place: &mut Place, page: &str) -> Stopped {
     until("dev has the newest rules", || place.run(&["app", "list"]).stdout.ends_with(b"coord\tadded\n"));
     // The pages leave out cargo's messages.
     place.environment.push(("CARGO_TERM_QUIET", "true".into()));
-    let mut console = Console::new(place, "127.0.0.1").installed();
+    let mut console = Console::new(place).installed();
     steps(page).iter().for_each(|step| console.run(step));
     dev
 }
@@ -67,7 +73,7 @@ fn the_sdk_writes_and_reads_keys_as_the_ledger_does() {
 
 #[test]
 fn a_missing_target_names_the_command_that_adds_it() {
-    let mut place = Place::beside_others(263);
+    let mut place = Place::new();
     document(&place, "contract new tokens");
     has(&place.fail(&["contract", "new", "tokens"], 1).to_string(), &["tokens exists already"]);
     // Like rustc without the target, `echo` names a folder that does not exist.
@@ -84,7 +90,7 @@ fn a_missing_target_names_the_command_that_adds_it() {
 
 #[test]
 fn a_build_points_out_a_changed_sdk_and_hidden_settings() {
-    let mut place = Place::beside_others(268);
+    let mut place = Place::new();
     place.environment = vec![("RUSTC", "echo".into())];
     place.succeed(&["contract", "new", "tokens"]);
     let said = || String::from_utf8(place.run(&["contract", "build", "tokens"]).stderr).unwrap();
@@ -95,9 +101,8 @@ fn a_build_points_out_a_changed_sdk_and_hidden_settings() {
 }
 
 #[test]
-#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
-    let mut place = with_rust(264);
+    let Some(mut place) = with_rust() else { return };
     let dev = follow(&mut place, include_str!("../../../../docs/develop/contracts.md"));
     assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 19);
     has(&place.fail(&["contract", "query", "tokens", "request.json"], 5).to_string(), &["--file FILE"]);
@@ -128,9 +133,8 @@ fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
 }
 
 #[test]
-#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 fn two_organisations_approve_a_change() {
-    let place = with_rust(265);
+    let Some(place) = with_rust() else { return };
     let net = place.testnet(&ONE_MEMBER);
     document(&place, "contract new fees --template approvals");
     let tested = document(&place, "contract test fees");
@@ -186,9 +190,8 @@ fn write_subtraction(place: &Place, folder: &str, manifest_end: &str) {
 }
 
 #[test]
-#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 fn the_surroundings_of_a_project_change_neither_its_hash_nor_its_checks() {
-    let mut place = with_rust(269);
+    let Some(mut place) = with_rust() else { return };
     let net = place.testnet(&ONE_MEMBER);
     write_subtraction(&place, "team", "");
     let workspace = "workspace = { resolver = '3', members = ['pay'] }\n[profile.release.package.terms]\n";
@@ -207,9 +210,11 @@ fn the_surroundings_of_a_project_change_neither_its_hash_nor_its_checks() {
 }
 
 #[test]
-#[ignore = "needs npm: `.ci/run contracts` runs it"]
 fn the_contract_in_assemblyscript_of_the_reference_works() {
-    let (place, page) = (Place::beside_others(277), include_str!("../../../../docs/reference/contracts.md"));
+    if needs::lacks(&["npm"]) {
+        return;
+    }
+    let (place, page) = (Place::new(), include_str!("../../../../docs/reference/contracts.md"));
     let net = place.testnet(&ONE_MEMBER);
     std::fs::write(net.dir().join("visits.ts"), blocks_in(page, "ts")[0]).unwrap();
     let mut build = Command::new("sh");

@@ -3,9 +3,9 @@
 use super::{ONE_MEMBER, connect, deploy_counter};
 use crate::ledger::http::ask;
 use crate::operate::proposals::{has, json, refusal, text};
-use crate::support::harness::{Net, Place};
 use quorate_client::{AppEntry, ClientError, FailReason};
 use serde_json::{Value, json};
+use support::harness::{Net, Place};
 
 /// Each call sets 300 keys, from `k\0\0` to `k\x01\x2b`, to the first byte of its payload. With `L`, it
 /// sets two keys to 64 KiB each: they begin with the first two bytes of the payload.
@@ -34,7 +34,7 @@ fn key(number: u16) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_contract_can_be_read_in_every_way() {
-    let place = Place::beside_others(272);
+    let place = Place::new();
     let net = place.testnet(&ONE_MEMBER);
     std::fs::write(net.dir().join("fill.wasm"), wat::parse_str(FILLER).unwrap()).unwrap();
     json(&net, 1, "contract deploy fill --wasm fill.wasm");
@@ -123,7 +123,7 @@ fn the_benchmark_calls(net: &Net<'_>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_private_ledger_each_read_needs_its_own_right() {
-    let place = Place::beside_others(273);
+    let place = Place::new();
     let net = place.testnet(&[&ONE_MEMBER[..], &["--private"]].concat());
     deploy_counter(&net);
     for line in [

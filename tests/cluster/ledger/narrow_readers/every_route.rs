@@ -4,7 +4,6 @@
 use super::wire::{self, Heard, MARKER};
 use super::{Ledger, commit, id_of, in_acme, key, posted, put};
 use crate::ledger::contracts::{counter, deploy_counter};
-use crate::support::harness::{Place, until};
 use prost::Message;
 use quorate_api::v1::get_state_request::What;
 use quorate_api::v1::question::What as Asked;
@@ -15,6 +14,7 @@ use quorate_client::{Operation, Operations, Signer};
 use quorate_types::roles::{Grant, RoleKey, Verb};
 use quorate_types::{LedgerTime, SignedTransaction, StateKey, Transaction};
 use std::collections::BTreeSet;
+use support::harness::{Place, until};
 
 /// Stored within the narrow reader's range.
 const OWN: &str = "ValueOfAcme";
@@ -262,7 +262,7 @@ fn judge(call: &str, expect: Expect, narrow: &Heard, auditor: &Heard) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_route_shows_a_reader_what_lies_outside_its_range() {
-    let place = Place::beside_others(148);
+    let place = Place::new();
     let ledger = Ledger::start(&place).await;
     let (narrow, auditor, owner) = (key(1), key(2), key(3));
     let grants = [Verb::Read, Verb::Write, Verb::Append, Verb::Lock].map(in_acme).concat();

@@ -1,6 +1,5 @@
 //! Calls any route by gRPC, gRPC-web or HTTP, and keeps all bytes of the answer.
 
-use crate::support::harness::TIME_LIMIT;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http_body_util::{BodyExt, Full};
@@ -8,6 +7,7 @@ use prost::Message;
 use prost::bytes::Bytes;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use support::harness::TIME_LIMIT;
 use tonic::codegen::http::{HeaderMap, Request};
 use tonic::transport::Endpoint;
 use tower_service::Service;

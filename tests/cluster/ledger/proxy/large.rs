@@ -1,10 +1,10 @@
 //! Values that need several transactions, and deletions that do.
 
 use super::receipts::proven_put;
-use super::{ONE_REPLICA, Proxy, ask, base64, words};
-use crate::support::harness::{Net, Place, until};
-use crate::support::scrape;
+use super::{ONE_REPLICA, Proxy, ask, base64};
 use serde_json::json;
+use support::harness::{Net, Place, until, words};
+use support::scrape;
 
 /// A text in which no two pieces are equal.
 pub(crate) fn long_text(mark: char, length: usize) -> String {
@@ -23,7 +23,7 @@ impl Proxy {
 
 #[test]
 fn a_running_proxy_takes_large_values_once_operators_have_upgraded_coord() {
-    let place = Place::beside_others(480);
+    let place = Place::new();
     let net = place.new_testnet(&ONE_REPLICA);
     place.succeed(&words("testnet up net --detach --only 0"));
     until("the replica votes", || net.status().0);
@@ -69,7 +69,7 @@ fn set_rate(net: &Net<'_>, rate: &str) {
 #[test]
 #[ignore = "takes a minute; `.ci/full compat` runs it"]
 fn a_large_value_is_old_or_new_after_a_crash_and_travels_with_the_state() {
-    let mut place = Place::new(481);
+    let mut place = Place::new();
     place.environment.push(("QUORATE_STORAGE__RETAIN_BLOCKS", "4".into()));
     place.environment.push(("QUORATE_STORAGE__BLOCK_FILE_MIB", "1".into()));
     let net = place.new_testnet(&["--checkpoint-every", "4"]);

@@ -1,9 +1,9 @@
 //! The receipts of writes through the proxy.
 
-use super::{LEASES, ONE_REPLICA, Proxy, ask, base64, words};
-use crate::support::harness::{Net, Place};
+use super::{LEASES, ONE_REPLICA, Proxy, ask, base64};
 use serde_json::{Value, json};
 use std::io::Write;
+use support::harness::{Net, Place, words};
 
 /// Fetches and verifies the receipt of `revision`. Returns the put that it proves for this revision.
 pub(super) fn proven_put(net: &Net<'_>, address: &str, revision: &str) -> Value {
@@ -19,7 +19,7 @@ pub(super) fn proven_put(net: &Net<'_>, address: &str, revision: &str) -> Value 
 
 #[test]
 fn a_receipt_proves_a_write_of_each_protocol_also_after_a_compaction_and_a_restart() {
-    let place = Place::beside_others(238);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let proxy = Proxy::start(&net, "");
     let of_etcd = proxy.put("greeting", "hello").to_string();
@@ -70,7 +70,7 @@ fn a_receipt_proves_a_write_of_each_protocol_also_after_a_compaction_and_a_resta
 
 #[test]
 fn a_pruned_block_has_no_receipt() {
-    let place = Place::beside_others(239);
+    let place = Place::new();
     let net = place.new_testnet(&[&ONE_REPLICA[..], &["--checkpoint-every", "16"]].concat());
     let config = std::fs::File::options().append(true).open(net.dir().join("node0/quorate.toml"));
     config.unwrap().write_all(b"\n[storage]\nretain-blocks = 1\nblock-file-mib = 1\n").unwrap();

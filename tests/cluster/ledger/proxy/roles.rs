@@ -1,11 +1,11 @@
 //! What a proxy can do whose key may write only some keys.
 
-use super::{ONE_REPLICA, Proxy, ask, base64, words};
-use crate::support::harness::{Net, Place, until};
+use super::{ONE_REPLICA, Proxy, ask, base64};
 use quorate_client::Client;
 use quorate_types::coord::{APP, Ending, LeaseGrant, LeaseId, Request, encode_bundle};
 use quorate_types::roles::KeyRange;
 use serde_json::json;
+use support::harness::{Net, Place, until, words};
 
 const WIDE: LeaseId = 1;
 
@@ -31,7 +31,7 @@ fn leases(proxy: &Proxy) -> Vec<LeaseId> {
 
 #[test]
 fn a_narrow_key_touches_no_wider_lease_and_its_proxy_ends_only_its_own() {
-    let place = Place::beside_others(149);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     std::fs::write(net.dir().join("acme.pub"), net.run(&words("key new --out acme.pem -q")).stdout).unwrap();
     for change in [

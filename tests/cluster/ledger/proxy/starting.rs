@@ -1,16 +1,23 @@
 //! How the proxy starts: with `dev`, on a testnet, and on a ledger that lacks `coord`.
 
-use super::{ONE_REPLICA, Proxy, ask, start_and_read, words};
+use super::{ONE_REPLICA, Proxy, ask, start_and_read};
 use crate::operate::reopened::start;
-use crate::support::harness::{Net, Place, until};
 use std::process::Stdio;
+use support::harness::{Net, Place, until, words};
 
 #[test]
 fn dev_leads_its_command_to_a_proxy() {
-    let place = Place::beside_others(78);
-    let mut dev = place
-        .command(&words("-q dev --port 0 --address 127.77.78.1 --etcd 127.0.0.1:0 --consul 127.0.0.1:0"));
-    dev.args(["--", "sh", "-c", "echo $ETCDCTL_ENDPOINTS $CONSUL_HTTP_ADDR; cat"]).stdin(Stdio::piped());
+    let place = Place::new();
+    let mut dev = place.command(&words("-q dev --port 0 --etcd 127.0.0.1:0 --consul 127.0.0.1:0"));
+    dev.args([
+        "--address",
+        &place.address,
+        "--",
+        "sh",
+        "-c",
+        "echo $ETCDCTL_ENDPOINTS $CONSUL_HTTP_ADDR; cat",
+    ])
+    .stdin(Stdio::piped());
     let (mut dev, line) = start_and_read(&mut dev);
     let [etcd, consul] = words(&line)[..] else { panic!("{line}") };
     assert_eq!(ask(etcd, "POST /v3/kv/put", r#"{"key":"YQ=="}"#).json()["header"]["revision"], "2");
@@ -21,7 +28,7 @@ fn dev_leads_its_command_to_a_proxy() {
 
 #[test]
 fn an_address_that_others_can_reach_needs_shared() {
-    let place = Place::beside_others(79);
+    let place = Place::new();
     for (command, fix) in [("proxy", "--shared"), ("dev", "127.0.0.1")] {
         let error = place.fail(&[command, "--consul", "0.0.0.0:0"], 2);
         assert!(error["what"] == "--consul is not a local address" && error["fix"].to_string().contains(fix));
@@ -34,7 +41,7 @@ fn an_address_that_others_can_reach_needs_shared() {
 
 #[test]
 fn a_ledger_without_coord_gets_the_commands_that_add_it() {
-    let place = Place::beside_others(188);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     let fixes = || net.fail(&words("proxy --etcd 127.0.0.1:0"), 3)["fix"].to_string();
     let _nodes = ["node0", "node1", "node2", "node3"].map(|dir| start(&net, dir, &[]));
@@ -53,7 +60,7 @@ fn a_ledger_without_coord_gets_the_commands_that_add_it() {
 
 #[test]
 fn a_key_that_may_not_read_blocks_is_told_so_at_the_start_and_by_health() {
-    let place = Place::beside_others(139);
+    let place = Place::new();
     let net = place.testnet(&[&ONE_REPLICA[..], &["--private"]].concat());
     let proxy = Proxy::start(&net, "");
     for change in
@@ -73,10 +80,11 @@ fn a_key_that_may_not_read_blocks_is_told_so_at_the_start_and_by_health() {
 
 #[test]
 fn health_says_when_the_gateways_serve_another_ledger() {
-    let place = Place::beside_others(270);
+    let place = Place::new();
     let at_one_port = || {
         place.succeed(
-            &[&words("testnet new net --base-port 7300 --address 127.78.14.1"), &ONE_REPLICA[..]].concat(),
+            &[&words("testnet new net --base-port 7300 --address"), &[&*place.address][..], &ONE_REPLICA[..]]
+                .concat(),
         );
         let net = Net { place: &place };
         net.up();
@@ -100,7 +108,7 @@ fn of_operators(net: &Net<'_>) -> usize {
 
 #[test]
 fn a_testnet_with_several_operators_adds_coord_once() {
-    let place = Place::beside_others(189);
+    let place = Place::new();
     let net = place.testnet(&["--operators", "2"]);
     assert_eq!(Proxy::start(&net, "").put("a", "1"), 2);
     let sent = of_operators(&net);

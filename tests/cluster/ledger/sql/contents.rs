@@ -5,16 +5,16 @@ use crate::faults::clocks::SharedClock;
 use crate::ledger::contracts::{connect, deploy_counter};
 use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::proposals::{has, json as operator};
-use crate::support::harness::{Net, Place, until};
-use crate::support::needs::lacks;
-use crate::support::process::Process;
-use crate::support::scrape;
 use base64::Engine;
 use quorate_client::{Client, Ed25519Signer, Operation, Operations, SignedTransaction};
 use quorate_crypto::Signer;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
+use support::harness::{Net, Place, until};
+use support::needs::lacks;
+use support::process::Process;
+use support::scrape;
 
 type State = BTreeMap<(String, Vec<u8>), Vec<u8>>;
 
@@ -92,7 +92,7 @@ async fn random_calls(client: &Client, proxy: &Proxy, draws: &mut Draws) {
 /// Also proves rows of two epochs once all nodes are down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_random_calls_the_state_is_the_ledgers() {
-    let mut place = Place::beside_others(450);
+    let mut place = Place::new();
     let Some(postgres) = postgres(&[]).filter(|_| !lacks(&["etcdctl"])) else { return };
     let clock = SharedClock::preload(&mut place);
     let net = place.testnet_with_first_rules(&["--checkpoint-every", "16"]);
@@ -204,7 +204,7 @@ async fn after_random_calls_the_state_is_the_ledgers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_bytes_of_a_client_stop_a_follower() {
-    let place = Place::beside_others(451);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.testnet(&ONE_MEMBER);
     deploy_counter(&net);
@@ -282,7 +282,7 @@ async fn no_bytes_of_a_client_stop_a_follower() {
 
 #[test]
 fn a_copy_is_current_before_the_first_block() {
-    let place = Place::beside_others(462);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.new_testnet(&ONE_MEMBER);
     let mut node = net.command(&["node", "run", "--dir", "node0"]);

@@ -2,9 +2,6 @@
 
 use super::{Db, Draws, postgres};
 use crate::ledger::contracts::connect;
-use crate::promises::stored_ledgers::unpacked;
-use crate::support::harness::{Net, Place, until};
-use crate::support::postgres::url;
 use quorate_client::{Ed25519Signer, Operation, Operations};
 use quorate_crypto::{Signer, public_key_to_text};
 use serde_json::json;
@@ -15,6 +12,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
+use support::harness::{Net, Place, until};
+use support::postgres::url;
 
 const SOCKET: &str = ".s.PGSQL.5432";
 
@@ -88,9 +87,9 @@ fn advances(db: &Db<'_>) {
 
 #[test]
 fn fifty_kills_and_other_accidents_change_no_row() {
-    let place = Place::beside_others(452);
+    let place = Place::new();
     let Some(mut postgres) = postgres(&[]) else { return };
-    let net = unpacked(&place, "rules-7", "trades");
+    let net = place.unpacked("rules-7", "trades");
     net.succeed(&["testnet", "up", "--detach"]);
     let proposed = net.json(&["role", "budget", "default", "unlimited", "--key", "keys/operator.pem"]);
     net.json(&["proposal", "approve", proposed["proposal"].as_str().unwrap(), "--key", "second.pem"]);

@@ -3,7 +3,7 @@
 use super::{Db, ONE_MEMBER, postgres};
 use crate::ledger::contracts::deploy_counter;
 use crate::operate::proposals::has;
-use crate::support::harness::Place;
+use support::harness::Place;
 
 /// Each table, a row of it, and the columns that only a replay proves there.
 const ROWS: [(&str, &str, &str); 8] = [
@@ -114,7 +114,7 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
 
 #[test]
 fn every_edit_is_found() {
-    let place = Place::beside_others(453);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.testnet(&ONE_MEMBER);
     deploy_counter(&net);

@@ -1,8 +1,8 @@
 //! Runs the pages on SQL as they are printed.
 
-use crate::support::console::{Console, steps};
-use crate::support::harness::Place;
-use crate::support::{needs, pages};
+use support::console::{Console, steps};
+use support::harness::Place;
+use support::{needs, pages};
 
 /// Stops the page's testnet even if a step fails.
 struct Testnet<'p>(&'p Place);
@@ -18,9 +18,9 @@ fn the_tracker_is_built_as_printed() {
     if needs::lacks(&["curl", "python3"]) {
         return;
     }
-    let place = Place::beside_others(461);
+    let place = Place::new();
     let page = include_str!("../../../../docs/develop/tracker.md").replace("127.0.0.1", &place.address);
-    let (_testnet, mut console) = (Testnet(&place), Console::new(&place, &place.address).installed());
+    let (_testnet, mut console) = (Testnet(&place), Console::new(&place).installed());
     for step in steps(&page) {
         console.run(&step);
         if step.command == "cd freight" {

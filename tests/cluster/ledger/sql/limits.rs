@@ -2,14 +2,14 @@
 
 use super::{Db, ONE_MEMBER, postgres};
 use crate::operate::proposals::has;
-use crate::support::harness::Place;
-use crate::support::postgres::url;
 use std::io::Write;
 use std::process::Command;
+use support::harness::Place;
+use support::postgres::url;
 
 #[test]
 fn a_query_changes_neither_the_copy_nor_any_file() {
-    let place = Place::beside_others(454);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.testnet(&ONE_MEMBER);
     net.json(&["kv", "put", "a", "=1+1"]);
@@ -84,7 +84,7 @@ fn a_query_changes_neither_the_copy_nor_any_file() {
 
 #[test]
 fn an_analyst_needs_only_the_right_to_read() {
-    let place = Place::beside_others(463);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.testnet(&ONE_MEMBER);
     let first = net.json(&["kv", "put", "a", "1"])["height"].to_string();
@@ -113,7 +113,7 @@ fn an_analyst_needs_only_the_right_to_read() {
 
 #[test]
 fn a_foreign_database_stays_as_it_is() {
-    let place = Place::beside_others(455);
+    let place = Place::new();
     place.succeed(&["tls", "new", "--host", &place.address]);
     let options = [
         format!("listen-addresses={}", place.address),
@@ -199,7 +199,7 @@ fn a_foreign_database_stays_as_it_is() {
 
 #[test]
 fn a_full_disk_leaves_a_copy_that_passes_its_check() {
-    let place = Place::beside_others(456);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.testnet(&ONE_MEMBER);
     let noise: Vec<u8> =

@@ -3,12 +3,12 @@
 
 use super::{Db, ONE_MEMBER, postgres};
 use crate::operate::proposals::{has, json as operator};
-use crate::support::harness::{Place, until};
 use std::io::Write;
+use support::harness::{Place, until};
 
 #[test]
 fn after_a_gap_a_new_copy_begins_with_a_checkpoint() {
-    let place = Place::beside_others(457);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.new_testnet(&[&ONE_MEMBER[..], &["--checkpoint-every", "16"]].concat());
     let config = std::fs::File::options().append(true).open(net.dir().join("node0/quorate.toml"));
@@ -48,7 +48,7 @@ fn after_a_gap_a_new_copy_begins_with_a_checkpoint() {
 
 #[test]
 fn a_narrow_key_and_a_reopening_stop_a_follower() {
-    let place = Place::beside_others(458);
+    let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
     let net = place.testnet(&[&ONE_MEMBER[..], &["--private"]].concat());
     net.json(&["topic", "append", "log", "first"]);

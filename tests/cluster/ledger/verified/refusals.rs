@@ -3,17 +3,17 @@
 use super::{ONE_REPLICA, Proxy, watches};
 use crate::ledger::proxy::base64;
 use crate::operate::proposals::has;
-use crate::support::harness::{Place, until};
-use crate::support::timing::within;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
+use support::harness::{Place, until};
+use support::timing::within;
 
 const PUT: &str = r#"{"operations":[{"op":"put","key":"a","value":"1"}]}"#;
 
 #[test]
 fn bad_requests_and_web_pages_are_refused_quickly_and_sign_nothing() {
-    let place = Place::beside_others(479);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let proxy = Proxy::start(&net, "");
     let one = |fields: &str| format!(r#"{{"operations":[{{"op":"get","key":"a"}},{{{fields}}}]}}"#);
@@ -118,7 +118,7 @@ fn bad_requests_and_web_pages_are_refused_quickly_and_sign_nothing() {
 
 #[test]
 fn with_users_only_a_password_signs_and_a_new_one_ends_a_watch() {
-    let place = Place::beside_others(480);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let set = |password: &str| {
         std::fs::write(net.dir().join("password"), password).unwrap();
@@ -167,7 +167,7 @@ fn with_users_only_a_password_signs_and_a_new_one_ends_a_watch() {
 
 #[test]
 fn submissions_count_as_memory_even_if_their_clients_leave() {
-    let place = Place::beside_others(484);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let proxy = Proxy::start(&net, "");
     let signed = proxy.connect().post("sign", PUT).body;

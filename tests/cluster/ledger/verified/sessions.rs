@@ -2,15 +2,15 @@
 
 use super::{ONE_REPLICA, Proxy};
 use crate::ledger::contracts::connect;
-use crate::support::harness::{Place, until};
 use quorate_client::{Operation, Operations};
 use serde_json::json;
 use std::collections::BTreeSet;
+use support::harness::{Place, until};
 
 #[test]
 fn of_20_000_signed_writes_all_commit_that_are_sent() {
     const WRITERS: usize = 100;
-    let place = Place::beside_others(477);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     // The proxy that signs never sees an outcome.
     let (signing, submitting) = (Proxy::start(&net, ""), Proxy::start(&net, ""));
@@ -41,7 +41,7 @@ fn of_20_000_signed_writes_all_commit_that_are_sent() {
 
 #[test]
 fn the_rust_client_signs_in_a_new_session_after_a_gap() {
-    let place = Place::beside_others(478);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let (client, mut sessions) = (connect(&net, "client").await, BTreeSet::new());

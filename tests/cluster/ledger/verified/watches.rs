@@ -3,9 +3,9 @@
 use super::{Caller, ONE_REPLICA, Proxy, column};
 use crate::ledger::contracts::deploy_counter;
 use crate::ledger::http::Answer;
-use crate::support::harness::Place;
 use serde_json::{Value, json};
 use std::io::BufRead;
+use support::harness::Place;
 
 /// HTTP/1.0 has no chunks, so the events follow the head directly.
 pub(super) fn open(proxy: &Proxy, query: &str, last: Option<u64>) -> (Caller, Answer) {
@@ -32,7 +32,7 @@ pub(super) fn next(watch: &mut Caller) -> (u64, Value) {
 
 #[test]
 fn a_resumed_watch_has_no_gap_and_no_repeat() {
-    let place = Place::beside_others(474);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let proxies = [Proxy::start(&net, ""), Proxy::start(&net, "")];
     proxies[0].connect().put("n/before", "");
@@ -78,7 +78,7 @@ fn a_resumed_watch_has_no_gap_and_no_repeat() {
 
 #[test]
 fn more_watches_than_may_catch_up_at_a_time_all_do() {
-    let place = Place::beside_others(483);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let proxy = Proxy::start(&net, "");
     let mut caller = proxy.connect();
@@ -92,7 +92,7 @@ fn more_watches_than_may_catch_up_at_a_time_all_do() {
 
 #[test]
 fn awkward_keys_come_back_unchanged_and_each_kind_of_change_is_told() {
-    let place = Place::beside_others(475);
+    let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     deploy_counter(&net);
     let proxy = Proxy::start(&net, "");
@@ -147,7 +147,7 @@ fn awkward_keys_come_back_unchanged_and_each_kind_of_change_is_told() {
 
 #[test]
 fn a_watch_says_what_pruning_has_taken() {
-    let mut place = Place::beside_others(476);
+    let mut place = Place::new();
     place.environment =
         vec![("QUORATE_STORAGE__RETAIN_BLOCKS", "1".into()), ("QUORATE_STORAGE__BLOCK_FILE_MIB", "1".into())];
     let net = place.testnet(&[&ONE_REPLICA[..], &["--checkpoint-every", "16"]].concat());

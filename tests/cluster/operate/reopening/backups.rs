@@ -1,16 +1,16 @@
 //! Reopens and clones ledgers of which only a backup is at hand.
 
+use super::until_it_commits;
 use super::{
     ALONE, Image, Nodes, client_of, entries, free_address, json, lose_disks, printed, refused, token,
 };
-use super::{until_it_commits, words};
-use crate::support::disk_shim::DiskShim;
-use crate::support::harness::{Net, Place};
-use crate::support::scrape;
+use support::disk_shim::DiskShim;
+use support::harness::{Net, Place, words};
+use support::scrape;
 
 #[test]
 fn a_private_ledger_comes_back_from_a_backup_alone_twice() {
-    let place = Place::beside_others(159);
+    let place = Place::new();
     let net = place.testnet(&[&ALONE[..], &["--private"]].concat());
     json(&net, "key new --out gone.pem");
     for line in ["client add gone gone.pem", "client remove gone", "kv put kept 1", "topic append log one"] {
@@ -62,7 +62,7 @@ fn read_with_token(net: &Net<'_>, client: &str, api: &str) -> String {
 
 #[test]
 fn a_clone_and_its_original_refuse_each_other() {
-    let place = Place::beside_others(160);
+    let place = Place::new();
     let net = place.testnet(&[&ALONE[..], &["--private"]].concat());
     let wanted = json(&net, "kv put shared 1")["height"].as_u64().unwrap();
     json(&net, "backup create backup --dir node0");
@@ -102,7 +102,7 @@ fn a_clone_and_its_original_refuse_each_other() {
 #[test]
 fn a_state_far_larger_than_the_cache_is_reopened_before_a_harmful_block() {
     const VALUES: usize = 48;
-    let place = Place::beside_others(162);
+    let place = Place::new();
     let net = place.new_testnet(&["-n", "1", "--allow-crash-only", "--checkpoint-every", "8"]);
     let config = net.dir().join("node0/quorate.toml");
     std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + "[storage]\ncache-mib = 1\n")
@@ -140,8 +140,8 @@ fn a_state_far_larger_than_the_cache_is_reopened_before_a_harmful_block() {
 
 #[test]
 fn a_slow_reopening_says_what_it_does() {
-    let mut place = Place::waiting(187);
-    place.succeed(&[&words("testnet new net --base-port 0 --address 127.77.187.1"), &ALONE[..]].concat());
+    let mut place = Place::new();
+    place.succeed(&[&words("testnet new net --base-port 0"), &ALONE[..]].concat());
     DiskShim::preload_slow(&mut place, 500);
     let (exit, text) = printed(&Net { place: &place }, "reopen all node0 --out new --yes --accept-loss");
     assert!(exit == Some(0) && text.contains("\n  writing the directory of node0"), "{text}");

@@ -1,9 +1,9 @@
 //! Kills each command at one write after the other. Repeating the command must then succeed.
 
-use super::{ALONE, Nodes, client_of, entries, json, until_it_commits, words};
-use crate::support::disk_shim::DiskShim;
-use crate::support::harness::{Net, Place, copy};
+use super::{ALONE, Nodes, client_of, entries, json, until_it_commits};
 use std::os::unix::process::ExitStatusExt;
+use support::disk_shim::DiskShim;
+use support::harness::{Net, Place, copy, words};
 
 const SIGKILL: i32 = 9;
 
@@ -77,11 +77,11 @@ fn survives_kills(mut place: Place, stride: usize) {
 
 #[test]
 fn a_command_that_is_killed_can_be_repeated() {
-    survives_kills(Place::beside_others(169), 47);
+    survives_kills(Place::new(), 47);
 }
 
 #[test]
 #[ignore = "takes minutes; .ci/full runs it"]
 fn a_command_that_is_killed_at_any_write_can_be_repeated() {
-    survives_kills(Place::beside_others(170), 1);
+    survives_kills(Place::new(), 1);
 }

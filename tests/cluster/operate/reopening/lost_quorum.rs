@@ -1,9 +1,7 @@
 //! Four nodes lose power under load, and two of them their disks.
 
 use super::{Image, Nodes, client_of, entries, json, lose_disks, old_ledger_stays_still, printed, refused};
-use super::{token, until_it_commits, words};
-use crate::support::disk_shim::DiskShim;
-use crate::support::harness::{Net, Place, copy, is_alive, until};
+use super::{token, until_it_commits};
 use crate::tools::commands::check;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -15,6 +13,8 @@ use quorate_types::{Operation, SignedTransaction};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
+use support::disk_shim::DiskShim;
+use support::harness::{Net, Place, copy, is_alive, until, words};
 
 /// Each transaction that was sent, with its key and whether it was acknowledged.
 type Sent = Vec<(SignedTransaction, String, bool)>;
@@ -82,7 +82,7 @@ fn advised(net: &Net<'_>, pointer: &str) -> String {
 
 #[test]
 fn what_why_prints_brings_back_every_acknowledged_write() {
-    let mut place = Place::beside_others(157);
+    let mut place = Place::new();
     let disks = DiskShim::preload(&mut place);
     let net = place.testnet(&["--checkpoint-every", "8"]);
     let first = json(&net, "kv put first 1");

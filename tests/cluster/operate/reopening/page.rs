@@ -2,8 +2,8 @@
 
 use crate::operate::operating::{Blocks, DISASTER, NAMES};
 use crate::operate::organisations::compared_on;
-use crate::support::harness::copy;
-use crate::support::machines::Machine;
+use support::harness::copy;
+use support::machines::Machine;
 
 /// Reopens the ledger of `machines`, in which carol and dave have lost their disks.
 pub(crate) fn follow(blocks: &Blocks, machines: [&Machine; 4]) {

@@ -1,11 +1,11 @@
 //! A reopened ledger is tied to its past: to its opening, to earlier reopenings, and to lost decisions.
 
-use super::{ALONE, Nodes, client_of, json, lose_disks, printed, refused, token, until_it_commits, words};
+use super::{ALONE, Nodes, client_of, json, lose_disks, printed, refused, token, until_it_commits};
 use crate::ledger::contracts::counter;
 use crate::ledger::proxy::Proxy;
-use crate::support::harness::{Net, Place, copy, until};
 use crate::tools::commands::check;
 use serde_json::Value;
+use support::harness::{Net, Place, copy, until, words};
 
 /// Runs the ledger of the member in `dir`, and checks that a lock's token and a revision of the proxy
 /// exceed the `last` ones.
@@ -27,7 +27,7 @@ fn height(report: &Value) -> u64 {
 
 #[test]
 fn o5_fences_exceed_those_of_every_abandoned_ledger() {
-    let place = Place::beside_others(430);
+    let place = Place::new();
     let net = place.testnet(&ALONE);
     json(&net, "backup create backup --dir node0");
     net.succeed(&words("testnet down"));
@@ -67,7 +67,7 @@ fn o5_fences_exceed_those_of_every_abandoned_ledger() {
 
 #[test]
 fn o3_a_successor_that_answers_is_not_abandoned_unasked() {
-    let place = Place::beside_others(431);
+    let place = Place::new();
     let net = place.testnet(&[&ALONE[..], &["--private"]].concat());
     net.succeed(&words("testnet down"));
     copy(&net.dir().join("node0"), &net.dir().join("found"));
@@ -95,7 +95,7 @@ fn o3_a_successor_that_answers_is_not_abandoned_unasked() {
 
 #[test]
 fn o6_a_reopened_genesis_starts_no_empty_ledger() {
-    let place = Place::beside_others(432);
+    let place = Place::new();
     let net = place.testnet(&[]);
     json(&net, "kv put hello world");
     net.succeed(&words("testnet down"));
@@ -137,7 +137,7 @@ fn assert_undone(report: &Value, expected: &[&str]) {
 
 #[test]
 fn o10_the_report_lists_each_decision_that_is_undone() {
-    let place = Place::beside_others(433);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     std::fs::write(net.dir().join("count.wasm"), counter(1)).unwrap();
     for name in words("thief till shop next late ann ben") {
@@ -159,7 +159,7 @@ fn o10_the_report_lists_each_decision_that_is_undone() {
         ("contract deploy count --wasm count.wasm", "the new contract count"),
         ("contract pause count", "contract count pauses"),
         ("operator set --view-timeout 4s --view-timeout-max 32s", "after 4000 ms"),
-        ("member address node0 --peer 127.78.177.1:9", "member node0 has another address"),
+        ("member address node0 --peer 127.0.0.9:9", "member node0 has another address"),
         ("operator remove ann", "operator ann…leaves"),
         ("operator add ben ben.pem", "operator ben…joins"),
         ("operator approvals 2", "2 operators must approve"),
@@ -181,7 +181,7 @@ fn o10_the_report_lists_each_decision_that_is_undone() {
 
 #[test]
 fn o10_decisions_behind_a_damaged_block_are_listed() {
-    let place = Place::beside_others(434);
+    let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     json(&net, "kv put balance scratched");
     json(&net, "client freeze keys/client.pem");
@@ -198,7 +198,7 @@ fn o10_decisions_behind_a_damaged_block_are_listed() {
 
 #[test]
 fn o10_a_removal_that_is_not_in_force_yet_is_listed() {
-    let place = Place::beside_others(435);
+    let place = Place::new();
     let net = place.testnet(&["-n", "3", "--allow-crash-only"]);
     let approved = json(&net, "member remove node2")["height"].clone();
     net.succeed(&words("testnet down"));
@@ -210,7 +210,7 @@ fn o10_a_removal_that_is_not_in_force_yet_is_listed() {
 
 #[test]
 fn o9_a_reset_of_the_time_lets_keys_expire_again() {
-    let place = Place::beside_others(436);
+    let place = Place::new();
     let net = place.new_testnet(&ALONE);
     let file = net.dir().join("genesis.toml");
     let mut genesis: toml::Table = std::fs::read_to_string(&file).unwrap().parse().unwrap();

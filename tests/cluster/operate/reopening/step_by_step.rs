@@ -1,9 +1,9 @@
 //! Several organisations seal, plan and sign. Each step refuses what it must, and changes no source.
 
-use super::{Image, Nodes, damage, entries, json, lose_disks, printed, refused, until_it_commits, words};
-use crate::support::harness::{Net, Place, all_equal, copy, same_in_all, until};
+use super::{Image, Nodes, damage, entries, json, lose_disks, printed, refused, until_it_commits};
 use crate::tools::commands::check;
 use serde_json::Value;
+use support::harness::{Net, Place, all_equal, copy, same_in_all, until, words};
 
 const SOURCES: &str = "node0 node1 backup";
 const NAMES: [&str; 4] = ["ann", "ben", "cy", "di"];
@@ -22,7 +22,7 @@ fn forge(net: &Net<'_>, section: &str, key: &str, value: toml::Value) {
 
 fn refuses_bad_sources(net: &Net<'_>, plan: &str) {
     let path = |name: &str| net.dir().join(name);
-    net.succeed(&words("testnet new ../other -n 1 --allow-crash-only --base-port 0 --address 127.77.158.1"));
+    net.succeed(&words("testnet new ../other -n 1 --allow-crash-only --base-port 0"));
     json(net, "backup create foreign --dir ../other/node0");
     for (from, name, file) in [
         ("backup", "torn", "blocks/0000000000000001.blk"),
@@ -58,7 +58,7 @@ fn refuses_bad_sources(net: &Net<'_>, plan: &str) {
     refused(net, "reopen all node0 node1 --yes --out .", "Q0802", "is not empty");
     refused(
         net,
-        "reopen all node0 node1 --yes --out new --member ..@127.77.158.1:1",
+        "reopen all node0 node1 --yes --out new --member ..@127.0.0.9:1",
         "Q0106",
         "name of a directory",
     );
@@ -118,7 +118,7 @@ fn refuses_bad_plans(net: &Net<'_>, plan: &str, planned: &Value) {
 
 #[test]
 fn organisations_sign_only_what_their_sources_prove() {
-    let place = Place::beside_others(158);
+    let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "8"]);
     let path = |name: &str| net.dir().join(name);
     for number in 0..7 {

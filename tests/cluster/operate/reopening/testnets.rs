@@ -1,14 +1,14 @@
 //! Reopens testnets in place, after several kinds of disaster.
 
-use super::{ALONE, Nodes, client_of, entries, json, lose_disks, printed, refused, until_it_commits, words};
-use crate::support::harness::{Place, all_equal, until};
-use crate::support::load::Load;
+use super::{ALONE, Nodes, client_of, entries, json, lose_disks, printed, refused, until_it_commits};
 use crate::tools::commands::check;
 use serde_json::Value;
+use support::harness::{Place, all_equal, until, words};
+use support::load::Load;
 
 #[test]
 fn a_ledger_with_two_results_goes_on_with_the_result_of_the_program() {
-    let place = Place::beside_others(166);
+    let place = Place::new();
     let net = place.testnet(&[]);
     json(&net, "kv put flag up");
     until("all replicas have the same blocks", || all_equal(&net));
@@ -43,7 +43,7 @@ fn a_ledger_with_two_results_goes_on_with_the_result_of_the_program() {
 
 #[test]
 fn a_ledger_without_operators_stays_on_rules_1_and_gets_an_operator() {
-    let place = Place::beside_others(167);
+    let place = Place::new();
     let net = place.new_testnet(&ALONE);
     lose_disks(&net, "node0");
     std::fs::remove_file(net.dir().join("genesis.toml")).unwrap();
@@ -82,7 +82,7 @@ fn a_ledger_without_operators_stays_on_rules_1_and_gets_an_operator() {
 
 #[test]
 fn a_pair_that_loses_its_primary_in_step_keeps_every_acknowledged_write() {
-    let place = Place::beside_others(168);
+    let place = Place::new();
     // Two ordinary members become a pair.
     let net = place.testnet(&["-n", "2", "--allow-crash-only", "--checkpoint-every", "8"]);
     assert_eq!(json(&net, "testnet reopen --standby --wait 60s")["lossless"], true);

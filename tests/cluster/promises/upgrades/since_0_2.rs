@@ -11,10 +11,10 @@ use crate::ledger::contracts::counter;
 use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::proposals::text;
 use crate::promises::released_clients::old_command;
-use crate::support::harness::{Net, Place, until};
-use crate::support::process::Process;
 use std::fs::File;
 use std::process::Command;
+use support::harness::{Net, Place, until};
+use support::process::Process;
 
 /// Calls the contract, stores its answer under a lock, and prints it once a watch and a read agree. A lost
 /// or repeated call stops the script.
@@ -78,7 +78,7 @@ impl Users {
 #[test]
 #[ignore = "needs the program and the JavaScript client of an older version: see the top of upgrades.rs"]
 fn roles_a_contract_and_the_released_proxy_and_clients_outlive_an_upgrade_under_load() {
-    let place = Place::new(281);
+    let place = Place::new();
     let mut mixed = released_ledger(&place);
     std::fs::write(mixed.net.dir().join("count.wasm"), counter(1)).unwrap();
     old(&mixed.net, "key new --out acme.pem");

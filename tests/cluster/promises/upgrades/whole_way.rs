@@ -6,11 +6,11 @@ use crate::ledger::contracts::deploy_counter;
 use crate::ledger::proxy::Proxy;
 use crate::operate::proposals::text;
 use crate::promises::released_clients::{old_command, old_python};
-use crate::support::harness::{Net, Place, until};
-use crate::support::process::Process;
 use serde_json::Value;
 use std::fs::File;
 use std::process::Command;
+use support::harness::{Net, Place, until};
+use support::process::Process;
 
 /// Counts up with compare-and-set, so a lost or repeated write stops the script.
 const COUNT: &str = r#"
@@ -92,7 +92,7 @@ pub(super) fn follow(net: &Net<'_>, version: u32) -> bool {
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn a_released_ledger_under_load_takes_a_role_the_proxy_and_a_contract() {
-    let place = Place::new(280);
+    let place = Place::new();
     let mut mixed = released_ledger(&place);
     old(&mixed.net, "kv put count 0 --receipt first.json");
     let mut users = Users::start(&mixed.net);

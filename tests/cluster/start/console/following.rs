@@ -4,17 +4,17 @@ use super::page::{Page, column};
 use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::by_hand::{Nodes, free_port};
 use crate::operate::members::newcomer;
-use crate::support::harness::{Place, TIME_LIMIT, end, until};
-use crate::support::process::Process;
 use quorate_api::v1;
 use quorate_client::{Builder, Client};
 use serde_json::json;
 use std::fs::{File, read_to_string};
 use std::process::Stdio;
+use support::harness::{Place, TIME_LIMIT, end, until};
+use support::process::Process;
 
 #[test]
 fn clients_of_a_private_pair_follow_joins_promotions_and_a_move() {
-    let place = Place::beside_others(383);
+    let place = Place::new();
     let net = place.testnet(&["--standby", "--private", "--checkpoint-every", "4"]);
     let command = |line: &str| {
         let mut command = net.command(&["--timeout", "60s", "--genesis", "genesis.toml", "-o", "json"]);
@@ -108,7 +108,7 @@ fn clients_of_a_private_pair_follow_joins_promotions_and_a_move() {
 
 #[test]
 fn one_gateway_of_four_leads_commands_to_a_member_that_has_joined() {
-    let place = Place::beside_others(384);
+    let place = Place::new();
     let (net, mut nodes) = (place.testnet(&["--checkpoint-every", "4"]), Nodes(Vec::new()));
     let run = |line: String| net.run(&format!("--timeout 60s {line}").split(' ').collect::<Vec<_>>());
     let (one, eve) = (net.api(1), newcomer(&net, &mut nodes, "eve", &place.address));

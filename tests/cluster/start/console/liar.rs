@@ -1,7 +1,6 @@
 //! Tests the console against a gateway that lies, and that lacks `GetActivity` as old nodes do.
 
 use super::page::{Page, column, decoded};
-use crate::support::harness::{Place, until};
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::response::Response;
@@ -12,6 +11,7 @@ use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use support::harness::{Place, until};
 use tokio::runtime::Runtime;
 use tonic::Code;
 
@@ -64,7 +64,7 @@ fn serve(runtime: &Runtime, address: &str, ledger: Vec<u8>) -> Calls {
 
 #[test]
 fn a_liar_gains_nothing_and_ten_pages_cause_no_more_polls_than_one() {
-    let place = Place::beside_others(195);
+    let place = Place::new();
     let net = place.new_testnet(&[]);
     let page = Page::open(&place, net.command(&["-o", "json", "console"]));
     let runtime = Runtime::new().unwrap();

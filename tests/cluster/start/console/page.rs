@@ -1,6 +1,5 @@
 //! Asks a console as its page does, without a browser.
 
-use crate::support::harness::{Place, TIME_LIMIT, signal, until};
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, Engine};
 use prost::Message;
 use quorate_api::v1;
@@ -9,6 +8,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command};
+use support::harness::{Place, TIME_LIMIT, signal, until};
 use tonic::{Code, Status};
 
 const GRPC_WEB: &str = "application/grpc-web+proto";

@@ -3,12 +3,11 @@
 use super::{ONE_MEMBER, document, follow, with_rust};
 use crate::ledger::contracts::{connect, counter};
 use crate::operate::proposals::{has, json, refusal, text};
-use crate::promises::stored_ledgers::unpacked;
-use crate::support::harness::{Net, Place, until};
 use quorate_client::{Client, Ed25519Signer, Session, Signer, public_key_to_text};
 use quorate_types::{AccessChange, NamedKey, PublicKey, StateKey};
 use serde_json::{Value, json};
 use std::time::Duration;
+use support::harness::{Net, Place, until};
 use tokio::task::JoinSet;
 
 /// Sends a message. Its payload is the length of the receiver's name in one digit, that name in six bytes, and the data.
@@ -23,9 +22,8 @@ const RELAY: &str = r#"(module
 const TOKENS: [&str; 2] = ["cash", "bonds"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Rust's WebAssembly target: `.ci/run contracts` runs it"]
 async fn the_templates_can_be_trusted_with_money() {
-    let mut place = with_rust(278);
+    let Some(mut place) = with_rust() else { return };
     drop(follow(&mut place, include_str!("../../../../../docs/develop/trades.md")));
     let tested = document(&place, "contract test escrow");
     let most =
@@ -48,7 +46,7 @@ async fn the_templates_can_be_trusted_with_money() {
     std::fs::write(place.path("relay.wasm"), wat::parse_str(RELAY).unwrap()).unwrap();
     std::fs::write(place.path("count.wasm"), counter(1)).unwrap();
 
-    only_an_upgrade_lets_the_released_token_take_messages(&unpacked(&place, "rules-6", "contracts"));
+    only_an_upgrade_lets_the_released_token_take_messages(&place.unpacked("rules-6", "contracts"));
     std::fs::remove_dir_all(place.path("net")).unwrap();
     let net = place.testnet(&ONE_MEMBER);
     let mut market = Market::open(&net).await;

@@ -1,19 +1,20 @@
-//! The raise to version 7 stops no released proxy. The upgrade of `coord` does, and stops nothing else.
+//! The raise to version 7 stops no released proxy. The upgrade of `coord` stops that of 0.2.0, and nothing else.
 
 use crate::ledger::proxy::large::long_text;
 use crate::ledger::proxy::{Proxy, base64};
 use crate::promises::bundles_for_released_clients::see_no_change_in_between;
 use crate::promises::released_clients::old_command;
-use crate::support::harness::{Place, TIME_LIMIT, until};
+use crate::promises::upgrades::old_rules;
 use quorate_client::{Client, Outcome};
 use quorate_types::coord::{self, Request};
 use serde_json::json;
 use std::fs::File;
+use support::harness::{Place, TIME_LIMIT, until};
 
 #[test]
 #[ignore = "needs the program and the Python client of an older version: see the top of upgrades.rs"]
 fn the_released_proxy_works_until_coord_is_upgraded_and_used() {
-    let place = Place::new(482);
+    let place = Place::new();
     let net = place.testnet_with_first_rules(&[]);
     for line in ["rules raise", "app add coord", "kv put before 1"] {
         net.json(&Vec::from_iter(line.split(' ')));
@@ -47,8 +48,15 @@ fn the_released_proxy_works_until_coord_is_upgraded_and_used() {
     current.put("a", "small");
     assert_eq!(released.get("a")["kvs"][0]["value"], base64("small"));
     current.put("a", &long_text('a', 1 << 20));
-    until("the released proxy exits", || released.process.0.try_wait().unwrap().is_some());
-    let said = std::fs::read_to_string(place.path("proxy.err")).unwrap();
-    assert!(said.contains("upgrade the proxy"), "{said}");
+    if old_rules() >= 7 {
+        assert!(
+            released.get("a")["kvs"] == current.get("a")["kvs"],
+            "the released proxy reads a large value"
+        );
+    } else {
+        until("the released proxy exits", || released.process.0.try_wait().unwrap().is_some());
+        let said = std::fs::read_to_string(place.path("proxy.err")).unwrap();
+        assert!(said.contains("upgrade the proxy"), "{said}");
+    }
     see_no_change_in_between(&net);
 }

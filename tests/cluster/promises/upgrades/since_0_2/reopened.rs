@@ -4,17 +4,17 @@
 use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::reopened::{LOCK, NEW, token};
 use crate::operate::reopening::past::fences_rise;
-use crate::operate::reopening::{Nodes, client_of, json, until_it_commits, words};
+use crate::operate::reopening::{Nodes, client_of, json, until_it_commits};
 use crate::promises::released_clients::{old_command, old_python};
 use crate::promises::upgrades::program;
 use crate::promises::upgrades::whole_way::old;
-use crate::support::harness::{Net, Place, until};
 use std::process::Command;
+use support::harness::{Net, Place, until, words};
 
 #[test]
 #[ignore = "needs the program of an older version: see the top of upgrades.rs"]
 fn a_released_pair_and_its_released_reopening_go_on_and_can_be_reopened() {
-    let place = Place::beside_others(437);
+    let place = Place::new();
     let net = Net { place: &place };
     std::fs::create_dir(net.dir()).unwrap();
     old(&net, &format!("testnet new . --chain-name old --standby --base-port 0 --address {}", place.address));
@@ -70,7 +70,7 @@ process.exit(0);
 #[ignore = "needs the program and the clients of an older version: see the top of upgrades.rs"]
 fn all_released_clients_use_a_reopened_ledger_whether_open_or_private() {
     for registry in ["--open", "--private"] {
-        let place = Place::beside_others(438);
+        let place = Place::new();
         let net = place.testnet(&["-n", "1", "--allow-crash-only", registry]);
         json(&net, "kv put before 1");
         let revision = Proxy::start(&net, "").put("before", "1");

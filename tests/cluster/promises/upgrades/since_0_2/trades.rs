@@ -3,8 +3,8 @@
 use super::{old, program};
 use crate::operate::proposals::{has, json};
 use crate::promises::released_clients::{old_command, old_python};
-use crate::support::harness::Place;
 use std::process::Command;
+use support::harness::Place;
 
 const PYTHON: &str = r#"
 import pathlib
@@ -46,7 +46,7 @@ fn padded(name: &str) -> Vec<u8> {
 #[test]
 #[ignore = "needs the program and the clients of an older version: see the top of upgrades.rs"]
 fn released_clients_settle_a_trade() {
-    let place = Place::beside_others(279);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let write = |file: &str, bytes: Vec<u8>| std::fs::write(net.dir().join(file), bytes).unwrap();
     let token = include_str!("../../../../../crates/simulator/src/token.wat");

@@ -108,6 +108,6 @@ fn an_outline_tells_what_decoding_would() {
 fn a_list_of_keys_reads_no_large_value() {
     let (log, ledger) = filled();
     log.disk().bytes_read = 0;
-    assert_eq!(ledger.snapshot().kv_page(b"", None, 100, false).unwrap().entries.len(), KEYS.into());
+    assert_eq!(ledger.snapshot().kv_page(b"", None, 100, false).unwrap().entries.len(), usize::from(KEYS));
     assert!(log.disk().bytes_read < LARGE);
 }

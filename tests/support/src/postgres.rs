@@ -1,4 +1,4 @@
-//! Runs a PostgreSQL server of the test's own. Other test crates include this file too.
+//! Runs a PostgreSQL server of the test's own.
 
 use super::needs::skip;
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ const LAUNCH: &str = "mount -t tmpfs -o size=8m,mode=700 small small && exec uns
                       --map-group=1000 setpriv --pdeathsig QUIT \"$@\"";
 
 /// The superuser is `admin`. The role `app` owns each database.
-pub(crate) struct Postgres {
-    pub(crate) dir: tempfile::TempDir,
+pub struct Postgres {
+    pub dir: tempfile::TempDir,
     programs: PathBuf,
     options: Vec<String>,
     server: Option<Child>,
@@ -21,7 +21,7 @@ pub(crate) struct Postgres {
 impl Postgres {
     /// Listens on a socket in its directory, and as the `options` say. Returns `None`, and skips the
     /// test, on a machine without Debian's PostgreSQL.
-    pub(crate) fn start(options: &[&str]) -> Option<Self> {
+    pub fn start(options: &[&str]) -> Option<Self> {
         let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
         let programs =
             versions.map(|version| version.path().join("bin")).filter(|bin| bin.join("initdb").exists());
@@ -50,7 +50,7 @@ impl Postgres {
     }
 
     /// Starts the server, and waits until it answers.
-    pub(crate) fn run(&mut self) {
+    pub fn run(&mut self) {
         let log = self.dir.path().join("log");
         let mut command = self.program("postgres");
         command
@@ -67,7 +67,7 @@ impl Postgres {
     }
 
     /// Ends the server at once. Its next start recovers from its log.
-    pub(crate) fn crash(&mut self) {
+    pub fn crash(&mut self) {
         if let Some(mut server) = self.server.take() {
             let _ = Command::new("kill").args(["-QUIT", &server.id().to_string()]).status();
             let _ = server.wait();
@@ -75,12 +75,12 @@ impl Postgres {
     }
 
     /// The small disk, as this process reaches it. To the server, it is `small` in its directory.
-    pub(crate) fn small_disk(&self) -> PathBuf {
+    pub fn small_disk(&self) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.server.as_ref().unwrap().id()));
         root.join(self.dir.path().strip_prefix("/").unwrap()).join("small")
     }
 
-    pub(crate) fn psql(&self, user: &str, database: &str, sql: &str) -> Command {
+    pub fn psql(&self, user: &str, database: &str, sql: &str) -> Command {
         let mut command = Command::new(self.programs.join("psql"));
         command
             .args(["-XAtq", "-v", "ON_ERROR_STOP=1", "-U", user, "-d", database, "-c", sql, "-h"])
@@ -89,21 +89,21 @@ impl Postgres {
         command
     }
 
-    pub(crate) fn sql(&self, user: &str, database: &str, sql: &str) -> String {
+    pub fn sql(&self, user: &str, database: &str, sql: &str) -> String {
         let output = self.psql(user, database, sql).output().unwrap();
         assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     }
 
     /// Makes the database `name` with these `options`, and returns its URL.
-    pub(crate) fn create(&self, name: &str, options: &str) -> String {
+    pub fn create(&self, name: &str, options: &str) -> String {
         self.sql("admin", "postgres", &format!("create database {name} owner app {options}"));
         url(self.dir.path(), "app", name)
     }
 }
 
 /// The URL of a database whose server has its socket in `dir`.
-pub(crate) fn url(dir: &Path, user: &str, database: &str) -> String {
+pub fn url(dir: &Path, user: &str, database: &str) -> String {
     format!("postgres://{user}@/{database}?host={}", dir.display())
 }
 

@@ -129,6 +129,7 @@ fn after_phrase<'t>(text: &'t str, phrase: &str) -> Option<&'t str> {
     })
 }
 
+#[cfg(test)]
 const SHOWN: &str = "\
 committed  block 4 index 0  14 ms  tx c54ed7c1...f74d
   signed   node0, node1, node3 (3 needed)
@@ -137,6 +138,7 @@ node0 down at 2026-12-26T11:41:33.621Z, commits need 3 signatures
 120
 ";
 
+#[cfg(test)]
 const PRINTED: &str = "\
 committed  block 12 index 1  1350 ms  tx 4f336b2a...11aa
   signed   node1, node2, node3 (3 needed)

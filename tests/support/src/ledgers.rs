@@ -1,5 +1,5 @@
 //! Compares the data directories of stopped replicas with each other and with the clients'
-//! receipts. `tests/byz` includes this file too.
+//! receipts.
 
 use quorate_client::{Receipt, TransactionResult, TrustRoot};
 use quorate_crypto::{HashedBatch, header_hash};
@@ -12,20 +12,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The root of trust of a testnet, from its genesis file.
-pub(crate) fn trust(net: &Path) -> TrustRoot {
+pub fn trust(net: &Path) -> TrustRoot {
     let text = std::fs::read_to_string(net.join("genesis.toml")).unwrap();
     TrustRoot::from_genesis(genesis_file::parse(&text).unwrap()).unwrap()
 }
 
 /// The result of a check: a value, or the fault that was found.
-pub(crate) type Verdict<T = ()> = Result<T, String>;
+pub type Verdict<T = ()> = Result<T, String>;
 
 fn ensure(holds: bool, what: impl FnOnce() -> String) -> Verdict {
     if holds { Ok(()) } else { Err(what()) }
 }
 
 /// Reads the blocks of a stopped replica. Returns an error if a stored certificate is not valid.
-pub(crate) fn read(net: &Path, member: usize, trust: &TrustRoot) -> Verdict<Vec<StoredBlock>> {
+pub fn read(net: &Path, member: usize, trust: &TrustRoot) -> Verdict<Vec<StoredBlock>> {
     let directory = net.join(format!("node{member}/data/blocks"));
     let store = BlockStore::open(RealDisk::open(&directory).unwrap(), trust.ledger()).unwrap();
     let mut blocks = Vec::new();
@@ -46,7 +46,7 @@ pub(crate) fn read(net: &Path, member: usize, trust: &TrustRoot) -> Verdict<Vec<
 }
 
 /// Replays the blocks from the genesis, and compares headers and results.
-pub(crate) fn execute_again(trust: &TrustRoot, blocks: &[StoredBlock]) -> Verdict {
+pub fn execute_again(trust: &TrustRoot, blocks: &[StoredBlock]) -> Verdict {
     let mut machine = Machine::genesis(trust.genesis(), applications()).unwrap();
     for block in blocks {
         let height = block.block.header.height;
@@ -59,7 +59,7 @@ pub(crate) fn execute_again(trust: &TrustRoot, blocks: &[StoredBlock]) -> Verdic
 }
 
 /// Checks that no transaction number takes effect twice.
-pub(crate) fn nothing_twice(blocks: &[StoredBlock]) -> Verdict {
+pub fn nothing_twice(blocks: &[StoredBlock]) -> Verdict {
     let mut used = BTreeSet::new();
     for block in blocks {
         let transactions = block.block.batch.iter().flat_map(|batch| &batch.transactions);
@@ -77,7 +77,7 @@ pub(crate) fn nothing_twice(blocks: &[StoredBlock]) -> Verdict {
 
 /// Checks that every receipt verifies, and that the ledger holds the receipt's block, transaction
 /// and result.
-pub(crate) fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: &[Receipt]) -> Verdict {
+pub fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: &[Receipt]) -> Verdict {
     for receipt in receipts {
         let height = receipt.verify(trust).map_err(|why| format!("a receipt: {why}"))?.height;
         let at = usize::try_from(height.get() - 1).unwrap();
@@ -94,7 +94,7 @@ pub(crate) fn nothing_lost(trust: &TrustRoot, blocks: &[StoredBlock], receipts: 
 /// Checks that `members` of a stopped testnet have equal ledgers. The ledgers must also replay to
 /// the same headers, execute nothing twice, and hold every transaction that has a receipt. Returns
 /// the number of blocks.
-pub(crate) fn verify_members(net: &Path, members: &[usize], receipts: &[Receipt]) -> Verdict<usize> {
+pub fn verify_members(net: &Path, members: &[usize], receipts: &[Receipt]) -> Verdict<usize> {
     let trust = trust(net);
     let one = members[0];
     let first = read(net, one, &trust)?;
@@ -109,4 +109,9 @@ pub(crate) fn verify_members(net: &Path, members: &[usize], receipts: &[Receipt]
     nothing_twice(&first)?;
     nothing_lost(&trust, &first, receipts)?;
     Ok(first.len())
+}
+
+/// Runs [`verify_members`] on the members with ids `0..members`.
+pub fn verify_all(net: &Path, members: usize, receipts: &[Receipt]) -> Verdict<usize> {
+    verify_members(net, &Vec::from_iter(0..members), receipts)
 }

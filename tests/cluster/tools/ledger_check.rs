@@ -1,25 +1,15 @@
-//! Checks the ledgers of a stopped testnet, and tests that this check finds faults.
+//! Tests that the check of a stopped testnet's ledgers finds faults.
 
-use crate::support::harness::{Place, all_equal, until};
-use crate::support::load::Load;
-pub(crate) use crate::support::verify_ledgers::trust;
-use crate::support::verify_ledgers::{
-    Verdict, execute_again, nothing_lost, nothing_twice, read, verify_members,
-};
-use quorate_client::{Receipt, TransactionResult};
-use std::path::Path;
-
-/// Runs [`verify_members`] on the members with ids `0..members`.
-pub(crate) fn verify_all(net: &Path, members: usize, receipts: &[Receipt]) -> Verdict<usize> {
-    let all: Vec<usize> = (0..members).collect();
-    verify_members(net, &all, receipts)
-}
+use quorate_client::TransactionResult;
+use support::harness::{Place, all_equal, until};
+use support::ledgers::{execute_again, nothing_lost, nothing_twice, read, trust, verify_all};
+use support::load::Load;
 
 /// Damages a correct ledger or its receipts in several ways, one after the other. The check must
 /// report each fault.
 #[test]
 fn the_check_detects_lost_repeated_and_different_blocks() {
-    let place = Place::beside_others(28);
+    let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, 2);
     load.progress(20);

@@ -4,19 +4,19 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The shell blocks of a page, in order.
-pub(crate) fn blocks(page: &str) -> Vec<&str> {
+pub fn blocks(page: &str) -> Vec<&str> {
     blocks_in(page, "sh")
 }
 
 /// The code blocks of `page` that are marked as `language`, in order.
-pub(crate) fn blocks_in<'t>(page: &'t str, language: &str) -> Vec<&'t str> {
+pub fn blocks_in<'t>(page: &'t str, language: &str) -> Vec<&'t str> {
     let begin = format!("```{language}\n");
     page.split(&begin).skip(1).filter_map(|rest| Some(rest.split_once("```")?.0)).collect()
 }
 
 /// Runs the shell code `block` in `directory`. Puts `program` on the PATH, and uses `home` as the
 /// home directory. The block must succeed.
-pub(crate) fn run(block: &str, program: &str, directory: &Path, home: &Path) {
+pub fn run(block: &str, program: &str, directory: &Path, home: &Path) {
     let beside = Path::new(program).parent().unwrap().display();
     let path = format!("{beside}:{}", std::env::var("PATH").unwrap_or_default());
     // Send the output to a file, not to a pipe. The shell code may start background processes that

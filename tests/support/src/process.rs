@@ -3,7 +3,7 @@
 use std::process::Child;
 
 /// A process that is killed when this value is dropped.
-pub(crate) struct Process(pub(crate) Child);
+pub struct Process(pub Child);
 
 impl Drop for Process {
     fn drop(&mut self) {

@@ -1,11 +1,11 @@
 //! Runs the session of README.md.
 
-use crate::support::console::{Console, steps};
-use crate::support::harness::{Place, signal, until};
-use crate::support::pages;
+use crate::console::{Console, steps};
+use crate::harness::{Place, signal, until};
+use crate::pages;
 use std::process::Child;
 
-pub(crate) const README: &str = include_str!("../../../README.md");
+pub const README: &str = include_str!("../../../README.md");
 
 /// A running `quorate dev`, which gets Ctrl-C when this value is dropped.
 struct Dev(Child);
@@ -20,7 +20,7 @@ impl Drop for Dev {
 }
 
 /// Panics unless the program of `place` prints what the README shows.
-pub(crate) fn run_session(place: &Place) {
+pub fn run_session(place: &Place) {
     let address = &place.address;
     let first = pages::blocks(README)[0].split('#').next().unwrap();
     let arguments = first.strip_prefix("cargo run --bin quorate -- ").unwrap();
@@ -34,7 +34,7 @@ pub(crate) fn run_session(place: &Place) {
         printed().contains("ready in")
     });
 
-    let mut console = Console::new(place, address);
+    let mut console = Console::new(place);
     let steps = steps(README);
     assert!(steps.len() >= 6, "{steps:?}");
     for step in &steps {

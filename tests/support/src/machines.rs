@@ -1,8 +1,8 @@
 //! Simulated machines for tests. Each has its own address, host name, processes and files. The
 //! machines are kernel namespaces, which a test can create without privileges.
 
-use crate::support::harness::{Place, TIME_LIMIT, pause};
-use crate::support::needs;
+use crate::harness::{Place, TIME_LIMIT, pause};
+use crate::needs;
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -70,7 +70,7 @@ unshare --mount --net --uts --pid --fork --mount-proc mount -t tmpfs trial /var/
 /// Returns true if this system cannot run machines, and then calls `needs::skip`. The test must
 /// return.
 #[must_use]
-pub(crate) fn lacks_machines() -> bool {
+pub fn lacks_machines() -> bool {
     if needs::lacks(&["unshare", "nsenter", "ip", "mount", "chroot", "hostname", "pidof", "curl"]) {
         return true;
     }
@@ -120,7 +120,7 @@ fn first_process(mut command: Command) -> (Child, String) {
 }
 
 /// A network that connects machines with each other, and with nothing else.
-pub(crate) struct Network<'p> {
+pub struct Network<'p> {
     place: &'p Place,
     switch: Child,
     pid: String,
@@ -129,14 +129,14 @@ pub(crate) struct Network<'p> {
 }
 
 impl<'p> Network<'p> {
-    pub(crate) fn new(place: &'p Place) -> Self {
+    pub fn new(place: &'p Place) -> Self {
         let (switch, pid) = first_process(in_new_namespaces(NETWORK));
         Self { place, switch, pid, started: Cell::new(0) }
     }
 
     /// Starts a machine. Its home directory is the directory `name` inside the test's directory,
     /// and may already exist.
-    pub(crate) fn machine(&self, name: &str, address: &str) -> Machine {
+    pub fn machine(&self, name: &str, address: &str) -> Machine {
         let number = self.started.get();
         self.started.set(number + 1);
         let (home, root) = (self.place.path(name), self.place.path(&format!("root{number}")));
@@ -145,7 +145,7 @@ impl<'p> Network<'p> {
         let mut command = enter(&self.pid, &["--mount", "--net", "--pid"]);
         command.args(["unshare", "--mount", "--net", "--uts", "--pid", "--fork", "--kill-child"]);
         command.args(["sh", "-euc", MACHINE, "sh", name]).args([&root, &home]);
-        command.arg(env!("CARGO_BIN_EXE_quorate"));
+        command.arg(&self.place.program);
         let (process, pid) = first_process(command);
         let cable = format!("cable{number}");
         let plugged =
@@ -177,8 +177,8 @@ fn end(process: &mut Child) {
 
 /// One machine. When this value is dropped, all of its processes are killed, but its home directory
 /// remains.
-pub(crate) struct Machine {
-    pub(crate) home: PathBuf,
+pub struct Machine {
+    pub home: PathBuf,
     process: Child,
     pid: String,
     cable: String,
@@ -189,7 +189,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Runs shell commands in the home directory. Returns whether they succeeded, and their output.
-    pub(crate) fn tries(&self, commands: &str) -> (bool, String) {
+    pub fn tries(&self, commands: &str) -> (bool, String) {
         // Capture the output in a file, not a pipe. If the commands start background processes,
         // those would keep a pipe open, and reading it would block.
         self.logs.set(self.logs.get() + 1);
@@ -209,7 +209,7 @@ impl Machine {
     }
 
     /// Runs shell commands that must succeed. Returns their output.
-    pub(crate) fn run(&self, commands: &str) -> String {
+    pub fn run(&self, commands: &str) -> String {
         let started = Instant::now();
         let (succeeded, output) = self.tries(commands);
         println!("{:>5.1} s  {}$ {commands}", started.elapsed().as_secs_f32(), self.name());
@@ -218,12 +218,12 @@ impl Machine {
     }
 
     /// Repeats `command` until it succeeds. Returns its output.
-    pub(crate) fn until(&self, command: &str) -> String {
+    pub fn until(&self, command: &str) -> String {
         self.until_it_prints(command, |_| true)
     }
 
     /// Repeats `command` until it succeeds with an output that `is_wanted`. Returns that output.
-    pub(crate) fn until_it_prints(&self, command: &str, is_wanted: impl Fn(&str) -> bool) -> String {
+    pub fn until_it_prints(&self, command: &str, is_wanted: impl Fn(&str) -> bool) -> String {
         let started = Instant::now();
         loop {
             let (succeeded, output) = self.tries(command);
@@ -241,18 +241,18 @@ impl Machine {
     }
 
     /// Prepares a command that has this machine's network, but the host's files.
-    pub(crate) fn in_network(&self, program: &str) -> Command {
+    pub fn in_network(&self, program: &str) -> Command {
         let mut command = enter(&self.pid, &["--net"]);
         command.arg(program);
         command
     }
 
     /// Stops the node, as an operator would, and waits for the process to exit.
-    pub(crate) fn stop_node(&self) {
+    pub fn stop_node(&self) {
         self.run("kill $(pidof quorate); while pidof quorate > /dev/null; do sleep 0.05; done");
     }
 
-    pub(crate) fn name(&self) -> std::path::Display<'_> {
+    pub fn name(&self) -> std::path::Display<'_> {
         Path::new(self.home.file_name().unwrap()).display()
     }
 }

@@ -9,22 +9,22 @@ use tokio::sync::watch;
 
 /// What the relay does with a new connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub enum Mode {
     Forward,
     /// Accepts it, and never answers.
     Swallow,
     Close,
 }
 
-pub(crate) struct Relay {
-    pub(crate) address: SocketAddr,
+pub struct Relay {
+    pub address: SocketAddr,
     mode: watch::Sender<Mode>,
     accepted: Arc<AtomicUsize>,
     _runtime: Runtime,
 }
 
 impl Relay {
-    pub(crate) fn start(listen: &str, to: &str) -> Self {
+    pub fn start(listen: &str, to: &str) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = runtime.block_on(TcpListener::bind(listen)).unwrap();
@@ -43,11 +43,11 @@ impl Relay {
     }
 
     /// Silences all open connections for good, and treats new ones as `mode` says.
-    pub(crate) fn cut(&self, mode: Mode) {
+    pub fn cut(&self, mode: Mode) {
         self.mode.send_replace(mode);
     }
 
-    pub(crate) fn accepted(&self) -> usize {
+    pub fn accepted(&self) -> usize {
         self.accepted.load(Ordering::SeqCst)
     }
 }

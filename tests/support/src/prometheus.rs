@@ -1,9 +1,9 @@
 //! A real Prometheus, with the configuration and the alerts of `deploy/prometheus`.
 
-use crate::support::harness::until;
-use crate::support::machines::Machine;
-use crate::support::needs;
-use crate::support::process::Process;
+use crate::harness::until;
+use crate::machines::Machine;
+use crate::needs;
+use crate::process::Process;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,11 +18,11 @@ const SEEN: &str = "      - {record: seen, expr: timestamp(up)}\n";
 
 /// Returns true if Prometheus is missing, and then calls `needs::skip`. The test must return.
 #[must_use]
-pub(crate) fn lacks_prometheus() -> bool {
+pub fn lacks_prometheus() -> bool {
     needs::lacks(&["prometheus", "curl"])
 }
 
-pub(crate) struct Prometheus<'m> {
+pub struct Prometheus<'m> {
     _process: Process,
     machine: Option<&'m Machine>,
     address: String,
@@ -31,7 +31,7 @@ pub(crate) struct Prometheus<'m> {
 
 impl<'m> Prometheus<'m> {
     /// Scrapes the four members of docs/operate/one-organisation.md, over TLS.
-    pub(crate) fn on(machine: &'m Machine) -> Self {
+    pub fn on(machine: &'m Machine) -> Self {
         let with_tls = ["scheme:", "tls_config:", "  ca_file:"]
             .into_iter()
             .fold(CONFIGURATION.to_owned(), |text, key| text.replace(&format!("# {key}"), key));
@@ -39,7 +39,7 @@ impl<'m> Prometheus<'m> {
     }
 
     /// Scrapes replicas on loopback, and listens at their IP address.
-    pub(crate) fn beside(dir: &Path, targets: &[String]) -> Self {
+    pub fn beside(dir: &Path, targets: &[String]) -> Self {
         let listed = CONFIGURATION.lines().find_map(|line| line.trim().strip_prefix("- targets: ")).unwrap();
         let (host, _) = targets[0].split_once(':').unwrap();
         Self::start(None, dir, host, &CONFIGURATION.replace(listed, &format!("{targets:?}")), targets.len())
@@ -68,7 +68,7 @@ impl<'m> Prometheus<'m> {
     }
 
     /// Waits until the alerts have seen a scrape of each target that began after this call.
-    pub(crate) fn catch_up(&self) {
+    pub fn catch_up(&self) {
         let path = format!("query?query=seen%3E{}", UNIX_EPOCH.elapsed().unwrap().as_secs_f64());
         until("Prometheus has scraped all targets", || {
             std::thread::sleep(std::time::Duration::from_millis(200));
@@ -78,7 +78,7 @@ impl<'m> Prometheus<'m> {
 
     /// The alerts whose conditions hold, even if not yet for long enough to fire. `tests/deploy`
     /// checks those delays.
-    pub(crate) fn alerts(&self) -> BTreeSet<String> {
+    pub fn alerts(&self) -> BTreeSet<String> {
         let answer = self.ask("rules?type=alert");
         let rules = answer["groups"][0]["rules"].as_array().expect("Prometheus must answer");
         for rule in rules {

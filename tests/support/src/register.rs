@@ -3,7 +3,7 @@
 //! With a single writer, a history is linearizable exactly if each read returns a value that was
 //! sent before the read ended, and none below what had been acknowledged or read before it began.
 
-use crate::support::harness::{Net, TIME_LIMIT, until};
+use crate::harness::{Net, TIME_LIMIT, until};
 use quorate_client::Client;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -19,13 +19,13 @@ struct Seen {
     reads: AtomicU64,
 }
 
-pub(crate) struct Register {
+pub struct Register {
     seen: Arc<Seen>,
     clients: JoinHandle<()>,
 }
 
 impl Register {
-    pub(crate) fn start(net: &Net<'_>) -> Self {
+    pub fn start(net: &Net<'_>) -> Self {
         let (dir, seen) = (net.dir(), Arc::<Seen>::default());
         let shared = seen.clone();
         let clients = std::thread::spawn(move || {
@@ -45,7 +45,7 @@ impl Register {
     }
 
     /// Waits for some more writes and reads.
-    pub(crate) fn progress(&self) {
+    pub fn progress(&self) {
         let counts = || [&self.seen.settled, &self.seen.reads].map(|count| count.load(SeqCst));
         let [written, read] = counts();
         until("the clients write and read", || {
@@ -54,7 +54,7 @@ impl Register {
         });
     }
 
-    pub(crate) fn stop(self) {
+    pub fn stop(self) {
         self.seen.is_stopped.store(true, SeqCst);
         self.clients.join().unwrap();
     }

@@ -6,8 +6,8 @@
 
 mod compare;
 
-use crate::support::harness::{Place, TIME_LIMIT, pause};
-use crate::support::pages;
+use crate::harness::{Place, TIME_LIMIT, pause};
+use crate::pages;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -19,14 +19,14 @@ const REPEATABLE: [&str; 5] =
 
 /// A command of a page, and what the page says about its result.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Step<'t> {
-    pub(crate) command: &'t str,
+pub struct Step<'t> {
+    pub command: &'t str,
     exit: i32,
     output: String,
 }
 
 /// The commands in the `console` blocks of `page`, in order.
-pub(crate) fn steps(page: &str) -> Vec<Step<'_>> {
+pub fn steps(page: &str) -> Vec<Step<'_>> {
     let mut steps: Vec<Step<'_>> = Vec::new();
     for line in pages::blocks_in(page, "console").into_iter().flat_map(str::lines) {
         if let Some(command) = line.strip_prefix("$ ") {
@@ -43,9 +43,8 @@ pub(crate) fn steps(page: &str) -> Vec<Step<'_>> {
 }
 
 /// A reader's terminal in the directory of a [`Place`].
-pub(crate) struct Console<'p> {
+pub struct Console<'p> {
     place: &'p Place,
-    address: &'p str,
     /// The `cd` and `export` commands so far. Each command has a new shell, which repeats them.
     setup: String,
     /// For each hash that the page has shown, the hash that this run printed in its place.
@@ -53,23 +52,23 @@ pub(crate) struct Console<'p> {
 }
 
 impl<'p> Console<'p> {
-    /// Opens a terminal whose ledger listens on `address`, where the page has 127.0.0.1. The
+    /// Opens a terminal whose ledger listens on the place's address, where the page has 127.0.0.1. The
     /// program is at `target/debug/quorate`, which is not on the PATH.
-    pub(crate) fn new(place: &'p Place, address: &'p str) -> Self {
+    pub fn new(place: &'p Place) -> Self {
         let built = place.path("target/debug");
         std::fs::create_dir_all(&built).unwrap();
         std::os::unix::fs::symlink(&place.program, built.join("quorate")).unwrap();
-        Self { place, address, setup: String::new(), hashes: BTreeMap::new() }
+        Self { place, setup: String::new(), hashes: BTreeMap::new() }
     }
 
     /// Puts the program on the PATH.
-    pub(crate) fn installed(mut self) -> Self {
+    pub fn installed(mut self) -> Self {
         self.setup.push_str("export PATH=$PWD/target/debug:$PATH\n");
         self
     }
 
     /// Runs `step`. Panics unless its output and its exit code are those of the page.
-    pub(crate) fn run(&mut self, step: &Step<'_>) {
+    pub fn run(&mut self, step: &Step<'_>) {
         let command = self.adapted(step.command);
         let is_repeatable = REPEATABLE.iter().any(|start| command.starts_with(start));
         let start = Instant::now();
@@ -93,14 +92,17 @@ impl<'p> Console<'p> {
 
     /// Describes the first line in which `printed` differs from the page's text `shown`, apart from
     /// ids and times.
-    pub(crate) fn difference(&self, shown: &str, printed: &str) -> Option<String> {
+    pub fn difference(&self, shown: &str, printed: &str) -> Option<String> {
         let home = self.place.path("home").display().to_string();
-        compare::difference(shown, &printed.replace(&home, "/home/you").replace(self.address, "127.0.0.1"))
+        compare::difference(
+            shown,
+            &printed.replace(&home, "/home/you").replace(&self.place.address, "127.0.0.1"),
+        )
     }
 
     /// Gives `command` the hashes of this run, and moves a new testnet to the test's own address.
     fn adapted(&self, command: &str) -> String {
-        let moved = format!("testnet new --base-port 0 --address {} ", self.address);
+        let moved = format!("testnet new --base-port 0 --address {} ", self.place.address);
         let command = command.replace("testnet new ", &moved);
         self.hashes.iter().fold(command, |command, (shown, printed)| command.replace(shown, printed))
     }
@@ -136,8 +138,8 @@ fn a_block_is_split_into_commands_with_their_output_and_exit_code() {
 
 #[test]
 fn a_step_fails_on_another_exit_code_or_on_more_output() {
-    let place = Place::beside_others(207);
-    let mut console = Console::new(&place, "127.77.207.1");
+    let place = Place::new();
+    let mut console = Console::new(&place);
     let mut passes = |block: &str| {
         let page = format!("```console\n{block}```");
         let run = std::panic::AssertUnwindSafe(|| steps(&page).iter().for_each(|step| console.run(step)));

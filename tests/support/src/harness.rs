@@ -1,6 +1,6 @@
 //! Runs `quorate` commands and testnets of real processes.
 
-use crate::support::turns::{Kind, Turn};
+use crate::subnet::Subnet;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -9,74 +9,89 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// The longest time that a test waits for any condition.
-pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
+pub const TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// Tests turn huge pages off, since clearing them takes much of a short command's time.
+const HUGE_PAGES: &str = "MIMALLOC_ALLOW_THP";
 
 /// A temporary directory in which a test runs its commands. It also contains the home directory
 /// that the commands use.
-pub(crate) struct Place {
-    _turn: Turn,
-    pub(crate) dir: tempfile::TempDir,
-    pub(crate) address: String,
+pub struct Place {
+    subnet: Subnet,
+    pub dir: tempfile::TempDir,
+    /// The loopback address of the test's replicas.
+    pub address: String,
     /// The `quorate` that the test's commands run.
-    pub(crate) program: PathBuf,
+    pub program: PathBuf,
     /// Extra environment variables for every process that the test starts.
-    pub(crate) environment: Vec<(&'static str, PathBuf)>,
+    pub environment: Vec<(&'static str, PathBuf)>,
+}
+
+/// The path of a program that cargo has built together with the running test.
+pub fn built(name: &str) -> PathBuf {
+    std::env::current_exe().unwrap().parent().unwrap().with_file_name(name)
+}
+
+/// Splits a command line at its spaces.
+pub fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
 }
 
 impl Place {
-    /// Waits until no other test runs, and keeps others from starting. The replicas listen on
-    /// 127.77.`number`.1, and from 256 on in 127.78.
-    pub(crate) fn new(number: u16) -> Self {
-        Self::with(Kind::Alone, number)
+    /// A place whose commands run `quorate`.
+    #[expect(clippy::new_without_default, reason = "no two places are alike")]
+    pub fn new() -> Self {
+        Self::of(built("quorate"))
     }
 
-    /// Like [`Place::new`], but for a test whose result does not depend on timing. Such tests may
-    /// run at the same time, so each must pass a different `number`, which selects the IP address
-    /// of its replicas.
-    pub(crate) fn beside_others(number: u16) -> Self {
-        Self::with(Kind::Busy, number)
+    /// A place whose commands run `program`, such as a `quorate` with further applications.
+    pub fn of(program: impl Into<PathBuf>) -> Self {
+        let (subnet, dir) = (Subnet::claim(), tempfile::tempdir().unwrap());
+        let address = subnet.host(1).to_string();
+        Self { subnet, dir, address, program: program.into(), environment: Vec::new() }
     }
 
-    /// Like [`Place::beside_others`], but for a test that spends most of its time waiting. Such a
-    /// test runs in parallel only with tests of the same kind.
-    pub(crate) fn waiting(number: u16) -> Self {
-        Self::with(Kind::Waiting, number)
+    /// For a test that measures memory: its programs use huge pages, as those of users do.
+    pub fn with_huge_pages(mut self) -> Self {
+        self.environment.push((HUGE_PAGES, "1".into()));
+        self
     }
 
-    fn with(kind: Kind, number: u16) -> Self {
-        // macOS has one loopback address. There, a test could take the port of another's replica that is down.
-        let (kind, address) = match cfg!(target_os = "linux") {
-            true => (kind, format!("127.{}.{}.1", 77 + number / 256, number % 256)),
-            false => (Kind::Alone, "127.0.0.1".to_owned()),
-        };
-        let (turn, program) = (Turn::take(kind), env!("CARGO_BIN_EXE_quorate").into());
-        Self { _turn: turn, dir: tempfile::tempdir().unwrap(), address, program, environment: Vec::new() }
+    /// One of the test's loopback addresses. Number 1 is [`Place::address`].
+    pub fn host(&self, number: u8) -> String {
+        self.subnet.host(number).to_string()
     }
 
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
     /// Builds a command that runs `quorate` with `arguments` in the test's directory.
-    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(&self.program);
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        self.command_of(&self.program, arguments)
+    }
+
+    /// Like [`Place::command`], for another program.
+    pub fn command_of(&self, program: &Path, arguments: &[&str]) -> Command {
+        let mut command = Command::new(program);
         command
             .args(arguments)
             .current_dir(self.dir.path())
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("HOME", self.path("home"))
+            .env(HUGE_PAGES, "0")
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null());
         command
     }
 
-    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
+    pub fn run(&self, arguments: &[&str]) -> Output {
         self.command(arguments).output().unwrap()
     }
 
     /// Runs a command that must succeed. Returns its stdout.
-    pub(crate) fn succeed(&self, arguments: &[&str]) -> String {
+    pub fn succeed(&self, arguments: &[&str]) -> String {
         let output = self.run(arguments);
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
@@ -84,7 +99,7 @@ impl Place {
 
     /// Runs a command that must fail with the exit code `exit`. Returns the JSON document that it
     /// prints on stderr.
-    pub(crate) fn fail(&self, arguments: &[&str], exit: i32) -> Value {
+    pub fn fail(&self, arguments: &[&str], exit: i32) -> Value {
         let output = self.run(&[&["-o", "json", "-q"], arguments].concat());
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
@@ -92,7 +107,7 @@ impl Place {
     }
 
     /// Creates and starts a testnet in the directory `net`.
-    pub(crate) fn testnet(&self, options: &[&str]) -> Net<'_> {
+    pub fn testnet(&self, options: &[&str]) -> Net<'_> {
         let net = self.new_testnet(options);
         net.up();
         net
@@ -101,7 +116,7 @@ impl Place {
     /// Creates and starts a testnet that stays on rules version 1. The testnet models a ledger
     /// whose operators have upgraded the binary, but have not yet switched the ledger to the newer
     /// execution rules.
-    pub(crate) fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
+    pub fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
         let net = self.new_testnet(options);
         // A plain `testnet up` would raise the rules version, so start all four replicas with
         // `--only`. With that option the command does not wait for the replicas, so wait here.
@@ -111,14 +126,24 @@ impl Place {
     }
 
     /// Creates and starts a testnet with simulated links.
-    pub(crate) fn testnet_with_links(&self) -> Net<'_> {
+    pub fn testnet_with_links(&self) -> Net<'_> {
         let net = self.new_testnet(&[]);
         net.up_with(&["--links"]);
         net
     }
 
+    /// Unpacks a testnet from an archive in `tests/ledgers`. Its replicas will listen on the addresses
+    /// that they had when the archive was made.
+    pub fn unpacked(&self, format: &str, name: &str) -> Net<'_> {
+        let archive = format!("{}/../ledgers/{format}/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let unpacked = Command::new("tar").args(["-xzf", &archive, "-C"]).arg(self.dir.path()).status();
+        assert!(unpacked.unwrap().success(), "{archive} is unpacked");
+        std::fs::rename(self.path(name), self.path("net")).unwrap();
+        Net { place: self }
+    }
+
     /// Creates a testnet without starting it.
-    pub(crate) fn new_testnet(&self, options: &[&str]) -> Net<'_> {
+    pub fn new_testnet(&self, options: &[&str]) -> Net<'_> {
         self.succeed(
             &[&["testnet", "new", "net", "--base-port", "0", "--address", &self.address], options].concat(),
         );
@@ -127,27 +152,27 @@ impl Place {
 }
 
 /// A testnet in the directory `net` of `place`. Its processes stop when this value is dropped.
-pub(crate) struct Net<'p> {
-    pub(crate) place: &'p Place,
+pub struct Net<'p> {
+    pub place: &'p Place,
 }
 
 impl Net<'_> {
-    pub(crate) fn dir(&self) -> PathBuf {
+    pub fn dir(&self) -> PathBuf {
         self.place.path("net")
     }
 
     /// The address (`host:port`) of a replica's client API.
-    pub(crate) fn api(&self, node: usize) -> String {
+    pub fn api(&self, node: usize) -> String {
         let testnet = std::fs::read_to_string(self.dir().join("testnet.toml")).unwrap();
         let testnet: toml::Table = testnet.parse().unwrap();
         testnet["node"][node]["api"].as_str().unwrap().to_owned()
     }
 
-    pub(crate) fn up(&self) {
+    pub fn up(&self) {
         self.up_with(&[]);
     }
 
-    pub(crate) fn up_with(&self, options: &[&str]) {
+    pub fn up_with(&self, options: &[&str]) {
         self.place.succeed(&[&["testnet", "up", "net", "--detach"], options].concat());
         // The testnet's supervisor sends a transaction, and logs "ready" once that transaction has
         // committed. So "ready" means that the ledger works.
@@ -157,25 +182,40 @@ impl Net<'_> {
         });
     }
 
-    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+    pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.place.command(arguments);
         command.current_dir(self.dir());
         command
     }
 
-    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
+    pub fn run(&self, arguments: &[&str]) -> Output {
         self.command(arguments).output().unwrap()
     }
 
     /// Runs a command that must succeed.
-    pub(crate) fn succeed(&self, arguments: &[&str]) {
+    pub fn succeed(&self, arguments: &[&str]) {
         let output = self.run(arguments);
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
+    /// Runs a command line that must succeed. Returns its stdout.
+    pub fn text(&self, line: &str) -> String {
+        let output = self.run(&words(&format!("--timeout 60s {line}")));
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Connects with the testnet's client key.
+    #[cfg(feature = "ledgers")]
+    pub async fn client(&self) -> quorate_client::Client {
+        let builder = quorate_client::Client::builder().timeout(TIME_LIMIT);
+        let builder = builder.genesis_file(self.dir().join("genesis.toml")).unwrap();
+        builder.key_file(self.dir().join("keys/client.pem")).unwrap().connect().await.unwrap()
+    }
+
     /// Runs a command that must fail with the exit code `exit`. Returns the JSON document that it
     /// prints on stderr.
-    pub(crate) fn fail(&self, arguments: &[&str], exit: i32) -> Value {
+    pub fn fail(&self, arguments: &[&str], exit: i32) -> Value {
         let output = self.run(&[&["-o", "json", "-q"], arguments].concat());
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
@@ -183,7 +223,7 @@ impl Net<'_> {
     }
 
     /// Runs a command that must succeed. Returns its JSON document.
-    pub(crate) fn json(&self, arguments: &[&str]) -> Value {
+    pub fn json(&self, arguments: &[&str]) -> Value {
         let output = self.run(&[&["-o", "json", "--timeout", "60s"], arguments].concat());
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice(&output.stdout).unwrap()
@@ -192,7 +232,7 @@ impl Net<'_> {
     /// Verifies the stored ledger of `node`. If the node has all blocks, also replays them. Returns
     /// whether the node has all blocks. A node may lack blocks if it lagged during a membership
     /// change and caught up by state transfer (T1).
-    pub(crate) fn verify(&self, node: &str) -> bool {
+    pub fn verify(&self, node: &str) -> bool {
         let has_all = !self.dir().join(node).join("data/blocks/base").exists();
         let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
         let verified = self.json(&[&["verify", node], replay].concat());
@@ -202,7 +242,7 @@ impl Net<'_> {
 
     /// Runs `status`, which succeeds only if every replica votes. Returns whether the command
     /// succeeded, and its JSON document.
-    pub(crate) fn status(&self) -> (bool, Value) {
+    pub fn status(&self) -> (bool, Value) {
         let output = self.run(&["-o", "json", "status"]);
         (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_default())
     }
@@ -220,7 +260,7 @@ impl Net<'_> {
     }
 
     /// The current primary, according to the reachable replicas.
-    pub(crate) fn primary(&self) -> usize {
+    pub fn primary(&self) -> usize {
         let (_, status) = self.status();
         let nodes = status["nodes"].as_array().unwrap();
         let newest =
@@ -239,7 +279,7 @@ impl Drop for Net<'_> {
 }
 
 /// Waits until `condition` holds, for at most [`TIME_LIMIT`]. `what` describes the condition.
-pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
+pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < TIME_LIMIT, "{what}: not within {TIME_LIMIT:?}");
@@ -249,18 +289,18 @@ pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
 
 /// Sleeps between two polls of a wait that began at `start`. Most polls start a process, so the pause
 /// grows with the wait, and a long wait leaves the cores to others.
-pub(crate) fn pause(start: Instant) {
+pub fn pause(start: Instant) {
     std::thread::sleep((start.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_millis(500)));
 }
 
 /// Whether all replicas vote and have executed the same number of blocks.
-pub(crate) fn all_equal(net: &Net<'_>) -> bool {
+pub fn all_equal(net: &Net<'_>) -> bool {
     same_in_all(net, "executed").is_some()
 }
 
 /// The value that all replicas report for the status field `name`. Returns `None` if the values
 /// differ or a replica is not voting.
-pub(crate) fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
+pub fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
     let (all_vote, status) = net.status();
     let nodes = status["nodes"].as_array()?;
     let first = nodes.first()?[name].as_u64()?;
@@ -268,7 +308,7 @@ pub(crate) fn same_in_all(net: &Net<'_>, name: &str) -> Option<u64> {
 }
 
 /// Whether process `pid` exists and is not a zombie.
-pub(crate) fn is_alive(pid: u64) -> bool {
+pub fn is_alive(pid: u64) -> bool {
     if !cfg!(target_os = "linux") {
         return kill(Pid::from_raw(pid.try_into().unwrap()), None).is_ok();
     }
@@ -277,19 +317,19 @@ pub(crate) fn is_alive(pid: u64) -> bool {
 }
 
 /// Sends a signal to a process. `name` is an option of the command `kill`, such as `-TERM`.
-pub(crate) fn signal(process: &Child, name: &str) {
+pub fn signal(process: &Child, name: &str) {
     let signal: Signal = name.replacen('-', "SIG", 1).parse().unwrap();
     kill(Pid::from_raw(process.id().try_into().unwrap()), signal).unwrap();
 }
 
 /// Sends SIGTERM to a process, and waits until it ends.
-pub(crate) fn end(mut process: Child) {
+pub fn end(mut process: Child) {
     signal(&process, "-TERM");
     process.wait().unwrap();
 }
 
 /// Waits until `path` exists. Panics if `child` exits first.
-pub(crate) fn appears(path: &Path, child: &mut Child) {
+pub fn appears(path: &Path, child: &mut Child) {
     let start = Instant::now();
     while !path.exists() {
         assert!(start.elapsed() < TIME_LIMIT, "{} does not appear", path.display());
@@ -299,7 +339,7 @@ pub(crate) fn appears(path: &Path, child: &mut Child) {
 }
 
 /// Copies the directory `from` to `to`, replacing `to` if it exists.
-pub(crate) fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     let _ = std::fs::remove_dir_all(to);
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {

@@ -1,7 +1,7 @@
 //! Simulates failing disks, full disks and power cuts for all processes of a test, by compiling and
 //! preloading `shim/disk.c`.
 
-use crate::support::harness::Place;
+use crate::harness::Place;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ struct Write {
 }
 
 /// The simulated disks of a test.
-pub(crate) struct DiskShim {
+pub struct DiskShim {
     faults: PathBuf,
     journals: PathBuf,
     names: PathBuf,
@@ -26,18 +26,18 @@ pub(crate) struct DiskShim {
 
 /// How many unsynced changes a power cut undid.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Lost {
-    pub(crate) writes: usize,
+pub struct Lost {
+    pub writes: usize,
     /// How many file creations, renames and removals were undone.
-    pub(crate) names: usize,
+    pub names: usize,
 }
 
 impl DiskShim {
     /// Preloads the disk shim into every process that the test starts from now on.
-    pub(crate) fn preload(place: &mut Place) -> Self {
+    pub fn preload(place: &mut Place) -> Self {
         let root = place.dir.path().canonicalize().unwrap();
         let library = root.join("disk.so");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(SOURCE);
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("shim/disk.c");
         let options = ["-O1", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"];
         let compiler = std::env::var("CC").unwrap_or_else(|_| "cc".to_owned());
         let compiled = Command::new(compiler)
@@ -61,7 +61,7 @@ impl DiskShim {
     }
 
     /// Like [`Self::preload`], with disks whose syncs take `sync_ms` milliseconds.
-    pub(crate) fn preload_slow(place: &mut Place, sync_ms: u64) -> Self {
+    pub fn preload_slow(place: &mut Place, sync_ms: u64) -> Self {
         let disks = Self::preload(place);
         place.environment.push(("QUORATE_SHIM_SLOW_MS", PathBuf::from(sync_ms.to_string())));
         disks
@@ -69,20 +69,20 @@ impl DiskShim {
 
     /// Injects a disk fault for all files whose path contains `path`. If `fault` is "full", writes
     /// that extend a file fail. If it is "eio", syncs fail.
-    pub(crate) fn inject(&self, fault: &str, path: &str) {
+    pub fn inject(&self, fault: &str, path: &str) {
         let draft = self.faults.join("draft");
         std::fs::write(&draft, path).unwrap();
         std::fs::rename(draft, self.faults.join(fault)).unwrap();
     }
 
-    pub(crate) fn repair(&self, fault: &str) {
+    pub fn repair(&self, fault: &str) {
         std::fs::remove_file(self.faults.join(fault)).unwrap();
     }
 
     /// Applies a power cut to the files of killed processes. Calls `keeps` once for each unsynced
     /// write, to decide whether the write survives. Also calls it once for each directory, to
     /// decide whether that directory's unsynced creations, renames and removals survive.
-    pub(crate) fn cut_power(&self, mut keeps: impl FnMut() -> bool) -> Lost {
+    pub fn cut_power(&self, mut keeps: impl FnMut() -> bool) -> Lost {
         let mut lost = Lost::default();
         for entry in std::fs::read_dir(&self.journals).unwrap() {
             let journal = entry.unwrap().path();
@@ -147,8 +147,6 @@ fn take_names_back(lines: &Path, folder: &Path) -> usize {
     }
     text.lines().count()
 }
-
-const SOURCE: &str = "../../tests/cluster/support/shim/disk.c";
 
 /// Parses the records of a journal. The shim finishes recording a write before performing it. So a
 /// truncated record at the end belongs to a write that did not happen, and is left out.

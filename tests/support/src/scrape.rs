@@ -1,11 +1,11 @@
-//! Reads `/metrics` of a testnet's replicas. `tests/bench` and `tests/byz` include this file too.
+//! Reads `/metrics` of a testnet's replicas.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 
 /// The metrics of each replica.
-pub(crate) fn scrapes(net: &Path) -> impl Iterator<Item = String> {
+pub fn scrapes(net: &Path) -> impl Iterator<Item = String> {
     let testnet = std::fs::read_to_string(net.join("testnet.toml")).unwrap();
     let testnet: toml::Table = testnet.parse().unwrap();
     let nodes = testnet["node"].as_array().unwrap().clone();
@@ -19,7 +19,7 @@ fn scrape(address: &str) -> String {
 }
 
 /// The whole response to a GET request, including the status line and headers.
-pub(crate) fn get(address: &str, path: &str) -> String {
+pub fn get(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
     let mut text = String::new();
@@ -32,7 +32,7 @@ pub(crate) fn get(address: &str, path: &str) -> String {
 ///
 /// # Panics
 /// If no sample matches.
-pub(crate) fn value(text: &str, name: &str, label: &str) -> f64 {
+pub fn value(text: &str, name: &str, label: &str) -> f64 {
     let of_it = |line: &&str| {
         let labels = line.strip_prefix(name).filter(|rest| rest.starts_with([' ', '{']));
         labels.is_some_and(|labels| labels.contains(label))
@@ -47,6 +47,6 @@ pub(crate) fn value(text: &str, name: &str, label: &str) -> f64 {
 }
 
 /// The sum of [`value`] over all replicas of a testnet.
-pub(crate) fn total(net: &Path, name: &str, label: &str) -> f64 {
+pub fn total(net: &Path, name: &str, label: &str) -> f64 {
     scrapes(net).map(|metrics| value(&metrics, name, label)).sum()
 }

@@ -1,8 +1,7 @@
-//! Compares the output of an example with the `text` block that follows it on a page. Other test
-//! crates include this file too.
+//! Compares the output of an example with the `text` block that follows it on a page.
 
 /// The output that `page` shows right after the block with `code`. Empty if it shows none.
-pub(crate) fn output_of<'t>(page: &'t str, code: &str) -> &'t str {
+pub fn output_of<'t>(page: &'t str, code: &str) -> &'t str {
     let (_, rest) = page.split_once(&format!("\n{code}```\n")).expect("the page has the block");
     rest.strip_prefix("\n```text\n").and_then(|rest| rest.split_once("```")).map_or("", |(output, _)| output)
 }
@@ -10,7 +9,7 @@ pub(crate) fn output_of<'t>(page: &'t str, code: &str) -> &'t str {
 /// The first line of `shown` that `printed` lacks. Heights, times and ids may differ, and `…` stands
 /// for any text. `printed` may have further lines, such as the notes of a command that has to wait.
 /// The order is free, because an example may run several processes at once.
-pub(crate) fn first_missing<'t>(shown: &'t str, printed: &str) -> Option<&'t str> {
+pub fn first_missing<'t>(shown: &'t str, printed: &str) -> Option<&'t str> {
     let mut printed: Vec<String> = printed.lines().map(masked).collect();
     shown.lines().find(|line| {
         let found = printed.iter().position(|other| matches(&masked(line), other));

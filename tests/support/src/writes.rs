@@ -1,12 +1,12 @@
 //! Makes numbered writes, and checks that the ledger has each of them.
 
-use crate::support::harness::Net;
+use crate::harness::Net;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Writes a key whose name contains `number`, and saves the receipt. Returns the height of the
 /// block.
-pub(crate) fn put(net: &Net<'_>, number: usize) -> u64 {
+pub fn put(net: &Net<'_>, number: usize) -> u64 {
     let receipt = net.dir().join(format!("receipt{number}.json"));
     let key = format!("key{number}");
     let done = net.json(&["kv", "put", &key, "value", "--receipt", receipt.to_str().unwrap()]);
@@ -15,7 +15,7 @@ pub(crate) fn put(net: &Net<'_>, number: usize) -> u64 {
 
 /// Checks that every acknowledged write is in the ledger exactly once, and that its receipt
 /// verifies against the genesis.
-pub(crate) fn verify_ledger(net: &Net<'_>, acknowledged: usize) {
+pub fn verify_ledger(net: &Net<'_>, acknowledged: usize) {
     for number in 0..acknowledged {
         let receipt = net.dir().join(format!("receipt{number}.json"));
         let verified = net.json(&["receipt", "verify", receipt.to_str().unwrap()]);
