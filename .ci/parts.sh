@@ -30,3 +30,9 @@ python_client() {
   python3 -m venv target/python || { apt_install python3-venv && python3 -m venv target/python; }
   "$python" -m pip install --quiet --disable-pip-version-check -e "crates/client/python[test]"
 }
+
+cargo_deny() {
+  local dir=$PWD/target/house version=0.19.0
+  from_conda cargo-deny $version cargo-deny
+  "$dir/cargo-deny-$version/bin/cargo-deny" --locked "$@"
+}

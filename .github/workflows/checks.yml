@@ -18,8 +18,8 @@ jobs:
       matrix:
         parts:
           - format quick tiers lints house
-          - cluster contracts
-          - processes compat slow
+          - cluster
+          - alone compat slow
           - behaviour python life
           - javascript console deploy
     steps:

@@ -55,6 +55,8 @@ class Program:
     def __init__(self, path: Path, folder: Path, patience: float) -> None:
         self.path, self.folder, self.patience = path, folder, patience
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "TMPDIR": str(folder)}
+        # Clearing huge pages takes much of a short command's time.
+        self.environment["MIMALLOC_ALLOW_THP"] = "0"
         self.started: list[subprocess.Popen[bytes]] = []
 
     def note(self, text: str) -> None:

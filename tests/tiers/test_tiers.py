@@ -9,14 +9,20 @@ import pytest
 
 MANIFEST = '[package]\nname = "toy"\nedition = "2024"\nautotests = false\n[workspace]\n'
 LIBRARY = "#[test]\nfn fast() {}\n#[test]\n#[ignore]\nfn long() {}\n"
-FULL = "PARTS=(long)\nlong() {\n  cargo test --workspace -- --ignored long\n}\n"
+FULL = "PARTS=(long)\nlong() {\n  .ci/nextest run long\n}\n"
 STRAY = "#[test]\nfn stray() {}\n"
 PROGRAM = MANIFEST + '[[test]]\nname = "more"\ntest = false\n'
+NEXTEST = """#!/bin/sh
+[ $2 = default ] || set -- "$@" --run-ignored only
+shift && exec "$INSTALLED" nextest list --profile "$@"
+"""
 PROJECT = {
     "Cargo.toml": MANIFEST,
     "src/lib.rs": LIBRARY,
-    ".ci/run": "PARTS=(quick)\nquick() {\n  cargo test --workspace\n  .ci/deploy quick\n}\n",
+    ".ci/run": "PARTS=(quick)\nquick() {\n  cargo test --workspace --locked\n  .ci/deploy quick\n}\n",
     ".ci/full": FULL,
+    ".ci/nextest": NEXTEST,
+    ".config/nextest.toml": '[profile.long]\ndefault-filter = "test(long)"\n',
     "tests/deploy/test_a.py": "def test_a(): ...\n",
 }
 
@@ -25,9 +31,11 @@ def check(root, changes):
     for name, text in (PROJECT | changes).items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
+    (root / ".ci/nextest").chmod(0o755)
+    installed = subprocess.check_output([Path(__file__).parents[2] / ".ci/nextest", "install"], text=True).strip()
     subprocess.run(["git", "init", "--quiet"], cwd=root, check=True)
     command = [sys.executable, Path(__file__).with_name("tiers.py"), "--list"]
-    environment = os.environ | {"CARGO_TARGET_DIR": str(root / "target")}
+    environment = os.environ | {"CARGO_TARGET_DIR": str(root / "target"), "INSTALLED": installed}
     return subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
 
 
@@ -50,7 +58,7 @@ def test_each_test_is_listed_with_its_part(tmp_path):
         ({"Cargo.toml": PROGRAM, "tests/more.rs": STRAY}, "tests/more.rs stray"),
         ({"Cargo.toml": PROGRAM + "harness = false\n", "tests/more.rs": "fn main() {}"}, "more"),
         ({".ci/full": FULL.replace("(long)", "()")}, "toy long"),
-        ({".ci/full": FULL.replace("cargo", "# cargo")}, "toy long"),
+        ({".ci/full": FULL.replace(".ci", "# .ci")}, "toy long"),
         ({"tests/deploy/b.py": "def test_b(): ...\n"}, "tests/deploy/b.py test_b"),
         ({"tests/deploy/test_a.py": "@mark.skip\ndef test_a(): ...\n"}, "tests/deploy/test_a.py [skip] test_a"),
         ({"tests/console/a.test.js": 'test("it works", () => {});\n'}, "tests/console/a.test.js it works"),

@@ -1,12 +1,11 @@
 """Lists every test with the parts of .ci/run and .ci/full that run it. Fails if none does.
 
-The scripts are the only record of what runs. This program repeats their `cargo test` commands with `--list`,
-and compares the answers with all tests in the programs and in the sources. With `--list`, it prints each test.
+cargo-nextest lists the Rust tests of each suite that a part names. This program compares those lists with all tests
+in the programs and in the sources. With `--list`, it prints each test.
 """
 
 import json
 import re
-import shlex
 import subprocess
 import sys
 import tomllib
@@ -21,7 +20,7 @@ CONSOLE = re.findall(r"\S+\.test\.js", json.loads(CONSOLE_PACKAGE.read_text(enco
 RUNNERS = [
     # Only a build with the feature `portable` has these.
     (r"tests/cluster/waiting/portable\.rs|crates/system/src/portable\.rs", "--features quorate/portable"),
-    (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && apart"),
+    (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && ../../../.ci/contain"),
     (r"crates/client/python/tests/test_\w+\.py \[long\]", "pytest -m long"),
     (r"tests/tiers/test_\w+\.py", "cd tests/tiers && python_checks"),
     (r"tests/behaviour/test_(?!hsm)\w+\.py", "cd tests/behaviour && python_checks"),
@@ -76,16 +75,6 @@ def written() -> Iterator[tuple[Path, str, list[str]]]:
                 yield path, test["name"], re.findall(r"\.(long|containers|skip|todo)\b", marks)
 
 
-def listed(program: str, *arguments: str) -> set[str]:
-    return set(re.findall(r"(?m)^(.*): test$", output(program, "--list", *arguments)))
-
-
-def selected(program: str, arguments: list[str]) -> set[str]:
-    """The tests that `program` runs with `arguments`. Its own list also has those that it would ignore."""
-    runs_ignored = "--ignored" in arguments or "--include-ignored" in arguments
-    return listed(program, *arguments) - (set() if runs_ignored else listed(program, "--ignored"))
-
-
 def sources(program: str) -> set[Path]:
     """The files that the compiler has read for `program`."""
     rules = Path(program).with_suffix(".d").read_text(encoding="utf-8")
@@ -98,34 +87,25 @@ def programs_without_harness() -> Iterator[str]:
         yield from (target["name"] for target in manifest.get("test", []) if not target.get("harness", True))
 
 
-def cargo_programs(commands: str) -> Iterator[tuple[str, str, list[str]]]:
-    """The name, the path and the arguments of each test program that `commands` start."""
-    # With other features, cargo would build everything again.
-    for line in re.findall(r"cargo test --workspace(?!.*--features)[^|;&\n]*", commands):
-        options, _, arguments = line.partition(" -- ")
-        words = [word for word in shlex.split(options)[2:] if word != "--no-fail-fast"]
-        for before, word in zip(["", *words], words, strict=False):
-            if word == "--no-run" or not (word.startswith("-") or before in ("--test", "--bin")):
-                sys.exit(f"cannot tell what `{line}` runs, because of `{word}`: put filters after `--`")
-        built = output("cargo", "test", *words, "--no-run", "--quiet", "--message-format", "json-render-diagnostics")
-        for unit in map(json.loads, built.splitlines()):
-            if unit.get("executable") and unit["profile"]["test"]:
-                yield unit["target"]["name"], unit["executable"], shlex.split(arguments)
+def suites(commands: str) -> list[str]:
+    """The suites that `commands` run. `cargo test` runs the tests of the suite `default`."""
+    is_first_tier = re.search(r"(?m)^ *cargo test --workspace --locked$", commands)
+    return re.findall(r"\.ci/nextest run ([\w-]+)", commands) + (["default"] if is_first_tier else [])
 
 
 def all_tests() -> Runs:
-    scripts, whole = dict(parts()), set(programs_without_harness())
-    runs: Runs = {name: set() for name in whole}
+    scripts = dict(parts())
+    runs: Runs = {name: set() for name in programs_without_harness()}
     compiled: dict[Path, set[str]] = defaultdict(set)
-    for part, commands in scripts.items():
-        for name, program, arguments in cargo_programs(commands):
-            if name in whole:
-                runs[name].add(part)
-                continue
-            tests, chosen = listed(program), selected(program, arguments)
-            for test in tests:
-                runs.setdefault(f"{name} {test}", set()).update([part] if test in chosen else [])
-            for path in sources(program):
+    for part, suite in ((part, suite) for part, commands in scripts.items() for suite in suites(commands)):
+        listed = json.loads(output(".ci/nextest", "list", suite, "--cargo-quiet", "--message-format", "json"))
+        for program in listed["rust-suites"].values():
+            name, tests = program["binary-name"], program["testcases"]
+            for test, case in tests.items():
+                runs.pop(name, None)
+                is_run = case["filter-match"]["status"] == "matches"
+                runs.setdefault(f"{name} {test}", set()).update([part] if is_run else [])
+            for path in sources(program["binary-path"]):
                 compiled[path].update(test.rpartition("::")[2] for test in tests)
     for path, name, marks in written():
         # A Rust test that no program has ends up without a part, unless a runner matches its file.
@@ -144,7 +124,7 @@ def main() -> None:
     for part, count in sorted(Counter(part for some in runs.values() for part in some).items()):
         print(f"{count:5} tests in {part}")
     if lost := sorted(test for test in runs if not runs[test]):
-        fix = "Add a missing `mod`, or name the test or its program in a part of .ci/run or .ci/full."
+        fix = "Add a missing `mod`, or name the test in a suite of .config/nextest.toml that a part runs."
         sys.exit("\n  ".join(["No tier runs these tests:", *lost]) + f"\n{fix}")
     print(f"each of {len(runs)} tests has a tier")
 
