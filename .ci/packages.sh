@@ -21,3 +21,12 @@ from_conda() {
   rm -rf "${dir:?}/$1-$2"
   micromamba create -q -y -p "$dir/$1-$2" -c conda-forge "$1=$2"
 }
+
+# venv FOLDER FILE makes an environment for Python. It begins anew when the requirements in FILE have changed, since
+# pip removes no package.
+venv() {
+  ! cmp -s "$2" "$1/requirements" || return 0
+  python3 -c 'import ensurepip' 2> /dev/null || apt_install python3-venv
+  python3 -m venv --clear "$1"
+  cp "$2" "$1/requirements"
+}

@@ -27,7 +27,7 @@ choose() {
 
 # Installs the Python client with its tools, for $python.
 python_client() {
-  python3 -m venv target/python || { apt_install python3-venv && python3 -m venv target/python; }
+  venv target/python crates/client/python/pyproject.toml
   "$python" -m pip install --quiet --disable-pip-version-check -e "crates/client/python[test]"
 }
 

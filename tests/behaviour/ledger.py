@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import secrets
 import subprocess
 import sys
 import time
@@ -17,8 +18,8 @@ ROOT = Path(__file__).parents[2]
 PROGRAM = Path(os.environ.get("QUORATE", ROOT / "target/debug/quorate"))
 # No scenario needs this long, even on a busy machine.
 PATIENCE_S = 60.0
-# This process's own address, so that no other takes the port of a replica that is down. A pid has at most 22 bits.
-HOST = str(IPv4Address("127.128.0.0") + os.getpid()) if sys.platform == "linux" else "127.0.0.1"
+# This process's own address, so that no other takes the port of a replica that is down.
+HOST = str(IPv4Address("127.128.0.0") + secrets.randbits(22)) if sys.platform == "linux" else "127.0.0.1"
 
 
 @dataclass(frozen=True)

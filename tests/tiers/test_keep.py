@@ -66,7 +66,9 @@ def test_the_folder_has_the_sources_and_nothing_of_an_earlier_run(clone):
     root = clone("one")
     assert keep(root, "sh", "-ec", "test -d docs; touch litter; echo spoilt > Cargo.toml").returncode == 0
     shutil.rmtree(root / "docs")
-    (root / "untracked").touch()
+    (root / "src/main.rs").unlink()
+    (root / "src/main.rs").mkdir()
+    (root / "src/main.rs/untracked").touch()
     done = keep(root, "diff", "-r", "-x", ".git", "-x", "target", ".", root)
     assert done.returncode == 0, done.stdout
 

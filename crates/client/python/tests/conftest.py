@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import secrets
 import socket
 import subprocess
 import sys
@@ -24,8 +25,8 @@ from quorate_client import Genesis
 from quorate_client.wire import SERVICE, message
 
 ROOT = Path(__file__).parents[4]
-# This process's own address, so that no other takes the port of a replica that is down. A pid has at most 22 bits.
-HOST = str(IPv4Address("127.128.0.0") + os.getpid()) if sys.platform == "linux" else "127.0.0.1"
+# This process's own address, so that no other takes the port of a replica that is down.
+HOST = str(IPv4Address("127.128.0.0") + secrets.randbits(22)) if sys.platform == "linux" else "127.0.0.1"
 
 
 def within(limit: float, begun: float, what: str) -> None:

@@ -1,6 +1,7 @@
 // A testnet of real replicas on free ports, for the tests of this package and of the console.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -17,9 +18,9 @@ export const PROGRAM = resolve(
 export const EXAMPLES = join(dirname(PROGRAM), "quorate-examples");
 /** Long enough for unoptimised replicas on a busy machine. */
 export const TIMEOUT_MS = 60_000;
-const { pid, platform } = process;
-/** This process's own address, so that no other takes the port of a replica that is down. A pid has at most 22 bits. */
-export const HOST = platform === "linux" ? `127.${128 + (pid >> 16)}.${(pid >> 8) & 255}.${pid & 255}` : "127.0.0.1";
+/** This process's own address, so that no other takes the port of a replica that is down. */
+export const HOST =
+  process.platform === "linux" ? `127.${randomInt(128, 192)}.${randomInt(256)}.${randomInt(256)}` : "127.0.0.1";
 
 /** Waits until `condition` returns something true, and returns that. */
 export async function until(condition, what = String(condition)) {
