@@ -11,7 +11,7 @@ use quorate_network::{Network, Stream};
 use quorate_node::Outgoing;
 use quorate_simulator::Random;
 use quorate_simulator::adversary::Adversary;
-use quorate_types::{Message, ReplicaId};
+use quorate_types::{Message, ReplicaId, Statement};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -45,6 +45,9 @@ struct State {
     /// by a separate task. A separate task would hold on to the node's socket after the epoch ends.
     /// The node could then not bind the same port for the next epoch.
     unsolicited: Vec<(ReplicaId, Message)>,
+    /// Injections wait for the node's first COMMIT. Otherwise, a peer could show one in its answer to
+    /// HELLO. The node would take it for a vote that it has lost (D6), and send none to falsify.
+    votes: bool,
 }
 
 /// Makes a node Byzantine: intercepts each message that the node sends, and sends what the
@@ -78,8 +81,13 @@ impl Liar {
         seed: u64,
         report: Arc<Report>,
     ) -> Self {
-        let state =
-            Mutex::new(State { adversary, frames, random: Random::new(seed), unsolicited: Vec::new() });
+        let state = Mutex::new(State {
+            adversary,
+            frames,
+            random: Random::new(seed),
+            unsolicited: Vec::new(),
+            votes: false,
+        });
         Self { state, start: Instant::now(), runtime: tokio::runtime::Handle::current(), report }
     }
 
@@ -125,7 +133,7 @@ impl Liar {
             ticks.tick().await;
             {
                 let mut state = self.state();
-                let added = state.adversary.unsolicited(self.now());
+                let added = if state.votes { state.adversary.unsolicited(self.now()) } else { Vec::new() };
                 state.unsolicited.extend(added);
                 state.unsolicited.truncate(MAX_UNSOLICITED);
                 self.report.set_counts(&state.adversary.changes);
@@ -144,6 +152,8 @@ impl Liar {
 impl Outgoing for Liar {
     fn send(&self, network: &Network, to: ReplicaId, stream: Stream, message: &Message) {
         let mut state = self.state();
+        state.votes |=
+            matches!(message, Message::Vote(vote) if matches!(vote.statement, Statement::Commit { .. }));
         for (to, message) in std::mem::take(&mut state.unsolicited) {
             network.send(to, stream_of(&message), Bytes::from(encode_message(&message)));
         }
