@@ -85,3 +85,8 @@ def until(condition: Callable[[], object]) -> None:
     while not condition():
         assert time.monotonic() < end, "the condition has not come true"
         time.sleep(0.02)
+
+
+def settle(client: Client, height: int) -> None:
+    """Waits until all nodes have certified that block."""
+    until(lambda: all(getattr(one, "certified", 0) >= height for one in client.status().values()))

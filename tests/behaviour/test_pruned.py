@@ -10,7 +10,7 @@ from quorate_client import Append, Put
 
 from driver import SDKS
 from gateway import Gateways
-from ledger import running, until
+from ledger import running, settle, until
 
 HISTORIES = [("key", "doc"), ("topic", "log")]
 
@@ -36,7 +36,7 @@ def writes(ledger, other):
     oldest = "node[012]/data/blocks/0000000000000001.blk"
     until(lambda: other.put("small", "").committed() and not any(ledger.folder.glob(oldest)))
     last = other.execute([Put("doc", "last"), Append("log", "last")]).committed()
-    until(lambda: all(getattr(one, "certified", 0) >= last.height for one in other.status().values()))
+    settle(other, last.height)
     return first, last
 
 

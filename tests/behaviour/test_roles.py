@@ -9,7 +9,7 @@ from quorate_client.keys import public_key_to_text
 
 from driver import Answer
 from gateway import DeniedError, Gateways
-from ledger import PATIENCE_S, running, until
+from ledger import PATIENCE_S, running, settle, until
 
 EVERYTHING = Permission("write", app=None)
 DEFAULT = ["default", 1_000, []]
@@ -22,10 +22,6 @@ LARGE = [Permission("write", f"{number:03}") for number in range(130)]
 def ledger(tmp_path_factory):
     with running(tmp_path_factory.mktemp("ledger"), "--private") as ledger:
         yield ledger
-
-
-def settle(client, height):
-    until(lambda: all(getattr(one, "certified", 0) >= height for one in client.status().values()))
 
 
 @pytest.fixture(scope="module")

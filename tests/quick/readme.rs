@@ -6,7 +6,7 @@ use std::error::Error;
 use std::path::Path;
 use support::harness::Place;
 use support::pages;
-use support::readme::{README, run_session};
+use support::readme::{readme, run_session};
 
 #[test]
 fn the_session_prints_what_the_readme_shows() {
@@ -23,7 +23,8 @@ async fn example(genesis: &Path, key: &Path) -> Result<(String, Option<Vec<u8>>)
 
 #[test]
 fn the_rust_code_of_the_readme_runs() {
-    let [code] = pages::blocks_in(README, "rust")[..] else { panic!("the README has one Rust block") };
+    let readme = readme();
+    let [code] = pages::blocks_in(&readme, "rust")[..] else { panic!("the README has one Rust block") };
     let indented: String = code.lines().flat_map(|line| ["    ", line, "\n"]).collect();
     assert!(include_str!("readme.rs").contains(&indented), "`example` differs from the README");
 

@@ -105,6 +105,7 @@ fn only_readers_of_a_private_ledger_see_the_message(place: &Place) {
     let net = place.testnet(&words("--app careless --private -n 1 --allow-crash-only"));
     net.run(&["tx", "submit", "--payload", ""]);
     let (reader, stranger) = (net.run(&["why"]), place.run(&["--genesis", "net/genesis.toml", "why"]));
+    net.succeed(&["testnet", "down"]);
     let [reader, stranger] = [reader, stranger].map(|output| String::from_utf8(output.stdout).unwrap());
     assert!(reader.contains("index out of bounds"), "{reader}");
     assert!(

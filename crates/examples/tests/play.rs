@@ -31,7 +31,7 @@ async fn http_serves_an_added_kv_beside_the_application_of_the_genesis() {
     run("net/keys/operator.pem", &["app", "add", "kv"]);
     run("net/keys/client.pem", &["kv", "put", "issuer", "nobody"]);
     run("net/keys/client.pem", &["topic", "append", "log", "first"]);
-    let client = net.client().await;
+    let client = net.builder().connect().await.unwrap();
     let address = client.endpoints().next().unwrap().trim_start_matches("http://");
     for (path, part) in [
         ("/v1/applications?", r#"["tokens","coord","kv"]"#),
@@ -48,6 +48,7 @@ async fn http_serves_an_added_kv_beside_the_application_of_the_genesis() {
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.contains(part), "{path}: {answer}");
     }
+    net.succeed(&["testnet", "down"]);
 }
 
 /// Whether a transaction took effect, and the application's output.
@@ -72,18 +73,19 @@ async fn balance(client: &Client, owner: &PublicKey) -> u64 {
 async fn tokens_outlast_the_loss_of_two_disks() {
     let place = Place::of(crate::PROGRAM);
     let net = place.testnet(&["--app", "tokens", "--open"]);
-    let issuer = net.client().await;
+    let issuer = net.builder().connect().await.unwrap();
     assert_eq!(answer(&issuer.execute_payload("tokens", b"issue 100").await.unwrap()), (true, "100".into()));
     place.succeed(&["testnet", "down", "net"]);
     for node in ["node0", "node2"] {
         std::fs::remove_dir_all(net.dir().join(node).join("data")).unwrap();
     }
     place.succeed(&["testnet", "reopen", "net"]);
-    let (again, payee) = (net.client().await, Ed25519Signer::generate().public_key());
+    let (again, payee) = (net.builder().connect().await.unwrap(), Ed25519Signer::generate().public_key());
     assert_ne!(again.trust().ledger(), issuer.trust().ledger());
     let pay = format!("pay {} 30", hex::encode(payee.0));
     assert!(answer(&again.execute_payload("tokens", pay.as_bytes()).await.unwrap()).0);
     assert_eq!(balance(&again, &again.public_key().unwrap()).await, 70);
+    net.succeed(&["testnet", "down"]);
 }
 
 /// Two concurrent payments each spend the whole balance. Only one may take effect.
@@ -91,7 +93,7 @@ async fn tokens_outlast_the_loss_of_two_disks() {
 async fn tokens_cannot_be_spent_twice() {
     let place = Place::of(crate::PROGRAM);
     let net = place.testnet(&["--app", "tokens", "--open"]);
-    let issuer = net.client().await;
+    let issuer = net.builder().connect().await.unwrap();
     assert_eq!(answer(&issuer.execute_payload("tokens", b"issue 100").await.unwrap()), (true, "100".into()));
     let (alice, bob) = (Ed25519Signer::generate(), Ed25519Signer::generate());
     let pay = |to: &Ed25519Signer| format!("pay {} 100", hex::encode(to.public_key().0)).into_bytes();
@@ -109,13 +111,14 @@ async fn tokens_cannot_be_spent_twice() {
     // `verify --replay` executes the transactions again, so it succeeds only if it also runs the
     // example application.
     place.succeed(&["--genesis", "net/genesis.toml", "verify", "net/node0", "--replay"]);
+    net.succeed(&["testnet", "down"]);
 }
 
 #[tokio::test]
 async fn all_players_together_deal_a_hand() {
     let place = Place::of(crate::PROGRAM);
     let net = place.testnet(&["--app", "poker", "--open"]);
-    let first = net.client().await;
+    let first = net.builder().connect().await.unwrap();
     let second = first.signing_as(Ed25519Signer::generate(), Session::random());
     let play = async |player: &Client, text: String| {
         answer(&player.execute_payload("poker", text.as_bytes()).await.unwrap())
@@ -138,4 +141,5 @@ async fn all_players_together_deal_a_hand() {
     for player in table["players"].as_array().unwrap() {
         assert_eq!(player["hand"].as_array().unwrap().len(), 5);
     }
+    net.succeed(&["testnet", "down"]);
 }

@@ -4,7 +4,7 @@
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use support::harness::{Net, Place};
+use support::harness::Place;
 
 /// The recordings in the QUORATE_NODE__RECORD directory, sorted by the nodes' start times.
 pub(crate) fn recordings(place: &Place) -> Vec<PathBuf> {
@@ -29,14 +29,13 @@ fn frames(bytes: &[u8]) -> Vec<usize> {
 #[test]
 fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     let place = Place::new();
-    place.succeed(&["testnet", "new", "net", "--base-port", "0", "--address", &place.address]);
+    let net = place.new_testnet(&[]);
     let up = place
         .command(&["testnet", "up", "net", "--detach"])
         .env("QUORATE_NODE__RECORD", place.path("recordings"))
         .output()
         .unwrap();
     assert!(up.status.success(), "{}", String::from_utf8_lossy(&up.stderr));
-    let net = Net { place: &place };
     let mut load =
         net.command(&["tx", "bench", "-c", "16", "-d", "4s", "--warmup", "100ms"]).spawn().unwrap();
     support::harness::until("blocks are executed", || {

@@ -3,19 +3,18 @@
 //! `.ci/full upgrades` builds these programs and runs the test.
 
 use crate::promises::released_clients::{old_command, old_python};
-use quorate_client::{Client, Outcome};
+use quorate_client::Outcome;
 use quorate_types::{Operation, Operations, coord};
 use serde_json::Value;
 use std::fs::File;
-use support::harness::{Net, Place, TIME_LIMIT, until};
+use support::harness::{Net, Place, until};
 use support::process::Process;
 
 const VECTORS: &str = include_str!("../../../docs/reference/vectors/coord.json");
 
 /// Sends the bundles of the test vectors, a long one, and a payload of `kv`, which `coord` fails.
 async fn send_bundles(net: &Net<'_>) {
-    let builder = Client::builder().genesis_file(net.dir().join("genesis.toml")).unwrap().timeout(TIME_LIMIT);
-    let client = builder.key_file(net.dir().join("keys/client.pem")).unwrap().connect().await.unwrap();
+    let client = net.client().await;
     let vectors: Value = serde_json::from_str(VECTORS).unwrap();
     let payload = |vector: &Value| hex::decode(vector["payload"].as_str().unwrap()).unwrap();
     let payloads = vectors["bundles"].as_array().unwrap().iter().map(payload);

@@ -66,12 +66,8 @@ impl<'p> Mixed<'p> {
     }
 
     fn command(&self, which: &str, arguments: &[&str]) -> Command {
-        let mut command = Command::new(program(which));
-        command
-            .args(arguments)
-            .current_dir(self.net.dir())
-            .env_clear()
-            .env("HOME", self.net.place.path("home"));
+        let mut command = self.net.place.command_of(&program(which), arguments);
+        command.current_dir(self.net.dir());
         command
     }
 
@@ -167,7 +163,7 @@ async fn an_early_raise_does_not_fork_the_ledger() {
         if !old_knows_raises() {
             assert_eq!(mixed.net.fail(&["rules", "raise"], 4)["code"], "Q0702");
         }
-        let client = mixed.net.client().await;
+        let client = mixed.net.builder().connect().await.unwrap();
         for declared in [0, 4] {
             let garbage = Signature([7; 64]);
             let until = LedgerTime(u64::MAX);

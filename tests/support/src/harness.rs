@@ -37,6 +37,14 @@ pub fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
+/// Runs a command that must succeed.
+fn stdout_of(mut command: Command) -> Vec<u8> {
+    let output = command.output().unwrap();
+    let arguments = Vec::from_iter(command.get_args());
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
 impl Place {
     /// A place whose commands run `quorate`.
     #[expect(clippy::new_without_default, reason = "no two places are alike")]
@@ -92,9 +100,7 @@ impl Place {
 
     /// Runs a command that must succeed. Returns its stdout.
     pub fn succeed(&self, arguments: &[&str]) -> String {
-        let output = self.run(arguments);
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
+        String::from_utf8(stdout_of(self.command(arguments))).unwrap()
     }
 
     /// Runs a command that must fail with the exit code `exit`. Returns the JSON document that it
@@ -194,23 +200,25 @@ impl Net<'_> {
 
     /// Runs a command that must succeed.
     pub fn succeed(&self, arguments: &[&str]) {
-        let output = self.run(arguments);
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        stdout_of(self.command(arguments));
     }
 
     /// Runs a command line that must succeed. Returns its stdout.
     pub fn text(&self, line: &str) -> String {
-        let output = self.run(&words(&format!("--timeout 60s {line}")));
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
+        String::from_utf8(stdout_of(self.command(&words(&format!("--timeout 60s {line}"))))).unwrap()
     }
 
-    /// Connects with the testnet's client key.
+    /// A client's settings, with the testnet's client key and the SDK's defaults.
+    #[cfg(feature = "ledgers")]
+    pub fn builder(&self) -> quorate_client::Builder {
+        let builder = quorate_client::Client::builder().genesis_file(self.dir().join("genesis.toml"));
+        builder.unwrap().key_file(self.dir().join("keys/client.pem")).unwrap()
+    }
+
+    /// Connects a client whose calls may take [`TIME_LIMIT`].
     #[cfg(feature = "ledgers")]
     pub async fn client(&self) -> quorate_client::Client {
-        let builder = quorate_client::Client::builder().timeout(TIME_LIMIT);
-        let builder = builder.genesis_file(self.dir().join("genesis.toml")).unwrap();
-        builder.key_file(self.dir().join("keys/client.pem")).unwrap().connect().await.unwrap()
+        self.builder().timeout(TIME_LIMIT).connect().await.unwrap()
     }
 
     /// Runs a command that must fail with the exit code `exit`. Returns the JSON document that it
@@ -224,9 +232,8 @@ impl Net<'_> {
 
     /// Runs a command that must succeed. Returns its JSON document.
     pub fn json(&self, arguments: &[&str]) -> Value {
-        let output = self.run(&[&["-o", "json", "--timeout", "60s"], arguments].concat());
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        serde_json::from_slice(&output.stdout).unwrap()
+        let command = self.command(&[&["-o", "json", "--timeout", "60s"], arguments].concat());
+        serde_json::from_slice(&stdout_of(command)).unwrap()
     }
 
     /// Verifies the stored ledger of `node`. If the node has all blocks, also replays them. Returns

@@ -40,7 +40,7 @@ impl Load {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(async {
                 let builder = Client::builder().genesis_file(dir.join("genesis.toml")).unwrap();
-                let builder = builder.timeout(4 * TIME_LIMIT).valid_for(8 * TIME_LIMIT);
+                let builder = builder.timeout(3 * TIME_LIMIT).valid_for(6 * TIME_LIMIT);
                 let builder = if gateways.is_empty() { builder } else { builder.endpoints(gateways) };
                 let client = builder.connect().await.unwrap();
                 let tasks = keys.into_iter().enumerate().map(|(index, key)| {

@@ -1,9 +1,10 @@
 //! Runs a PostgreSQL server of the test's own.
 
-use super::needs::skip;
+use crate::harness::{TIME_LIMIT, pause};
+use crate::needs::skip;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// PostgreSQL refuses to run as root, so it gets a user namespace in which it is someone else. It also
 /// gets a small disk. The kernel stops it if the test's thread dies.
@@ -61,8 +62,8 @@ impl Postgres {
         self.server = Some(server);
         let begun = Instant::now();
         while !self.psql("admin", "postgres", "select").output().unwrap().status.success() {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{}", std::fs::read_to_string(&log).unwrap());
-            std::thread::sleep(Duration::from_millis(50));
+            assert!(begun.elapsed() < TIME_LIMIT, "{}", std::fs::read_to_string(&log).unwrap());
+            pause(begun);
         }
     }
 

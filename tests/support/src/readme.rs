@@ -5,7 +5,10 @@ use crate::harness::{Place, signal, until};
 use crate::pages;
 use std::process::Child;
 
-pub const README: &str = include_str!("../../../README.md");
+/// The text of README.md. If this crate embedded it, each edit would rebuild all tests.
+pub fn readme() -> String {
+    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md")).unwrap()
+}
 
 /// A running `quorate dev`, which gets Ctrl-C when this value is dropped.
 struct Dev(Child);
@@ -21,8 +24,8 @@ impl Drop for Dev {
 
 /// Panics unless the program of `place` prints what the README shows.
 pub fn run_session(place: &Place) {
-    let address = &place.address;
-    let first = pages::blocks(README)[0].split('#').next().unwrap();
+    let (address, readme) = (&place.address, readme());
+    let first = pages::blocks(&readme)[0].split('#').next().unwrap();
     let arguments = first.strip_prefix("cargo run --bin quorate -- ").unwrap();
     let mut dev = place.command(&arguments.split_whitespace().collect::<Vec<_>>());
     let log = std::fs::File::create(place.path("dev.log")).unwrap();
@@ -35,11 +38,11 @@ pub fn run_session(place: &Place) {
     });
 
     let mut console = Console::new(place);
-    let steps = steps(README);
+    let steps = steps(&readme);
     assert!(steps.len() >= 6, "{steps:?}");
     for step in &steps {
         console.run(step);
     }
     drop(dev);
-    assert_eq!(console.difference(pages::blocks_in(README, "text")[0], &printed()), None);
+    assert_eq!(console.difference(pages::blocks_in(&readme, "text")[0], &printed()), None);
 }

@@ -141,7 +141,7 @@ fn a_state_far_larger_than_the_cache_is_reopened_before_a_harmful_block() {
 #[test]
 fn a_slow_reopening_says_what_it_does() {
     let mut place = Place::new();
-    place.succeed(&[&words("testnet new net --base-port 0"), &ALONE[..]].concat());
+    place.new_testnet(&ALONE);
     DiskShim::preload_slow(&mut place, 500);
     let (exit, text) = printed(&Net { place: &place }, "reopen all node0 --out new --yes --accept-loss");
     assert!(exit == Some(0) && text.contains("\n  writing the directory of node0"), "{text}");
