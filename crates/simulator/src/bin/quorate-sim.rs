@@ -3,6 +3,9 @@
 #[path = "quorate-sim/twins.rs"]
 mod twins;
 
+#[path = "quorate-sim/worst.rs"]
+mod worst;
+
 #[cfg(feature = "mutants")]
 #[path = "quorate-sim/mutants.rs"]
 mod mutants;
@@ -36,6 +39,11 @@ quorate-sim --trace SEED                          print the events of a seed
 quorate-sim --shrink SEED                         find the smallest configuration that still fails
 quorate-sim --twins N [--from I]                  run N Twins scenarios, starting at number I
 quorate-sim --twins-trace I                       print the events of a Twins scenario
+quorate-sim --worst SECONDS [--members N]         search for the worst faulty members (default: 4 members)
+quorate-sim --plan FILE                           play a plan that --worst has printed
+
+--worst runs one search on each thread, with the seeds from --from on. It fails if a plan does more
+harm than the security model allows.
 
 With --pairs, the seeds draw pairs and clusters of one to three members. It goes with all options
 but --campaign and those of Twins. The markers for --into then say `pairs`.
@@ -80,6 +88,7 @@ enum Task {
     Twins,
     TwinsTrace,
     Mutants,
+    Worst,
 }
 
 /// What the seeds draw.
@@ -115,6 +124,8 @@ struct Options {
     count: u64,
     jobs: usize,
     starts: u64,
+    members: u16,
+    plan: Option<PathBuf>,
     mutant: Option<Mutant>,
     into: Option<PathBuf>,
     campaign: Option<PathBuf>,
@@ -131,6 +142,8 @@ impl Options {
             count: 200,
             jobs: 0,
             starts: 5,
+            members: 4,
+            plan: None,
             mutant: None,
             into: None,
             campaign: None,
@@ -172,6 +185,10 @@ fn options() -> Result<Options, String> {
             options.traces = Some(PathBuf::from(value));
             continue;
         }
+        if name == "--plan" {
+            (options.plan, options.task) = (Some(PathBuf::from(value)), Task::Worst);
+            continue;
+        }
         let number: u64 = value.parse().map_err(|_| format!("{value:?} is not a number"))?;
         let mutant = options.mutant;
         let one = |task| Options::one(number, mutant, task);
@@ -184,6 +201,11 @@ fn options() -> Result<Options, String> {
             "--trace" => options = one(Task::Trace),
             "--shrink" => options = one(Task::Shrink),
             "--twins" => (options.count, options.task) = (number, Task::Twins),
+            "--worst" => (options.count, options.task) = (number, Task::Worst),
+            "--members" => {
+                let members = u16::try_from(number).ok().filter(|members| (4..=31).contains(members));
+                options.members = members.ok_or("--members must be from 4 to 31")?;
+            }
             "--twins-trace" => options = one(Task::TwinsTrace),
             "--mutants" if quorate_types::mutants::BUILT_IN => {
                 (options.count, options.task) = (number, Task::Mutants);
@@ -196,8 +218,9 @@ fn options() -> Result<Options, String> {
             return Err("choose only one of --pairs, --reopen, --roles, --contracts, --trades and --greedy"
                 .to_owned());
         }
-        if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace) {
-            return Err(format!("{flag} goes with neither --campaign nor Twins"));
+        if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace | Task::Worst)
+        {
+            return Err(format!("{flag} goes with none of --campaign, --worst, --plan and Twins"));
         }
         options.kind = kind;
     }
@@ -422,6 +445,10 @@ fn main() -> ExitCode {
         Task::Twins => {
             let mutant = options.mutant;
             twins::run_all(options.from, options.count, options.jobs, &|| activate(mutant))
+        }
+        Task::Worst => {
+            activate(options.mutant);
+            options.plan.as_deref().map_or_else(|| worst::search(&options), worst::replay)
         }
         Task::TwinsTrace => {
             activate(options.mutant);

@@ -1,0 +1,59 @@
+//! Searches for the worst faulty members (`--worst`), or plays one plan (`--plan`).
+
+use crate::{Options, activate, print_text};
+use quorate_simulator::worst::{Finding, Plan, Search, Verdict, play};
+use std::path::Path;
+use std::process::ExitCode;
+
+/// Runs one search on each thread, from consecutive seeds. Fails if any has a finding.
+pub(crate) fn search(options: &Options) -> ExitCode {
+    let seeds = (options.from..).take(options.jobs);
+    let passed = std::thread::scope(|scope| {
+        let threads = Vec::from_iter(seeds.map(|seed| scope.spawn(move || search_from(seed, options))));
+        threads.into_iter().all(|thread| thread.join().unwrap_or(false))
+    });
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+#[expect(clippy::disallowed_types, reason = "ends the search; the clock does not affect any plan")]
+fn search_from(seed: u64, options: &Options) -> bool {
+    activate(options.mutant);
+    let (mut search, start, mut passed) =
+        (Search::new(options.members, seed), std::time::Instant::now(), true);
+    while start.elapsed().as_secs() < options.count {
+        if let Some(Finding { plan, harm, what }) = search.step() {
+            let (json, tactics) = (serde_json::json!(plan), plan.tactics());
+            print_text(&format!(
+                "seed {seed}, plan {}: {harm:?}: {what}, by {tactics:?}\n{json}\n",
+                search.plans
+            ));
+            passed = false;
+        }
+    }
+    print_text(&format!(
+        "seed {seed}: the worst of {} plans within the limits\n{}",
+        search.plans,
+        text(&search.worst)
+    ));
+    passed
+}
+
+pub(crate) fn replay(path: &Path) -> ExitCode {
+    let read = || Ok::<Plan, std::io::Error>(serde_json::from_slice(&std::fs::read(path)?)?);
+    match read().map(|plan| play(&plan)) {
+        Ok(verdict) => {
+            print_text(&text(&verdict));
+            if verdict.excess().is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        }
+        Err(why) => {
+            eprintln!("error: {}: {why}", path.display());
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn text(verdict: &Verdict) -> String {
+    let lines =
+        verdict.harms.iter().map(|(harm, (percent, what))| format!("{percent:>5} % {harm:?}: {what}\n"));
+    lines.collect()
+}
