@@ -6,6 +6,7 @@
 use crate::outbox::Outbox;
 use crate::recovery::repair::STATEMENT_BYTES;
 use crate::recovery::signal::{Class, Signal};
+use quorate_crypto::HashedTransaction;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Batch, LedgerTime, Message, Monotonic, ReplicaId, Seq, Signature, TransactionId, View, ViewChange,
@@ -25,7 +26,7 @@ const MAX_NOTES: usize = 512;
 
 /// What a large message carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Item {
+enum Item {
     /// A lane that begins with this request.
     Requests(TransactionId),
     /// A batch, alone or in a proposal. Its time and first signature tell it apart without hashing.
@@ -128,16 +129,16 @@ impl Copies {
         self.0.entry(to).or_default().allows(to, (item, Class::of(message)), now, out)
     }
 
-    /// Like [`Self::admits`], for `bytes` of forwarded requests.
+    /// Like [`Self::admits`], for forwarded `requests`.
     pub(crate) fn allows(
         &mut self,
         to: ReplicaId,
-        item: Item,
-        bytes: usize,
+        requests: &[&HashedTransaction],
         now: Monotonic,
         out: &mut Outbox,
     ) -> bool {
-        if bytes < LARGE_BYTES {
+        let Some(item) = requests.first().map(|first| Item::Requests(first.id())) else { return false };
+        if requests.iter().map(|request| request.signed().size()).sum::<usize>() < LARGE_BYTES {
             return true;
         }
         let link = self.0.entry(to).or_default();

@@ -51,7 +51,7 @@ impl<S: Signer> Replica<S> {
             epoch: self.epoch(),
             view: self.view.number(),
             active: self.view.is_active(),
-            suspicion: self.view.suspicion(),
+            suspicion: self.suspicion(),
             stable_checkpoint: self.progress.stable_checkpoint(),
             local_checkpoint: self.progress.local_checkpoint(),
             executed: self.progress.executed(),

@@ -179,6 +179,7 @@ impl<S: Signer> Replica<S> {
     fn enter_view(&mut self, now: Now, new_view: Arc<NewView>, reproposals: &Reproposals, out: &mut Outbox) {
         self.note_adoption(reproposals);
         self.view.enter(new_view.clone());
+        self.service.begin_view();
         self.timers.cancel(Timer::NewView);
         // V7: write the re-proposed batches to the log first, and the NEW-VIEW after them. A crash
         // may cut off the last records, and the log must never contain a NEW-VIEW without its
@@ -299,7 +300,7 @@ impl<S: Signer> Replica<S> {
         }
         let batch = slot.batches.get(&digest).cloned();
         if let Some(batch) = batch.as_ref().filter(|_| mutant(Mutant::CheckClockOfReproposals))
-            && self.check_batch(now, seq, self.me(), batch, out) != Verdict::Accepted
+            && self.check_batch(now, batch) != Verdict::Accepted
         {
             return;
         }

@@ -72,7 +72,7 @@ impl<S: Signer> Replica<S> {
                     .get(member)
                     .is_some_and(|view_change| view_change.view() > self.view.number());
                 let suspects = if *member == self.me() {
-                    self.view.suspicion().is_some()
+                    self.suspicion().is_some()
                 } else {
                     self.peers.suspects(*member, self.view.number())
                 };
@@ -103,6 +103,7 @@ impl<S: Signer> Replica<S> {
         }
         self.judge_timeout();
         self.view.leave_for(to);
+        self.service.begin_view();
         self.safety.leave_for(to);
         self.timers.cancel(Timer::NewView);
         let view_change = Arc::new(self.build_view_change(out));
@@ -216,7 +217,7 @@ impl<S: Signer> Replica<S> {
     /// members or links could keep changing views for ever. One expiry may be the primary's fault, so only
     /// a further one counts.
     fn judge_timeout(&mut self) {
-        let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));
+        let timed_out = self.view.suspicion() == Some(Suspicion::RequestTimeout);
         if timed_out && self.view.note_timeout() && !mutant(Mutant::KeepShortTimeout) {
             hit("a timeout doubles after a second slow view");
             self.double_timeout();
