@@ -91,7 +91,7 @@ pub enum WaitTimer {
     Order,
     /// The replica suspects the view that it waits for (V6).
     NewView,
-    /// The replica asks another peer for blocks (T1).
+    /// The replica asks for blocks again (T1).
     Fetch,
 }
 

@@ -14,6 +14,10 @@ use quorate_types::{
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// From this size on, a backup takes no proposal more than `depth` slots ahead. A correct primary's pace (N1)
+/// keeps far less under way.
+const UNCOMMITTED_BYTES: usize = 16 << 20;
+
 impl<S: Signer> Replica<S> {
     /// N2: handles a PRE-PREPARE with its batch. The primary signed the PRE-PREPARE, but any peer
     /// can relay it.
@@ -46,6 +50,9 @@ impl<S: Signer> Replica<S> {
             let message = quorate_crypto::CheckedMessage::Proposal { pre_prepare, batch };
             return self.buffer_beyond_window(from, seq, message);
         }
+        if seq > self.progress.committed().plus(self.config.parameters.depth) && self.holds_too_much() {
+            return Verdict::Ignored(Ignored::TooFarAhead);
+        }
         let proposed = PrePrepare { view, digest, signature: pre_prepare.signature };
         if let Some(verdict) = self.note_pre_prepare(seq, proposed, out) {
             return verdict;
@@ -61,6 +68,14 @@ impl<S: Signer> Replica<S> {
         }
         self.advance(seq, out);
         verdict
+    }
+
+    /// N2: whether the batches of this view's uncommitted proposals have reached their limit.
+    fn holds_too_much(&self) -> bool {
+        let open = self.slots.range(self.progress.committed().next()..).map(|(_, slot)| slot);
+        let batches =
+            open.flat_map(|slot| slot.pre_prepares.iter().filter_map(|one| slot.batches.get(&one.digest)));
+        batches.map(|batch| batch.batch().size()).sum::<usize>() >= UNCOMMITTED_BYTES
     }
 
     /// Keeps the primary's PRE-PREPARE. Two PRE-PREPAREs with different digests for one slot prove
