@@ -33,17 +33,7 @@ const STEP_MS: u64 = 20;
 /// # Panics
 /// If the plan's settings make no genesis, or if it names a member that does not exist.
 pub fn play(plan: &Plan) -> Verdict {
-    let setup = Setup {
-        parameters: plan.parameters(),
-        clients: plan.clients.len() + usize::from(plan.members),
-        ..Setup::of(plan.members)
-    };
-    let mut cluster = Cluster::new(&setup, Network::Automatic(LinkFaults::default()), 1);
-    cluster.pipes = Some(Pipes::new(plan.megabits * 125_000, plan.delay_ms * 1_000, false));
-    cluster.set_durability_checks(0);
-    ReplicaId::all(plan.members).for_each(|member| cluster.start(member));
-    cluster.run_for(Duration::from_secs(1));
-
+    let mut cluster = start(plan);
     let mut clients = Clients::new(plan);
     // The backups time some commits, so that their limits are short.
     for _ in 0..3 {
@@ -60,6 +50,23 @@ pub fn play(plan: &Plan) -> Verdict {
     judge.verdict()
 }
 
+fn start(plan: &Plan) -> Cluster {
+    let setup = Setup {
+        parameters: plan.parameters(),
+        clients: plan.clients.len() + usize::from(plan.members),
+        ..Setup::of(plan.members)
+    };
+    let mut cluster = Cluster::new(&setup, Network::Automatic(LinkFaults::default()), 1);
+    cluster.pipes = Some(Pipes::new(plan.megabits * 125_000, plan.delay_ms * 1_000, false));
+    cluster.set_durability_checks(0);
+    ReplicaId::all(plan.members).for_each(|member| cluster.start(member));
+    cluster.run_for(Duration::from_secs(1));
+    cluster
+}
+
 fn now_ms(cluster: &Cluster) -> u64 {
     cluster.now() / 1_000
 }
+
+#[cfg(test)]
+mod tests;

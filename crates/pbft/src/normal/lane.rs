@@ -144,15 +144,15 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V14: sends all members the oldest floor of the late requests, proposed or not.
+    /// V14: sends the other backups the oldest floor of the late requests, proposed or not.
     fn plead_with_late(&mut self, now: Monotonic, out: &mut Outbox) {
         let Some(after) = self.pleads_after(now).filter(|_| !mutant(Mutant::KeepLateRequests)) else {
             return;
         };
         let late = self.pool.uncommitted(self.progress.committed());
         let late = late.take_while(|(_, since)| now.since(*since) >= after).map(|(request, _)| request);
-        let (plea, me) = (self.pool.first_of(late, Weight::FLOOR), self.me());
-        for peer in ReplicaId::all(self.n()).filter(|peer| *peer != me) {
+        let (plea, spared) = (self.pool.first_of(late, Weight::FLOOR), [self.me(), self.primary()]);
+        for peer in ReplicaId::all(self.n()).filter(|peer| !spared.contains(peer)) {
             if self.copies.allows(peer, &plea, now, out) {
                 self.forward(peer, plea.iter().map(|request| request.signed().clone()).collect(), out);
             }

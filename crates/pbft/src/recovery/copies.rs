@@ -74,7 +74,7 @@ struct Link {
     /// For each stream, the times of the last fence that was sent, and of the last that was answered.
     asked: [Option<Monotonic>; 3],
     answered: [Option<Monotonic>; 3],
-    /// When the peer was last handed requests. They get no notes of their own.
+    /// When the peer was last sent requests. Handovers get no notes of their own.
     forwarded: Option<Monotonic>,
 }
 
@@ -142,10 +142,15 @@ impl Copies {
             return true;
         }
         let link = self.0.entry(to).or_default();
-        if let Some(sent) = link.forwarded.filter(|_| !link.notes.contains_key(&item)) {
+        // These may overlap with any earlier requests. Pleas would otherwise pile up on a thin link.
+        let is_on_link = |sent: &Monotonic| link.answered[Class::Proposals as usize] <= Some(*sent);
+        if let Some(sent) = link.forwarded.filter(|sent| is_on_link(sent) && !link.notes.contains_key(&item))
+        {
             link.note(item, Class::Proposals, sent);
         }
-        link.allows(to, (item, Class::Proposals), now, out)
+        let allows = link.allows(to, (item, Class::Proposals), now, out);
+        link.forwarded = allows.then_some(now).or(link.forwarded);
+        allows
     }
 
     /// Notes that `message` is on its way to each of `members`.

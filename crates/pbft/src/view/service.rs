@@ -123,7 +123,10 @@ impl<S: Signer> Replica<S> {
             (self.units(LATE), self.units(AFTER_LOSS), patience + self.units(1));
         let began = *self.service.began.get_or_insert(at);
         let late_at = |since: Monotonic| since.max(began).plus(late);
-        let late_request = self.pool.oldest_timed(self.done()).map(late_at);
+        // Until a slot is committed here, the quorum may have executed another batch in it.
+        let late_request = self.pool.oldest_timed(self.done().min(self.progress.committed())).map(late_at);
+        // It cannot see what the primary has ordered. The f + 1 correct members behind the checkpoint can.
+        let lacks_blocks = self.catching_up && !self.only_execution_lags();
         let overdue = self.overdue_at(now);
 
         let service = &mut self.service;
@@ -136,7 +139,9 @@ impl<S: Signer> Replica<S> {
             service.lost_until = at.plus(after_loss);
         }
         let is_past = |time: Option<Monotonic>| time.is_some_and(|time| time <= at);
-        service.bad = if is_past(late_request) || at < service.lost_until {
+        service.bad = if lacks_blocks {
+            None
+        } else if is_past(late_request) || at < service.lost_until {
             Some(BadService::LateRequests)
         } else {
             (is_past(overdue) || Some(at) < service.old_until).then_some(BadService::OldTime)

@@ -88,3 +88,28 @@ fn v14_an_old_block_is_bad_service_for_its_excess_unless_the_backup_lags() {
     });
     assert_eq!(debts, [5, 0]);
 }
+
+#[test]
+fn v14_a_request_stays_timed_if_a_quorum_executes_another_batch_in_its_slot() {
+    let mut cluster = Cluster::new(4);
+    cluster.request(1, transaction(1, 0));
+    cluster.deliver_if(|from, to, _| (from, to) == (id(1), id(0)) || (from, to) == (id(0), id(1)));
+    backup(&mut cluster).attestations.agreed = Seq::new(1);
+    let _ = cluster.input(1, crate::Input::Deadline);
+    assert_eq!((cluster.status(1).proposed.get(), backup(&mut cluster).pool.has_timed()), (1, true));
+}
+
+#[test]
+fn v14_a_backup_that_lacks_blocks_gathers_no_debt() {
+    let mut cluster = Cluster::new(4);
+    for number in 0..12 {
+        cluster.request(2, transaction(2, number));
+        cluster.deliver_if(|_, to, _| to != id(1));
+    }
+    cluster.request(1, transaction(1, 0));
+    for _ in 0..100 {
+        cluster.deliver_if(|_, to, message| to != id(1) || matches!(message, Message::BlockCertificate(_)));
+        cluster.advance(STEP);
+    }
+    assert_eq!((cluster.status(1).phase, debt_s(&mut cluster)), (crate::Phase::CatchingUp, 0));
+}
