@@ -16,6 +16,7 @@ use quorate_simulator::seed::contracts::{contracts_draw, run_contracts_draw};
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
 use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
 use quorate_simulator::seed::{contracts, greedy, reopening, roles, trades};
+use quorate_simulator::worst::Plan;
 use quorate_simulator::{
     Failure, Report, contracts_story, pair_story, roles_story, run_contracts_seed, run_draw, run_pair_seed,
     run_reopening_seed, run_roles_seed, run_seed, shrink, story, trades_story,
@@ -43,7 +44,7 @@ quorate-sim --worst SECONDS [--members N]         search for the worst faulty me
 quorate-sim --plan FILE                           play a plan that --worst has printed
 
 --worst runs one search on each thread, with the seeds from --from on. It fails if a plan does more
-harm than the security model allows.
+harm than the security model allows. With one --plan or more, it begins with those.
 
 With --pairs, the seeds draw pairs and clusters of one to three members. It goes with all options
 but --campaign and those of Twins. The markers for --into then say `pairs`.
@@ -125,7 +126,7 @@ struct Options {
     jobs: usize,
     starts: u64,
     members: u16,
-    plan: Option<PathBuf>,
+    plans: Vec<Plan>,
     mutant: Option<Mutant>,
     into: Option<PathBuf>,
     campaign: Option<PathBuf>,
@@ -143,7 +144,7 @@ impl Options {
             jobs: 0,
             starts: 5,
             members: 4,
-            plan: None,
+            plans: Vec::new(),
             mutant: None,
             into: None,
             campaign: None,
@@ -186,7 +187,7 @@ fn options() -> Result<Options, String> {
             continue;
         }
         if name == "--plan" {
-            (options.plan, options.task) = (Some(PathBuf::from(value)), Task::Worst);
+            options.plans.push(worst::read(&value).map_err(|why| format!("{value}: {why}"))?);
             continue;
         }
         let number: u64 = value.parse().map_err(|_| format!("{value:?} is not a number"))?;
@@ -220,7 +221,7 @@ fn options() -> Result<Options, String> {
         }
         if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace | Task::Worst)
         {
-            return Err(format!("{flag} goes with none of --campaign, --worst, --plan and Twins"));
+            return Err(format!("{flag} goes with none of --campaign, --worst and Twins"));
         }
         options.kind = kind;
     }
@@ -423,6 +424,7 @@ fn main() -> ExitCode {
         }
     };
     match options.task {
+        Task::Run if !options.plans.is_empty() => worst::replay(&options),
         Task::Run => match &options.campaign {
             None => run_all(&options),
             Some(path) => run_campaign(&options, path).unwrap_or_else(|why| {
@@ -446,10 +448,7 @@ fn main() -> ExitCode {
             let mutant = options.mutant;
             twins::run_all(options.from, options.count, options.jobs, &|| activate(mutant))
         }
-        Task::Worst => {
-            activate(options.mutant);
-            options.plan.as_deref().map_or_else(|| worst::search(&options), worst::replay)
-        }
+        Task::Worst => worst::search(&options),
         Task::TwinsTrace => {
             activate(options.mutant);
             twins::trace(options.from)

@@ -75,6 +75,8 @@ pub(super) struct Judge<'p> {
     /// U and B of V14.
     unit: u64,
     patience: u64,
+    /// How long a write may wait without being late.
+    late: u64,
     began: u64,
     now: u64,
     term: Term,
@@ -87,8 +89,11 @@ pub(super) struct Judge<'p> {
 impl<'p> Judge<'p> {
     pub(super) fn new(plan: &'p Plan, cluster: &Cluster) -> Self {
         let (unit, now) = (plan.unit_ms(), now_ms(cluster));
+        // A plea can take a gateway's credit, and a write then waits for that one first.
+        let has_pleas = plan.moves().any(|one| matches!(one.tactic, Tactic::Plead(_)));
         Self {
             plan,
+            late: unit * if has_pleas { 10 } else { 5 },
             correct: plan.correct().into_iter().map(ReplicaId::new).collect(),
             unit,
             patience: (20 * unit).max(plan.view_timeout_max_ms * 5 / 2),
@@ -115,7 +120,7 @@ impl<'p> Judge<'p> {
     pub(super) fn look(&mut self, cluster: &mut Cluster, waits_since: Option<u64>) {
         self.now = now_ms(cluster);
         let wait = waits_since.map_or(0, |since| self.now - since);
-        let each = self.patience + 5 * self.unit + self.plan.view_timeout_max_ms;
+        let each = self.patience + self.late + self.plan.view_timeout_max_ms;
         self.measure(Harm::TotalWait, wait, self.plan.faulty.len() as u64 * each);
 
         if let Some(view) = self.running_view(cluster) {
@@ -169,8 +174,9 @@ impl<'p> Judge<'p> {
 
     fn look_at_term(&mut self, cluster: &Cluster, wait: u64) {
         let time = self.correct.iter().filter_map(|member| cluster.ledger_time(*member)).max();
-        let lag = (EPOCH_MS + self.now).saturating_sub(time.unwrap_or_default().0);
-        let (term, late) = (&mut self.term, 5 * self.unit);
+        let lag =
+            (EPOCH_MS + self.now).saturating_sub(time.unwrap_or_default().0).min(self.now - self.term.began);
+        let (term, late) = (&mut self.term, self.late);
         term.late_ms =
             if wait > late { term.late_ms + STEP_MS } else { term.late_ms.saturating_sub(STEP_MS / 10) };
         term.stale_ms = if lag > 8 * self.unit { term.stale_ms + STEP_MS } else { 0 };

@@ -27,6 +27,7 @@ pub struct Finding {
 pub struct Search {
     members: u16,
     random: Random,
+    first_plans: u64,
     best: BTreeMap<(Harm, BTreeSet<String>), (u64, Plan)>,
     /// The tactics of each finding. Plans that have them all are passed over, so that the next finding is another.
     known: Vec<BTreeSet<String>>,
@@ -50,12 +51,30 @@ impl Search {
     pub fn new(members: u16, seed: u64) -> Self {
         assert!(members >= 4, "a search needs at least four members");
         let (random, worst) = (Random::new(seed), Verdict::default());
-        Self { members, random, best: BTreeMap::new(), known: Vec::new(), plans: 0, worst }
+        Self {
+            members,
+            random,
+            first_plans: FIRST_PLANS,
+            best: BTreeMap::new(),
+            known: Vec::new(),
+            plans: 0,
+            worst,
+        }
     }
 
     /// Plays one more plan.
     pub fn step(&mut self) -> Option<Finding> {
         let plan = self.choose();
+        self.try_plan(plan)
+    }
+
+    /// Plays a known plan, which the search then varies like its own, from the start.
+    pub fn begin_with(&mut self, plan: Plan) -> Option<Finding> {
+        self.first_plans = 0;
+        self.try_plan(plan)
+    }
+
+    fn try_plan(&mut self, plan: Plan) -> Option<Finding> {
         let verdict = try_play(&plan);
         self.plans += 1;
         if let Some(harm) = verdict.excess() {
@@ -91,7 +110,7 @@ impl Search {
 
     /// Each harm gets the same share of the plans. Among equals, that with fewer tactics wins.
     fn parent(&mut self) -> Option<Plan> {
-        if self.plans < FIRST_PLANS || self.best.is_empty() || self.random.permille(200) {
+        if self.plans < self.first_plans || self.best.is_empty() || self.random.permille(200) {
             return None;
         }
         let harm = self.random.pick(&Vec::from_iter(self.worst.harms.keys().copied()));

@@ -1,8 +1,7 @@
-//! Searches for the worst faulty members (`--worst`), or plays one plan (`--plan`).
+//! Searches for the worst faulty members (`--worst`), or plays known plans (`--plan`).
 
 use crate::{Options, activate, print_text};
 use quorate_simulator::worst::{Finding, Plan, Search, Verdict, play};
-use std::path::Path;
 use std::process::ExitCode;
 
 /// Runs one search on each thread, from consecutive seeds. Fails if any has a finding.
@@ -20,8 +19,13 @@ fn search_from(seed: u64, options: &Options) -> bool {
     activate(options.mutant);
     let (mut search, start, mut passed) =
         (Search::new(options.members, seed), std::time::Instant::now(), true);
+    let mut known = options.plans.iter().cloned();
     while start.elapsed().as_secs() < options.count {
-        if let Some(Finding { plan, harm, what }) = search.step() {
+        let found = match known.next() {
+            Some(plan) => search.begin_with(plan),
+            None => search.step(),
+        };
+        if let Some(Finding { plan, harm, what }) = found {
             let (json, tactics) = (serde_json::json!(plan), plan.tactics());
             print_text(&format!(
                 "seed {seed}, plan {}: {harm:?}: {what}, by {tactics:?}\n{json}\n",
@@ -38,17 +42,18 @@ fn search_from(seed: u64, options: &Options) -> bool {
     passed
 }
 
-pub(crate) fn replay(path: &Path) -> ExitCode {
-    let read = || Ok::<Plan, std::io::Error>(serde_json::from_slice(&std::fs::read(path)?)?);
-    match read().map(|plan| play(&plan)) {
-        Ok(verdict) => {
-            print_text(&text(&verdict));
-            if verdict.excess().is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-        }
-        Err(why) => {
-            eprintln!("error: {}: {why}", path.display());
-            ExitCode::from(2)
-        }
+pub(crate) fn read(path: &str) -> std::io::Result<Plan> {
+    Ok(serde_json::from_slice(&std::fs::read(path)?)?)
+}
+
+pub(crate) fn replay(options: &Options) -> ExitCode {
+    activate(options.mutant);
+    let verdicts = Vec::from_iter(options.plans.iter().map(play));
+    print_text(&Vec::from_iter(verdicts.iter().map(text)).join("\n"));
+    if verdicts.iter().all(|verdict| verdict.excess().is_none()) {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 
