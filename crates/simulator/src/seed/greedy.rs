@@ -281,7 +281,8 @@ impl Run {
         }
         for (member, report) in self.cluster.reports.drain(..) {
             let quorate_pbft::Report::Suspects { view, .. } = report else { continue };
-            if !self.draw.is_faulty(member) && !(view.get() == 0 && self.draw.is_faulty(FIRST_PRIMARY)) {
+            let is_deserved = view.get() == 0 && self.draw.is_faulty(FIRST_PRIMARY);
+            if !self.draw.is_faulty(member) && !is_deserved {
                 return Err(Violation {
                     property: "L8 no false suspicion",
                     what: format!("{member}: {report:?}"),
