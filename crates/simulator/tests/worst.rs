@@ -35,7 +35,7 @@ fn the_search_finds_and_shrinks_a_plan_against_a_mutant() {
     use quorate_types::mutants::{Mutant, activate};
 
     activate(Some(Mutant::IgnoreBlockTime));
-    let mut search = quorate_simulator::worst::Search::new(4, 1);
+    let mut search = quorate_simulator::worst::Search::new(4, 1, play);
     let finding = (0..100).find_map(|_| search.step()).expect("a primary freezes ledger time");
     activate(None);
     assert_eq!(Vec::from_iter(finding.plan.tactics()), ["backdate"]);

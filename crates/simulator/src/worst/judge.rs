@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// A run lasts at most this many units.
 const HORIZON: u64 = 120;
 /// The percentage of a harm that must not occur at all.
-pub(super) const BEYOND: u64 = 999;
+const BEYOND: u64 = 999;
 
 /// What faulty members can do to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +39,13 @@ pub struct Verdict {
 }
 
 impl Verdict {
+    /// The verdict on a plan that has caused a panic.
+    pub fn of_panic() -> Self {
+        let mut verdict = Self::default();
+        verdict.note(Harm::Violation, BEYOND, || "a panic".to_owned());
+        verdict
+    }
+
     /// The first harm beyond its limit.
     pub fn excess(&self) -> Option<Harm> {
         self.harms.iter().find(|(_, (percent, _))| *percent > 100).map(|(harm, _)| *harm)

@@ -1,11 +1,9 @@
 //! Keeps the best plan for each harm and each set of tactics, and varies those. So a weak idea survives
 //! beside a strong one, until a further tactic completes it.
 
-use super::judge::BEYOND;
-use super::{Harm, Plan, Verdict, play};
+use super::{Harm, Plan, Verdict};
 use crate::Random;
 use std::collections::{BTreeMap, BTreeSet};
-use std::panic::catch_unwind;
 
 /// The search begins with this many random plans, and later draws one in five.
 const FIRST_PLANS: u64 = 200;
@@ -26,6 +24,7 @@ pub struct Finding {
 #[derive(Debug)]
 pub struct Search {
     members: u16,
+    play: fn(&Plan) -> Verdict,
     random: Random,
     first_plans: u64,
     best: BTreeMap<(Harm, BTreeSet<String>), (u64, Plan)>,
@@ -37,22 +36,17 @@ pub struct Search {
     pub worst: Verdict,
 }
 
-fn try_play(plan: &Plan) -> Verdict {
-    catch_unwind(|| play(plan)).unwrap_or_else(|_| {
-        let mut verdict = Verdict::default();
-        verdict.note(Harm::Violation, BEYOND, || "a panic".to_owned());
-        verdict
-    })
-}
-
 impl Search {
+    /// `play` is [`super::play`], which a caller may wrap to survive a panic.
+    ///
     /// # Panics
     /// If `members` tolerate no faulty one.
-    pub fn new(members: u16, seed: u64) -> Self {
+    pub fn new(members: u16, seed: u64, play: fn(&Plan) -> Verdict) -> Self {
         assert!(members >= 4, "a search needs at least four members");
         let (random, worst) = (Random::new(seed), Verdict::default());
         Self {
             members,
+            play,
             random,
             first_plans: FIRST_PLANS,
             best: BTreeMap::new(),
@@ -75,10 +69,10 @@ impl Search {
     }
 
     fn try_plan(&mut self, plan: Plan) -> Option<Finding> {
-        let verdict = try_play(&plan);
+        let verdict = (self.play)(&plan);
         self.plans += 1;
         if let Some(harm) = verdict.excess() {
-            let finding = shrink(plan, harm, verdict);
+            let finding = shrink(plan, harm, verdict, self.play);
             self.known.push(finding.plan.tactics());
             return Some(finding);
         }
@@ -121,10 +115,10 @@ impl Search {
     }
 }
 
-fn shrink(mut plan: Plan, harm: Harm, mut verdict: Verdict) -> Finding {
+fn shrink(mut plan: Plan, harm: Harm, mut verdict: Verdict, play: fn(&Plan) -> Verdict) -> Finding {
     let mut tried = 0;
     while let Some(simpler) = plan.simpler().into_iter().nth(tried) {
-        match try_play(&simpler) {
+        match play(&simpler) {
             now if now.excess() == Some(harm) => (plan, verdict) = (simpler, now),
             _ => tried += 1,
         }

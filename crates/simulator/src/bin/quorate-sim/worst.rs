@@ -2,6 +2,7 @@
 
 use crate::{Options, activate, print_text};
 use quorate_simulator::worst::{Finding, Plan, Search, Verdict, play};
+use std::panic::catch_unwind;
 use std::process::ExitCode;
 
 /// Runs one search on each thread, from consecutive seeds. Fails if any has a finding.
@@ -17,8 +18,9 @@ pub(crate) fn search(options: &Options) -> ExitCode {
 #[expect(clippy::disallowed_types, reason = "ends the search; the clock does not affect any plan")]
 fn search_from(seed: u64, options: &Options) -> bool {
     activate(options.mutant);
+    let play = |plan: &Plan| catch_unwind(|| play(plan)).unwrap_or_else(|_| Verdict::of_panic());
     let (mut search, start, mut passed) =
-        (Search::new(options.members, seed), std::time::Instant::now(), true);
+        (Search::new(options.members, seed, play), std::time::Instant::now(), true);
     let mut known = options.plans.iter().cloned();
     while start.elapsed().as_secs() < options.count {
         let found = match known.next() {
