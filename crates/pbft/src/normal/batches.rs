@@ -78,9 +78,9 @@ impl<S: Signer> Replica<S> {
             return out.broadcast(fetch);
         }
         // A replica that is behind fetches the certified blocks from one peer (T1), and needs no second source.
-        let ahead = self.peers.status.values().filter(|status| status.certified >= seq).count();
-        if ahead >= self.peers.status.len().clamp(1, self.quorums().weak()) {
-            self.peers.fetch.is_wanted = true;
+        let ahead = Vec::from_iter(self.peers.status.iter().filter(|(_, status)| status.certified >= seq));
+        if ahead.len() >= self.peers.status.len().clamp(1, self.quorums().weak()) {
+            self.peers.fetch.hint.get_or_insert(*ahead[0].0);
             return;
         }
         // Ask the primary first, which knows what it has sent. Each doubling of the wait adds a peer, and

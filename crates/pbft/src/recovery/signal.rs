@@ -77,13 +77,11 @@ impl Signal {
         }
     }
 
-    /// What an announcement says of `view`.
-    pub fn lowest_byte(view: View) -> u8 {
+    pub(crate) fn lowest_byte(view: View) -> u8 {
         view.get().to_le_bytes()[0]
     }
 
-    /// The PING or PONG that carries this signal.
-    pub fn message(self) -> Message {
+    pub(crate) fn message(self) -> Message {
         Message::Notice(match self {
             Self::Fence { stream, at } => {
                 let kind = if stream == Class::Proposals { 1 } else { 2 };

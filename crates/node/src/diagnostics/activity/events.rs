@@ -170,6 +170,7 @@ impl Events {
             }
             Report::LocalCheckpoint { .. }
             | Report::HelloComplete
+            | Report::VoidHandover { .. }
             | Report::Alone { .. }
             | Report::AwaitsStandby { .. }
             | Report::PrimaryClockAhead { .. } => return,

@@ -55,7 +55,6 @@ impl Replica {
             pool_bytes: 0,
             waiting: false,
             suspicion: None,
-            bad_service: None,
             doubted: false,
             view_timeout_ms: 0,
             view_changes: 0,
