@@ -4,6 +4,7 @@
 
 mod addresses;
 mod commands;
+mod expired;
 mod lies;
 mod sql;
 mod writer;

@@ -181,6 +181,11 @@ impl Client {
         match tokio::time::timeout_at(deadline, self.expiry(signed)).await {
             Ok(Ok(expiry)) => return Ok(Outcome::Expired(Box::new(expiry))),
             Ok(Err(ClientError::TooOld(_))) if self.signs_for(&transaction.sender) => {}
+            // A new view may have executed the transaction since the refusals. Then the gateways have its receipt.
+            Ok(Err(ClientError::NotExpired(_))) => {
+                let again = self.send(transaction_id(transaction), Arc::new(signed.clone()), deadline, false);
+                return Ok(Some(again.await?).filter(Outcome::is_final).unwrap_or(refused));
+            }
             _ => return Ok(refused),
         }
         // A signer's error would say that nothing was sent, but `signed` was.
