@@ -26,6 +26,11 @@ groups:
         for: 15s
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: transactions wait, but no block is made: see quorate why"}
+      - alert: BadService
+        expr: count by (ledger, id) ((max_over_time(quorate_consensus_bad_service[1m]) == 1) * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 1
+        for: 2m
+        labels: {severity: page}
+        annotations: {summary: "{{ $labels.ledger }}: transactions keep waiting too long, or ledger time stays behind, and no new primary ends it: see quorate why"}
       - alert: TwoResults
         expr: max by (ledger, id) (quorate_consensus_sequence_two_results * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 0
         labels: {severity: page}

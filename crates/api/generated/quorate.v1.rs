@@ -1221,7 +1221,7 @@ pub struct Status {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alarm {
     /// One of: disk-space, slow-disk, fork, kept-ahead, history-gap, old-entries-damaged, old-entries-
-    /// missing, primary-clock, clock-leap, signer-away, slow-signer.
+    /// missing, primary-clock, clock-leap, signer-away, slow-signer, bad-service.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -1438,7 +1438,7 @@ pub struct SuspicionOf {
 pub struct TimerLeft {
     /// The name of the timer. When `request` expires, the replica suspects the primary because a
     /// request was not executed in time. When `order` expires, it suspects the primary as too slow.
-    /// When `new-view` expires, it goes to the next view. When `fetch` expires, it asks another peer
+    /// When `new-view` expires, it asks for the next view. When `fetch` expires, it asks a peer
     /// for blocks.
     #[prost(string, tag = "1")]
     pub timer: ::prost::alloc::string::String,

@@ -26,6 +26,8 @@ pub mod alarm {
     pub const SIGNER_AWAY: &str = "signer-away";
     /// That agent is too slow for a quick failover.
     pub const SLOW_SIGNER: &str = "slow-signer";
+    /// Transactions have been late for long, or ledger time has stayed behind (V14).
+    pub const BAD_SERVICE: &str = "bad-service";
 }
 
 /// The values of [`v1::Status::why_kind`].

@@ -20,16 +20,22 @@ const TOLERATED_PERCENT: u64 = 3;
 const TOLERATED_BURST: u64 = 16 << 10;
 /// The shortest round trip is that of the last one or two such periods, so it follows a new route.
 const PERIOD: Duration = Duration::from_secs(2);
+/// A queue delays every packet, and jitter only some. So a path has a queue if none was fast for this many round trips.
+const SLOW_ROUND_TRIPS: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct Factory;
 
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        let mut config = CubicConfig::default();
-        config.initial_window(INITIAL_WINDOW);
-        Box::new(Tolerant { cubic: Arc::new(config).build(now, current_mtu), path: Path::new(now) })
+        Box::new(Tolerant { cubic: cubic(now, current_mtu), path: Path::new(now), mtu: current_mtu })
     }
+}
+
+fn cubic(now: Instant, mtu: u16) -> Box<dyn Controller> {
+    let mut config = CubicConfig::default();
+    config.initial_window(INITIAL_WINDOW);
+    Arc::new(config).build(now, mtu)
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +43,7 @@ struct Path {
     period: Instant,
     /// The shortest round trip of this period, and of the one before.
     shortest: [Duration; 2],
+    last_fast: Instant,
     has_queue: bool,
     tolerated: u64,
     in_flight: u64,
@@ -50,6 +57,7 @@ impl Path {
         Self {
             period: now,
             shortest: [Duration::MAX; 2],
+            last_fast: now,
             has_queue: false,
             tolerated: TOLERATED_BURST,
             in_flight: 0,
@@ -58,13 +66,23 @@ impl Path {
         }
     }
 
-    fn acknowledged(&mut self, now: Instant, bytes: u64, [sample, smoothed]: [Duration; 2]) {
+    fn shortest(&self) -> Duration {
+        self.shortest[0].min(self.shortest[1])
+    }
+
+    /// Returns whether the route has become longer by half.
+    fn acknowledged(&mut self, now: Instant, bytes: u64, [sample, smoothed]: [Duration; 2]) -> bool {
+        let before = self.shortest().min(sample);
         if now.duration_since(self.period) > PERIOD {
             (self.period, self.shortest) = (now, [Duration::MAX, self.shortest[0]]);
         }
         self.shortest[0] = self.shortest[0].min(sample);
-        self.has_queue = smoothed > self.shortest[0].min(self.shortest[1]) * 5 / 4;
+        if sample <= self.shortest() * 5 / 4 {
+            self.last_fast = now;
+        }
+        self.has_queue = now.duration_since(self.last_fast) > smoothed * SLOW_ROUND_TRIPS;
         self.tolerated = (self.tolerated + bytes * TOLERATED_PERCENT / 100).min(TOLERATED_BURST);
+        self.shortest() > before * 3 / 2
     }
 
     /// A mark by ECN loses no bytes, and always means congestion.
@@ -86,11 +104,16 @@ pub(crate) fn times(connection: &quinn::Connection) -> (Duration, Option<Duratio
 struct Tolerant {
     cubic: Box<dyn Controller>,
     path: Path,
+    mtu: u16,
 }
 
 impl Controller for Tolerant {
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        self.path.acknowledged(now, bytes, [now.saturating_duration_since(sent), rtt.get()]);
+        let is_longer = self.path.acknowledged(now, bytes, [now.saturating_duration_since(sent), rtt.get()]);
+        // The new route has passed for a queue, and Cubic by itself never returns to slow start.
+        if is_longer && self.window() < INITIAL_WINDOW {
+            self.cubic = cubic(now, self.mtu);
+        }
         let since = std::mem::replace(&mut self.path.last_ack, now).max(sent);
         if !app_limited {
             self.path.full += now.saturating_duration_since(since);
@@ -110,6 +133,7 @@ impl Controller for Tolerant {
     }
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
+        self.mtu = new_mtu;
         self.cubic.on_mtu_update(new_mtu);
     }
 
@@ -118,7 +142,7 @@ impl Controller for Tolerant {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { cubic: self.cubic.clone_box(), path: self.path.clone() })
+        Box::new(Self { cubic: self.cubic.clone_box(), path: self.path.clone(), mtu: self.mtu })
     }
 
     fn initial_window(&self) -> u64 {

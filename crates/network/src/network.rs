@@ -479,6 +479,10 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
         .receive_window(VarInt::from_u32(window.saturating_mul(3)))
         .send_window(u64::from(window) * 3)
         .congestion_controller_factory(Arc::new(crate::congestion::Factory))
+        // Time alone decides that a packet is lost. By default three later packets do, so jitter would pass for loss.
+        .packet_threshold(1_000)
+        // As in TCP (RFC 8985), a packet may be a quarter of a round trip late. The default is an eighth.
+        .time_threshold(1.25)
         .keep_alive_interval(Some(Duration::from_secs(2)))
         .initial_rtt(Duration::from_millis(10))
         .max_idle_timeout(Some(VarInt::from_u32(10_000).into()));

@@ -43,7 +43,8 @@
 //!
 //! 1. When a replica suspects the view: [`suspect`](Replica::suspect) tells all members in a
 //!    STATUS. A replica suspects the view if a request waits too long, or if too few members can
-//!    vote in the view. It also does so if the primary is silent, is slow or misbehaves.
+//!    vote in the view. It also does so if the primary is silent, is slow or misbehaves. Whatever
+//!    those rules miss, [`judge_service`](Replica::judge_service) notices.
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
@@ -55,7 +56,7 @@
 //!    [`enter_view`](Replica::enter_view) then sends PREPARE for each reproposed batch, and the
 //!    normal case resumes.
 //! 5. When no NEW-VIEW arrives in time: [`on_new_view_timeout`](Replica::on_new_view_timeout)
-//!    doubles the timeout and moves on to the next view.
+//!    doubles the timeout and suspects that view too.
 //!
 //! # Who decides what
 //!
@@ -65,8 +66,7 @@
 //!   records durable before it returns the COMMIT.
 //! - **What ends a view:** either `n − q + 1` members suspect it or have left it, or its primary
 //!   leaves it. [`consider_view_change`](Replica::consider_view_change) checks these conditions
-//!   after every input. A replica also leaves a view on its own if no NEW-VIEW arrives in time
-//!   ([`on_new_view_timeout`](Replica::on_new_view_timeout)). A primary leaves its view after a
+//!   after every input. A primary leaves its view after a
 //!   restart ([`complete_handshake`](Replica::complete_handshake)). A valid NEW-VIEW for a higher
 //!   view also ends the current one ([`on_new_view`](Replica::on_new_view)).
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics
@@ -106,6 +106,7 @@ pub use recovery::signal::{Class, Signal};
 pub use recovery::transfer::Installed;
 pub use replica::Replica;
 pub use verdict::{Evidence, Ignored, Verdict};
+pub use view::service::BadService;
 
 #[cfg(test)]
 mod testing;

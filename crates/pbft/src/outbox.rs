@@ -104,10 +104,6 @@ pub enum Effect {
 /// An event for log messages and metrics. The replica itself writes no log messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Report {
-    /// `member` has handed over a request that no correct gateway admits (C2).
-    VoidHandover {
-        member: ReplicaId,
-    },
     ViewChangeStarted {
         view: View,
         reason: ViewChangeReason,

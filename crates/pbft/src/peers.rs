@@ -49,9 +49,8 @@ pub(crate) struct BlockFetch {
     pub(crate) next_peer: u16,
     /// The size of the block that the current input has delivered.
     pub(crate) brought: Option<usize>,
-    /// A peer that is so far ahead that this replica must fetch blocks. The gap is too large for
-    /// the peer to close by resending the messages of individual slots.
-    pub(crate) hint: Option<ReplicaId>,
+    /// Whether a peer claims blocks that repair does not bring. The claim has no say in who is asked.
+    pub(crate) is_wanted: bool,
     /// The peer that was asked last.
     pub(crate) asked: Option<ReplicaId>,
     /// The turn of the peer in `asked`.

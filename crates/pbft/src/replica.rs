@@ -20,6 +20,7 @@ use crate::safety_rules::SafetyRules;
 use crate::timers::{Timer, Timers};
 use crate::verdict::{Evidence, Ignored, Verdict};
 use crate::view::left_behind::LeftBehind;
+use crate::view::service::Service;
 use crate::view::turnaround::Turnaround;
 use crate::view::view_state::ViewState;
 use quorate_crypto::{CheckedMessage, Signer, Verified};
@@ -62,9 +63,7 @@ pub struct Replica<S> {
     pub(crate) copies: Copies,
     pub(crate) arrivals: Arrivals,
     pub(crate) left_behind: LeftBehind,
-    /// The time at which this replica last accepted an empty batch. A backup uses this time to
-    /// detect a primary that proposes empty batches too often (K6).
-    pub(crate) last_empty: Option<Monotonic>,
+    pub(crate) service: Service,
     pub(crate) peers: Peers,
     pub(crate) handshake: StartupHandshake,
     pub(crate) role: Role,
@@ -154,7 +153,7 @@ impl<S: Signer> Replica<S> {
             copies: Copies::default(),
             arrivals: Arrivals::default(),
             left_behind: LeftBehind::default(),
-            last_empty: None,
+            service: Service::default(),
             peers: Peers::default(),
             handshake: StartupHandshake::new(config.nonce),
             role: Role::of(&config.members, config.me),
@@ -173,7 +172,7 @@ impl<S: Signer> Replica<S> {
     /// Handles `input`. The caller may pass any input, whatever state the replica is in. Adds
     /// records and effects to `out`. The returned verdict says what the replica did with the input.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) -> Verdict {
-        self.pool.flow.dropped.clear();
+        self.pool.begin_input(now.monotonic);
         let verdict = match input {
             Input::Requests(requests) => {
                 self.on_requests(now, None, requests.into_iter().map(Verified::into_inner))
@@ -263,7 +262,7 @@ impl<S: Signer> Replica<S> {
                 Timer::Request => {
                     let _ = self.on_request_timeout(out);
                 }
-                Timer::NewView => self.on_new_view_timeout(now, out),
+                Timer::NewView => self.on_new_view_timeout(out),
                 Timer::Status => self.on_status_timer(now, out),
                 Timer::Forward => self.on_forward_timer(now, out),
                 Timer::Hello => self.on_hello_timer(now, out),
@@ -300,7 +299,8 @@ impl<S: Signer> Replica<S> {
         self.catch_up(now, out);
         self.watch_arrivals(now.monotonic);
         self.update_order_timer(now, out);
-        if self.turnaround.overdue.is_some() {
+        self.judge_service(now, out);
+        if self.turnaround.overdue.is_some() || self.service.suspects {
             self.consider_view_change(now, out);
         }
         self.update_request_timer(now);
@@ -309,7 +309,7 @@ impl<S: Signer> Replica<S> {
     }
 
     fn update_periodic_timers(&mut self, now: Now) {
-        if self.pool.has_ready() && !self.timers.is_set(Timer::Forward) {
+        if (self.pool.has_ready() || self.pool.has_timed()) && !self.timers.is_set(Timer::Forward) {
             self.timers.set(Timer::Forward, now.monotonic.plus(self.config.tuning.forward));
         }
         if self.obligation.is_some() && !self.timers.is_set(Timer::Tick) {
@@ -327,7 +327,7 @@ impl<S: Signer> Replica<S> {
 
     /// When the host must send the next [`Input::Deadline`].
     pub fn next_deadline(&self) -> Option<Monotonic> {
-        self.timers.next()
+        self.timers.next().into_iter().chain(self.service.deadline).min()
     }
 
     /// Why this replica would refuse to sign `statement`, or `None` if it may sign. The simulator
@@ -362,7 +362,8 @@ impl<S: Signer> Replica<S> {
             pool_requests: self.pool.len(),
             pool_bytes: self.pool.bytes(),
             waiting: self.pool.len() > 0 || self.progress.committed() < self.highest_proposed(),
-            suspicion: self.view.suspicion(),
+            suspicion: self.suspicion(),
+            bad_service: self.lasting_bad_service(),
             doubted: self
                 .peers
                 .suspicions(self.view.number())

@@ -2,7 +2,7 @@
 //!
 //! 1. [`suspicion`] decides when this replica wants another view. [`turnaround`] suspects a primary
 //!    that proposes too slowly, and [`left_behind`] asks to join a member that waits alone in the
-//!    next view.
+//!    next view. [`service`] suspects a view whose service is bad, whatever the cause.
 //! 2. [`view_change`] leaves the view once enough members want to, and sends VIEW-CHANGE.
 //! 3. [`reproposals`] computes from a quorum of VIEW-CHANGEs what the new primary must propose again.
 //! 4. [`enter_view`] sends or checks the NEW-VIEW, and votes on those proposals.
@@ -12,6 +12,7 @@
 mod enter_view;
 pub(crate) mod left_behind;
 pub(crate) mod reproposals;
+pub(crate) mod service;
 pub(crate) mod suspicion;
 pub(crate) mod turnaround;
 mod view_change;

@@ -11,6 +11,7 @@ pub(crate) mod pipes;
 mod reopening;
 mod seats;
 mod setup;
+pub(crate) mod tap;
 mod wire;
 
 use crate::adversary::{Adversary, Agreed};
@@ -29,7 +30,9 @@ use quorate_crypto::{Cache, CheckedMessage, HashedTransaction, Malformed, Verifi
 use quorate_engine::{Answer, Event, Output};
 use quorate_pbft::{Outbox, Released, ReplicaStatus, Report, release};
 use quorate_test_signer::TestVerifier;
-use quorate_types::{Epoch, Genesis, Members, Message, Notice, Now, ReplicaId, SignedTransaction};
+use quorate_types::{
+    Epoch, Genesis, LedgerTime, Members, Message, Notice, Now, ReplicaId, SignedTransaction,
+};
 pub use setup::Setup;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -181,6 +184,7 @@ pub struct Cluster {
     agreed_lies: Agreed,
     /// The Byzantine replicas.
     adversaries: BTreeMap<ReplicaId, Adversary>,
+    tap: tap::Tap,
     /// How many of every 1,000 sent messages the simulator checks for durability. The check copies
     /// the sender's disk, simulates a crash, and starts a replica from the copy. The restarted
     /// replica must refuse to sign anything that contradicts the message.
@@ -237,6 +241,7 @@ impl Cluster {
             meters: vec![Meter::default(); usize::from(setup.n)],
             agreed_lies: Agreed::default(),
             adversaries: BTreeMap::new(),
+            tap: tap::Tap::default(),
             durability_checks: 1,
             cut_installs: 0,
             events: 0,
@@ -284,6 +289,10 @@ impl Cluster {
 
     pub fn status(&self, member: ReplicaId) -> Option<ReplicaStatus> {
         self.nodes[member.index()].process.as_ref().map(|process| process.host.status())
+    }
+
+    pub(crate) fn ledger_time(&self, member: ReplicaId) -> Option<LedgerTime> {
+        self.nodes[member.index()].process.as_ref().map(|process| process.host.ledger_time())
     }
 
     /// Starts `member` from the contents of its disks.

@@ -14,6 +14,7 @@
 //! - [`scenario`] runs a script of events and records their effects, so that tests can be text
 //!   files.
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
+//! - [`worst`] searches for the faulty members that make honest clients wait longest.
 //! - [`twins`] runs two copies of some members, under scripted partitions.
 //! - [`Costs`] sets the simulated time needed to process a signature, a message or a transaction.
 //!   With these costs, a run estimates the throughput of a cluster of any size.
@@ -43,6 +44,7 @@ pub mod seed;
 mod shrink;
 mod story;
 pub mod twins;
+pub mod worst;
 
 pub use cluster::{Cluster, Setup};
 pub use costs::{Costs, Meter};

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Random simulator runs cannot detect these mutants, because the mutants violate none of the
 /// properties that such runs check, or do so only at a very rare moment. Scripted scenarios and unit
 /// tests detect them instead.
-const LEFT_TO_OTHER_TESTS: [Mutant; 11] = [
+const LEFT_TO_OTHER_TESTS: [Mutant; 15] = [
     Mutant::NullBatchIsEmptyBatch,
     Mutant::AcceptOtherStatePart,
     Mutant::ProveExpiryTooLate,
@@ -23,6 +23,10 @@ const LEFT_TO_OTHER_TESTS: [Mutant; 11] = [
     Mutant::ReopenLowestView,
     Mutant::CheckLastEpochOnly,
     Mutant::OneMemberAgrees,
+    Mutant::TolerateBadService,
+    Mutant::ForgetLostRequests,
+    Mutant::IgnoreBlockTime,
+    Mutant::KeepLateRequests,
 ];
 
 /// The mutants that change only what a pair does.

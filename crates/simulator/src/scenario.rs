@@ -507,7 +507,6 @@ fn report_text(report: &Report) -> Option<String> {
         Report::LocalCheckpoint { seq } => format!("has local checkpoint {seq}"),
         Report::CatchingUp { from, to } => format!("catches up from {from} to {to}"),
         Report::StateInstalled { seq } => format!("installed the state after {seq}"),
-        Report::VoidHandover { member } => format!("distrusts the requests of {member}"),
         Report::CaughtUp { at } => format!("caught up at {at}"),
         Report::EvidenceFound(evidence) => format!("has evidence against {}", evidence.offender()),
         Report::Diverged { seq, .. } => format!("diverged at {seq}"),

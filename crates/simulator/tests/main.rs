@@ -13,6 +13,7 @@ mod roles;
 mod scenarios;
 mod seeds;
 mod twins;
+mod worst;
 
 /// With the system allocator, a simulation would spend a fifth of its time on allocation.
 #[global_allocator]

@@ -6,6 +6,7 @@
 use crate::known_failures::{
     censored, epochs, expiry, memory, removed_keys, reopening, short_views, state_store, transfer, world,
 };
+use crate::worst;
 use quorate_crypto::{
     Cache, Claim, Ed25519Signer, Ed25519Verifier, HashedBatch, Rule, Signer, null_batch_digest,
 };
@@ -18,8 +19,8 @@ use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
 use quorate_types::{
-    Batch, Digest, Epoch, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Parameters,
-    Quorums, RegistryMode, ReplicaId, Seq, Statement, View, limits,
+    Batch, Digest, Epoch, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Notice,
+    Parameters, Quorums, RegistryMode, ReplicaId, Seq, Statement, Status, Suspicion, View, limits,
 };
 use std::io;
 use std::panic::catch_unwind;
@@ -96,18 +97,21 @@ fn proofs_of_expiry_stay_true() -> bool {
     catch_unwind(expiry::f5_c3_an_expired_transaction_never_commits).is_ok()
 }
 
-/// V13: a member misses a NEW-VIEW and moves on to the next view alone. The others must follow, so
+/// V13: only one member hears that two others suspect the view, and moves on alone. The others must follow, so
 /// that the member can vote again.
 fn stragglers_vote_again() -> bool {
     let mut world = World::new(4, small(), 3);
-    world.run(Duration::from_secs(1));
-    world.submit(id(1));
-    world.run(Duration::from_secs(1));
-    // Restart the primary to cause a view change, and keep the NEW-VIEW from reaching member 3.
-    world.cluster.crash(id(0));
-    world.cluster.start(id(0));
-    let is_left_behind = (0..3_000).any(|_| {
-        world.step_with(&mut |flight| flight.to != id(3) || !matches!(flight.message(), Message::NewView(_)));
+    let is_left_behind = (0..300).any(|_| {
+        let mut heard = Vec::new();
+        world.step_with(&mut |flight| {
+            if let Message::Notice(Notice::Status(status)) = flight.message() {
+                heard.push((flight.from, Status { suspicion: Some(Suspicion::Slow), ..status.clone() }));
+            }
+            true
+        });
+        for (from, status) in heard {
+            world.cluster.forge(from, id(3), Message::Notice(Notice::Status(status)));
+        }
         world.status(1).active && world.status(3).view > world.status(1).view
     });
     assert!(is_left_behind);
@@ -156,7 +160,7 @@ fn restarts_serve_no_old_reads() -> bool {
 /// D4: at startup, a replica syncs the data that it reads from its files, because the previous
 /// process may have died before syncing that data.
 fn starts_make_durable_what_they_read() -> bool {
-    [1, 8, 10, 20, 25, 39, 44, 63]
+    [1, 8, 10, 20, 25, 39, 44, 134]
         .iter()
         .all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
 }
@@ -393,6 +397,10 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::IgnoreLostVotes, || reopening::a_survivor_has_lost_votes().is_ok()),
     (Mutant::OpenWithoutGap, || quorate_simulator::run_reopening_seed(0).is_ok()),
     (Mutant::OneMemberAgrees, one_member_makes_no_agreement),
+    (Mutant::TolerateBadService, || worst::stays_within_limits("reconnections")),
+    (Mutant::ForgetLostRequests, || worst::stays_within_limits("expiring-writes")),
+    (Mutant::IgnoreBlockTime, || worst::stays_within_limits("frozen-time")),
+    (Mutant::KeepLateRequests, || worst::stays_within_limits("parked-request")),
 ];
 
 #[test]
@@ -475,28 +483,28 @@ fn seeds_detect_the_mistakes_of_a_pair() {
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_detect_the_mistakes_that_have_no_script() {
     assert_seeds_detect(&[
-        (Mutant::CountViewChangeMessages, 7, "S9 committed slots stay"),
+        (Mutant::CountViewChangeMessages, 76, "S9 committed slots stay"),
         (Mutant::BlameForNewestRequest, 174, "L3 no needless view change"),
-        (Mutant::RebuildViewChange, 0, "S6 one vote"),
-        (Mutant::IgnoreFailedSync, 15, "D durable before sent"),
+        (Mutant::RebuildViewChange, 2, "S6 one vote"),
+        (Mutant::IgnoreFailedSync, 20, "D durable before sent"),
         (Mutant::AcceptDamagedLog, 805, "D4 damage is no torn tail"),
-        (Mutant::SessionsOutsideState, 0, "L1 progress"),
+        (Mutant::SessionsOutsideState, 2, "L1 progress"),
         (Mutant::RememberLastNumberOnly, 0, "S11 reference ledger"),
-        (Mutant::RollBackInNewView, 0, "S2 order"),
-        (Mutant::SkipFirstSlot, 36, "L4 changes take effect"),
-        (Mutant::AcceptPartialReproposals, 194, "S9 committed slots stay"),
+        (Mutant::RollBackInNewView, 1, "S2 order"),
+        (Mutant::SkipFirstSlot, 44, "L4 changes take effect"),
+        (Mutant::AcceptPartialReproposals, 511, "S9 committed slots stay"),
         (Mutant::LocalCheckpointBeforeExecution, 10, "S12 local checkpoint is executed"),
-        (Mutant::AcceptUncertifiedBlock, 31, "S5 certificate"),
-        (Mutant::InstallBlocksFirst, 105, "D4 stored data is readable"),
+        (Mutant::AcceptUncertifiedBlock, 78, "S5 certificate"),
+        (Mutant::InstallBlocksFirst, 315, "D4 stored data is readable"),
         (Mutant::UnsignedEpoch, 0, "S18 one domain"),
         (Mutant::UnsignedLedger, 0, "S18 one domain"),
         (Mutant::VoteAfterLostDisk, 111, "S16 silent after lost votes"),
         (Mutant::UnlimitedRepair, 354, "M5 repair within its budget"),
-        (Mutant::CheckClockOfReproposals, 15, "L1 progress"),
-        (Mutant::AttestBeforeDurable, 0, "D durable before sent"),
+        (Mutant::CheckClockOfReproposals, 165, "L1 progress"),
+        (Mutant::AttestBeforeDurable, 1, "D durable before sent"),
         (Mutant::ShowVoidAsOutcome, 27, "S14 outcome"),
         (Mutant::NewViewWithoutBatch, 6, "D durable before sent"),
-        (Mutant::SuspectOldVotes, 387, "L1 progress"),
+        (Mutant::SuspectOldVotes, 415, "L1 progress"),
     ]);
 }
 

@@ -153,6 +153,10 @@ mutants! {
     MessageWithoutRight "m117" "a message reaches a contract that the signer may not call"
     ClientOfIsItself "m118" "`client_of` takes every key for a first key"
     OneMemberAgrees "m119" "one member's signed answer counts as agreed"
+    TolerateBadService "m120" "bad service never ends a view"
+    ForgetLostRequests "m121" "a late request that expires takes its clock along"
+    IgnoreBlockTime "m122" "old block times are no bad service"
+    KeepLateRequests "m123" "a backup does not plead with late requests"
 }
 
 #[cfg(feature = "mutants")]

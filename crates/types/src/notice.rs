@@ -93,17 +93,14 @@ pub enum Suspicion {
     Silence,
     /// Two statements of the primary contradict each other.
     Misbehaviour,
-    /// The primary's proposals have bad timestamps. Either a timestamp is too old (N2), or the
-    /// primary proposes empty batches too often: less than half a `tick` apart (K6). A timestamp is
-    /// too old if it lags this replica's clock by more than the view timeout plus twice
-    /// `max-clock-skew`.
+    /// The primary's proposals have bad timestamps. Only releases up to 0.3.0 give this reason.
     BadTime,
     /// The replica restarted during this view, and may have sent PREPAREs that never reached its
     /// log. To avoid contradicting itself, it sends no new PREPARE for any slot in which it may
     /// already have voted. Without this replica's PREPAREs, the view may lack a quorum (D7).
     Abstention,
     /// A request has waited several times as long as a commit usually takes, and the primary has
-    /// still not proposed it (V12).
+    /// still not proposed it (V12). Or the view has served badly for too long (V14).
     Slow,
     /// Another member has already moved to the next view, so its vote is missing in the current
     /// view. The replica wants to join that member in the next view (V13).

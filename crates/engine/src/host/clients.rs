@@ -3,9 +3,10 @@
 
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
+use crate::handed_over::takes;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
 use quorate_ledger::{Account, Admission, AdmissionControl, ExecutedBlock};
-use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Report, Verdict};
+use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
@@ -90,8 +91,7 @@ impl<S: Signer> Host<S> {
             && !self.replica.has_request(&transaction.id())
     }
 
-    /// C2: takes the transactions that a peer has forwarded. A backup will time them, so it applies the same
-    /// rules as for a client.
+    /// C2: takes the transactions that a peer has forwarded.
     pub(super) fn on_forward(
         &mut self,
         now: Now,
@@ -99,23 +99,12 @@ impl<S: Signer> Host<S> {
         message: Verified<CheckedMessage>,
         output: &mut Output,
     ) {
-        let (leads, mut doubtful) = (self.status.active && self.status.primary == self.status.me, Vec::new());
+        let leads = self.status.active && self.status.primary == self.status.me;
         if leads {
             self.handed_over.keep_early(from, &message, &self.admission);
         }
-        let message = message.retain_transactions(|one| {
-            match self.handed_over.takes(from, one, &self.admission, now.wall) {
-                Some(Admission::Ok) => return true,
-                // A copy that another member sent first may end void through no fault of this one.
-                Some(_) if leads => {
-                    doubtful.extend(Some(one.id()).filter(|id| !self.replica.has_request(id)))
-                }
-                _ => return false,
-            }
-            true
-        });
+        let message = message.retain_transactions(|one| takes(leads, one, &self.admission, now.wall));
         self.input(now, Input::Message { from, message }, output);
-        self.handed_over.doubt(from, doubtful.into_iter().filter(|id| self.replica.has_request(id)));
     }
 
     /// C5: passes `requests` to the core. The client of one that finds no room gets `Busy`.
@@ -213,9 +202,6 @@ impl<S: Signer> Host<S> {
         };
         self.recent.add(block.sealed.clone());
         self.input(now, Input::Executed(execution), output);
-        for member in self.handed_over.judge(&block, |id| self.replica.has_request(id)) {
-            output.outbox.report(Report::VoidHandover { member });
-        }
         for (member, forward) in self.handed_over.take_early(&block) {
             self.on_forward(now, member, forward, output);
         }

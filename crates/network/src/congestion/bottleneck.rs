@@ -20,7 +20,19 @@ const STAGGER: Duration = Duration::from_secs(5);
 /// No packet leaves the process, so all ends can have one address.
 const ADDRESS: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 1));
 
-pub(super) type Control = Arc<dyn ControllerFactory + Send + Sync>;
+pub(super) type Control = Arc<TransportConfig>;
+
+/// The settings of a node.
+pub(super) fn own() -> Control {
+    crate::network::transport(&[2 << 20; 3])
+}
+
+/// quinn's defaults, with `controller`.
+pub(super) fn foreign(controller: impl ControllerFactory + Send + Sync + 'static) -> Control {
+    let mut transport = TransportConfig::default();
+    transport.congestion_controller_factory(Arc::new(controller)).stream_receive_window((2_u32 << 20).into());
+    Arc::new(transport)
+}
 
 /// A link with a round trip of 80 ms.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +41,21 @@ pub(super) struct Bottleneck {
     /// A packet that would wait longer is dropped.
     pub(super) buffer_ms: u64,
     pub(super) loss_percent: u64,
+    /// Each packet takes up to this much longer, and may then overtake others.
+    pub(super) jitter_ms: u64,
+    pub(super) reorders: bool,
+    /// For this long after the start, the round trip is half as long.
+    pub(super) short_route_ms: u64,
 }
+
+pub(super) const CLEAN: Bottleneck = Bottleneck {
+    mbits: 10,
+    buffer_ms: 100,
+    loss_percent: 0,
+    jitter_ms: 0,
+    reorders: false,
+    short_route_ms: 0,
+};
 
 struct End {
     endpoint: Endpoint,
@@ -87,7 +113,7 @@ impl End {
     }
 }
 
-fn connect(control: Control, now: Instant) -> [End; 2] {
+fn connect(transport: Control, now: Instant) -> [End; 2] {
     let key = |seed| Ed25519Signer::from_seed(&[seed; 32]);
     let member = |index: u8| Member {
         name: format!("node{index}"),
@@ -99,9 +125,6 @@ fn connect(control: Control, now: Instant) -> [End; 2] {
         Arc::new(Members::new(LedgerId([0; 32]), Epoch::ZERO, 0, [0, 1].map(member).into()).unwrap());
     let [sender, receiver] = [0, 1]
         .map(|index| Identity::new(&key(index), members.clone(), ReplicaId::new(index.into())).unwrap());
-    let mut transport = TransportConfig::default();
-    transport.congestion_controller_factory(control).stream_receive_window((2_u32 << 20).into());
-    let transport = Arc::new(transport);
     let mut client = ClientConfig::new(Arc::new(sender.client(ReplicaId::new(1)).unwrap()));
     let mut server = ServerConfig::with_crypto(Arc::new(receiver.server().unwrap()));
     client.transport_config(transport.clone());
@@ -124,16 +147,26 @@ impl Bottleneck {
                 flows.push(connect(controls[flows.len()].clone(), now));
             }
             for ([sender, receiver], delivered) in flows.iter_mut().zip(&mut delivered) {
+                let is_short = now < start + Duration::from_millis(self.short_route_ms);
+                let delay = if is_short { DELAY / 2 } else { DELAY };
                 sender.write();
                 for packet in sender.turn(now) {
                     random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                     let is_full = free > now + Duration::from_millis(self.buffer_ms);
                     if !is_full && (random >> 32) % 100 >= self.loss_percent {
                         free = free.max(now) + Duration::from_nanos(8_000 * packet.len() as u64) / self.mbits;
-                        receiver.inbox.push_back((free + DELAY, packet));
+                        let due = free
+                            + delay
+                            + Duration::from_micros((random >> 12) % (1_000 * self.jitter_ms + 1));
+                        let overtaken = receiver
+                            .inbox
+                            .iter()
+                            .rev()
+                            .take_while(|(other, _)| self.reorders && *other > due);
+                        receiver.inbox.insert(receiver.inbox.len() - overtaken.count(), (due, packet));
                     }
                 }
-                sender.inbox.extend(receiver.turn(now).into_iter().map(|packet| (now + DELAY, packet)));
+                sender.inbox.extend(receiver.turn(now).into_iter().map(|packet| (now + delay, packet)));
                 *delivered += receiver.read() as u64 * u64::from(now >= warm);
             }
             now += STEP;

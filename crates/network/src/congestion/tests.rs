@@ -1,4 +1,4 @@
-use super::bottleneck::{Bottleneck, Control};
+use super::bottleneck::{Bottleneck, CLEAN, Control, foreign, own};
 use super::*;
 use quinn::congestion::BbrConfig;
 
@@ -7,8 +7,12 @@ fn is_congested(nth: u64, millis: u64) -> bool {
     let now = Instant::now();
     let mut path = Path::new(now);
     path.acknowledged(now, 1_400, [Duration::from_millis(80); 2]);
-    (0..100).any(|_| {
-        path.acknowledged(now, nth * 1_400, [Duration::from_millis(millis); 2]);
+    (0..100).any(|round| {
+        path.acknowledged(
+            now + Duration::from_millis(10 * round),
+            nth * 1_400,
+            [Duration::from_millis(millis); 2],
+        );
         path.is_congested(1_400)
     })
 }
@@ -22,10 +26,10 @@ fn only_a_little_loss_without_a_queue_is_overlooked() {
 /// Returns the percent of a link that `control` uses alone with 1 % loss, and the least that it leaves to a
 /// flow of plain Cubic.
 fn measure(name: &str, control: &Control) -> (u64, u64) {
-    let [lossy] = Bottleneck { mbits: 10, buffer_ms: 100, loss_percent: 1 }.shares([control.clone()], 10);
+    let [lossy] = Bottleneck { loss_percent: 1, ..CLEAN }.shares([control.clone()], 10);
     let left = [10, 30, 100, 300].map(|buffer_ms| {
-        let link = Bottleneck { mbits: 10, buffer_ms, loss_percent: 0 };
-        link.shares([Arc::new(CubicConfig::default()), control.clone()], 30)[0]
+        let link = Bottleneck { buffer_ms, ..CLEAN };
+        link.shares([foreign(CubicConfig::default()), control.clone()], 30)[0]
     });
     println!("{name} uses {lossy} % of a lossy link, and leaves {left:?} % to Cubic");
     (lossy, left.into_iter().min().unwrap())
@@ -34,9 +38,23 @@ fn measure(name: &str, control: &Control) -> (u64, u64) {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn a_lossy_link_is_filled_and_a_foreign_flow_does_not_starve() {
-    let own = measure("this controller", &(Arc::new(Factory) as Control));
-    let cubic = measure("Cubic", &(Arc::new(CubicConfig::default()) as Control));
-    let bbr = measure("BBR", &(Arc::new(BbrConfig::default()) as Control));
+    let own = measure("this controller", &own());
+    let cubic = measure("Cubic", &foreign(CubicConfig::default()));
+    let bbr = measure("BBR", &foreign(BbrConfig::default()));
     assert!(own.0 >= 85 && own.1 >= 8, "{own:?}");
     assert!(cubic.0 < own.0 / 2 && bbr.1 < own.1, "one of quinn's controllers would now do");
+}
+
+#[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
+fn jitter_reordering_and_a_longer_route_leave_most_of_a_link() {
+    let lossy = Bottleneck { loss_percent: 1, ..CLEAN };
+    let used = [
+        Bottleneck { jitter_ms: 20, reorders: true, ..CLEAN },
+        Bottleneck { jitter_ms: 40, ..lossy },
+        Bottleneck { short_route_ms: 1_000, ..lossy },
+    ]
+    .map(|link| link.shares([own()], 10)[0]);
+    println!("{used:?} %");
+    assert!(used.iter().all(|percent| *percent >= 75), "{used:?}");
 }

@@ -6,7 +6,7 @@ use crate::diagnostics::stall::results_text;
 use crate::pipeline::pair::{self, needed_in_touch};
 use crate::pipeline::shared::{MAX_SILENCE_MS, Shared};
 use futures_util::stream::{BoxStream, StreamExt, unfold};
-use quorate_pbft::Phase;
+use quorate_pbft::{BadService, Phase, ReplicaStatus};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::{Request, Response, Status};
@@ -46,9 +46,9 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
         ));
     }
     match status.phase {
-        Phase::Normal => pair::obstacle(shared.trust.members(), &status).or_else(|| {
-            why_no_quorum(reachable, needed, shared.silence_ms()).map(|why| in_role(shared, why))
-        }),
+        Phase::Normal => pair::obstacle(shared.trust.members(), &status)
+            .or_else(|| why_no_quorum(reachable, needed, shared.silence_ms()).map(|why| in_role(shared, why)))
+            .or_else(|| bad_service(shared, &status)),
         Phase::Starting => Some(super::status::why_starting(shared, &status)),
         Phase::ViewChange => Some(format!("waits for view {} to begin", status.view)),
         Phase::CatchingUp => Some(format!("catching up from block {}", status.executed)),
@@ -58,6 +58,15 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
         Phase::Learner => Some("does not vote: its log lacks votes that it has sent".to_owned()),
         Phase::Halted => Some("stopped voting: its ledger contradicts a certificate".to_owned()),
     }
+}
+
+/// V14: what is wrong with the primary's service, if that has lasted. A replica that catches up cannot tell.
+pub(super) fn bad_service(shared: &Shared, status: &ReplicaStatus) -> Option<String> {
+    let what = match status.bad_service.filter(|_| status.phase == Phase::Normal)? {
+        BadService::OldTime => "ledger time stays behind",
+        _ => "transactions keep waiting too long",
+    };
+    Some(format!("{what} under the primary {}", shared.member_name(status.primary)))
 }
 
 /// For a standby, the only quorum is the primary.

@@ -3,7 +3,7 @@
 
 use crate::api::access::spare_operator_keys;
 use crate::api::auth::Reader;
-use crate::api::health::{SEALED, why_not_ready};
+use crate::api::health::{SEALED, bad_service, why_not_ready};
 use crate::api::service::Service;
 use crate::diagnostics::metrics::process_usage;
 use crate::diagnostics::names::suspicion_name;
@@ -203,7 +203,8 @@ impl Service {
 }
 
 fn alarms(shared: &Shared, ledger_time_ms: u64) -> Vec<v1::Alarm> {
-    [(alarm::DISK_SPACE, shared.disk_alarm()), (alarm::SLOW_DISK, shared.metrics.slow_disk())]
+    let service = (alarm::BAD_SERVICE, bad_service(shared, &shared.status()));
+    [(alarm::DISK_SPACE, shared.disk_alarm()), (alarm::SLOW_DISK, shared.metrics.slow_disk()), service]
         .into_iter()
         .map(|(kind, text)| Some(v1::Alarm::new(kind, text?)))
         .chain(shared.history.alarms())

@@ -82,6 +82,7 @@ pub struct Metrics {
     quorum: Gauge,
     connected: Gauge,
     view_timeout: Seconds,
+    bad_service: Gauge,
     view_changes: Family<ReasonLabel, Counter>,
     evidence: Family<PeerLabel, Counter>,
     block_transactions: Histogram,
@@ -232,6 +233,11 @@ impl Metrics {
                 r,
                 "consensus_view_timeout_seconds",
                 "how long this node waits for a view to begin or a proposal to commit before asking for the next view",
+            ),
+            bad_service: gauge(
+                r,
+                "consensus_bad_service",
+                "1 while transactions keep waiting too long under this primary, or ledger time stays behind",
             ),
             view_changes: family!(
                 r,
@@ -504,6 +510,7 @@ impl Metrics {
         set(&self.quorum, quorum as u64);
         set(&self.connected, connected as u64);
         self.view_timeout.set(Duration::from_millis(status.view_timeout_ms).as_secs_f64());
+        set(&self.bad_service, u64::from(status.bad_service.is_some()));
         set(&self.pool_requests, status.pool_requests as u64);
         set(&self.pool_bytes, status.pool_bytes as u64);
     }

@@ -146,7 +146,8 @@ impl Dispatcher {
             // that it can pass the state on for installation.
             Effect::InstallState { seq } => post(&self.core, CoreInput::Event(Event::InstallState { seq })),
             Effect::SupplyBlocks { to, from } => {
-                post(&self.execution, ExecutionInput::ReadBlocks { to, from });
+                // If the queue is full, the request is dropped. The peer then asks again.
+                let _ = self.state_server.try_send(StateInput::ReadBlocks { to, from });
             }
             Effect::Report(report) => reports::publish(&self.shared, &report),
         }

@@ -14,10 +14,9 @@ use quorate_codec::Caps;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
 use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
-use quorate_storage::state::is_damage;
-use quorate_storage::steps::{self, BlockStoreRestart, PeerBlocks};
+use quorate_storage::steps::{self, BlockStoreRestart};
 use quorate_storage::{BlockStore, RealDisk, StateStore};
-use quorate_types::{ReplicaId, Seq, TransactionResult};
+use quorate_types::{Seq, TransactionResult};
 use std::sync::Arc;
 
 /// The stores of the ledger, and the state machine that executes blocks.
@@ -72,11 +71,6 @@ pub(crate) fn run(
                 shared.set_proven(machine.height());
                 shared.history.installed();
                 post(core, CoreInput::Event(installed));
-            }
-            ExecutionInput::ReadBlocks { to, from } => {
-                if let Some(event) = read_blocks(shared, to, from) {
-                    post(core, CoreInput::Event(event));
-                }
             }
             ExecutionInput::Stop => {
                 drop((upkeep, checkpoints));
@@ -147,21 +141,6 @@ fn install(
     match steps::install(fetched, machine, replace_state, begin_blocks) {
         Ok((installed, admission)) => Event::Installed { installed: Box::new(installed), admission },
         Err(error) => disk_failed("blocks", &error),
-    }
-}
-
-/// Reads certified blocks for a peer.
-fn read_blocks(shared: &Shared, to: ReplicaId, from: Seq) -> Option<Event> {
-    let parameters = &shared.trust.genesis().parameters;
-    let read = shared.with_blocks(|blocks| steps::blocks_for_peer(blocks, from, parameters)).ok()?;
-    match read {
-        Ok(PeerBlocks::Gone { first }) => Some(Event::BlocksGone { to, first }),
-        Ok(PeerBlocks::Blocks(blocks)) => Some(Event::BlocksRead { to, blocks }),
-        Err(error) => {
-            tracing::error!(event = "block_read_failed", %error, "cannot read blocks");
-            // The peer then asks the others. If f + 1 lack the block, it fetches a state (T1).
-            is_damage(&error).then(|| Event::BlocksGone { to, first: from.next() })
-        }
     }
 }
 

@@ -64,10 +64,6 @@ pub(crate) enum ExecutionInput {
         certificate: Option<BlockCertificate>,
     },
     Certificate(BlockCertificate),
-    ReadBlocks {
-        to: ReplicaId,
-        from: Seq,
-    },
     /// Replace the executed state with a fetched one (T3).
     Install(Box<StateProof>),
     /// Make all written blocks durable, and end the thread, which returns the open stores.
@@ -78,6 +74,8 @@ pub(crate) enum ExecutionInput {
 pub(crate) enum StateInput {
     /// Read a part of the state for a peer.
     ReadForPeer { to: ReplicaId, fetch: Fetch },
+    /// Read certified blocks for a peer.
+    ReadBlocks { to: ReplicaId, from: Seq },
     /// Read a part of the state for a client.
     ReadForClient { fetch: Fetch, to: oneshot::Sender<Option<Message>> },
     /// Read the certificate that ended `epoch`, for a peer that is still in that epoch.

@@ -55,18 +55,12 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
         }
         Report::Suspects { view, suspicion } => {
             let primary = shared.member_name(shared.trust.members().primary(*view));
-            let why = match suspicion {
-                quorate_types::Suspicion::BadTime => {
-                    ", whose proposals have a wrong time; to compare the clocks, run: quorate status"
-                }
-                _ => "",
-            };
             tracing::warn!(
                 event = "suspects",
                 %view,
                 ?suspicion,
                 primary,
-                "view {view}: this replica asks the others to replace the primary, {primary}{why}"
+                "view {view}: this replica asks the others to replace the primary, {primary}"
             );
         }
         Report::SuspicionWithdrawn { view } => {
@@ -80,15 +74,6 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
         }
         Report::StateInstalled { seq } => {
             tracing::info!(event = "state_installed", %seq, "installed the state after block {seq}");
-        }
-        Report::VoidHandover { member } => {
-            let name = shared.member_name(*member);
-            shared.metrics.bad_message(name);
-            tracing::warn!(
-                event = "void_handover",
-                peer = name,
-                "{name} has handed over a transaction that no correct node admits: ask its operator to check that node"
-            );
         }
         Report::CaughtUp { at } => tracing::info!(event = "caught_up", %at, "caught up at block {at}"),
         Report::EvidenceFound(evidence) => {

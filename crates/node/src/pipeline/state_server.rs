@@ -1,9 +1,12 @@
-//! The state server: a thread that reads parts of a checkpoint's state for peers and clients (T2).
-//! Execution does not wait for this thread.
+//! The state server: a thread that reads parts of a checkpoint's state for peers and clients (T2), and blocks
+//! for peers (T1). Execution does not wait for this thread.
+
+mod block_reads;
 
 use crate::pipeline::channel::{Receiver, Sender, lock, post};
 use crate::pipeline::inputs::{CoreInput, StateInput};
 use crate::pipeline::shared::Shared;
+use block_reads::BlockReads;
 use quorate_codec::Caps;
 use quorate_engine::Event;
 use quorate_storage::{CertifiedHeaders, StateStore, StateSupply, SupplyError};
@@ -23,8 +26,20 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     let mut supply = StateSupply::new(&Caps::new(shared.trust.members(), &shared.trust.genesis().parameters));
     let started = Instant::now();
+    let (mut block_reads, mut last_state) = (BlockReads::default(), started);
     loop {
-        let next = input.recv_timeout(IDLE_LIMIT);
+        block_reads.serve(Instant::now, |to, from| {
+            if let Some(event) = block_reads::read(shared, to, from) {
+                post(core, CoreInput::Event(event));
+            }
+        });
+        let next = input.recv_timeout(block_reads.pause(Instant::now()).unwrap_or(IDLE_LIMIT));
+        if last_state.elapsed() >= IDLE_LIMIT {
+            supply.forget();
+        }
+        if matches!(next, Ok(StateInput::ReadForPeer { .. } | StateInput::ReadForClient { .. })) {
+            last_state = Instant::now();
+        }
         supply.set_time(started.elapsed());
         match next {
             Ok(StateInput::ReadForPeer { .. }) if is_before_epoch(shared, &store) => {}
@@ -39,6 +54,7 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
                 Err(ReadError::Failed) => {}
                 Err(ReadError::Closed) => return,
             },
+            Ok(StateInput::ReadBlocks { to, from }) => block_reads.ask(to, from),
             Ok(StateInput::ReadHandover { to, epoch }) => match shared.handovers.get(epoch) {
                 Ok(Some(Handover { certificate, .. })) => {
                     post(core, CoreInput::Event(Event::HandoverRead { to, certificate }));
@@ -48,7 +64,7 @@ pub(crate) fn run(shared: &Arc<Shared>, input: &Receiver<StateInput>, core: &Sen
                     tracing::error!(event = "handover_read_failed", %error, "cannot read a handover")
                 }
             },
-            Err(RecvTimeoutError::Timeout) => supply.forget(),
+            Err(RecvTimeoutError::Timeout) => {}
             Ok(StateInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
         }
     }

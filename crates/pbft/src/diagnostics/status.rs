@@ -1,6 +1,7 @@
 //! The status that a replica reports about itself. `quorate status` and the metrics display this
 //! status. The host also uses it to filter incoming messages before they reach the core.
 
+use crate::view::service::BadService;
 use quorate_types::{Epoch, ReplicaId, Seq, Suspicion, View};
 
 /// A replica's progress and current activity.
@@ -38,6 +39,8 @@ pub struct ReplicaStatus {
     /// that is not committed yet.
     pub waiting: bool,
     pub suspicion: Option<Suspicion>,
+    /// What is wrong with the view's service, if that has lasted for half of what ends a view (V14).
+    pub bad_service: Option<BadService>,
     /// Whether another member suspects the primary of this view.
     pub doubted: bool,
     pub view_timeout_ms: u64,

@@ -89,9 +89,9 @@ pub enum WaitTimer {
     Request,
     /// The replica suspects the primary of being slow (V12).
     Order,
-    /// The replica moves on to the next view (V6).
+    /// The replica suspects the view that it waits for (V6).
     NewView,
-    /// The replica asks another peer for blocks (T1).
+    /// The replica asks for blocks again (T1).
     Fetch,
 }
 
@@ -194,7 +194,7 @@ impl<S: Signer> Replica<S> {
     }
 
     fn known_suspicions(&self) -> Vec<(ReplicaId, Suspicion)> {
-        let own = self.view.suspicion().map(|suspicion| (self.me(), suspicion));
+        let own = self.suspicion().map(|suspicion| (self.me(), suspicion));
         self.peers.suspicions(self.view.number()).chain(own).collect()
     }
 

@@ -1,7 +1,6 @@
 //! The normal case: PRE-PREPARE, PREPARE and COMMIT (N2 – N6).
 
 use crate::normal::slot::{PrePrepare, Tallied, Vote, tally};
-use crate::normal::weight::crossing_time;
 use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
@@ -14,7 +13,10 @@ use quorate_types::{
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+
+/// From this size on, a backup takes no proposal more than `depth` slots ahead. A correct primary's pace (N1)
+/// keeps far less under way.
+const UNCOMMITTED_BYTES: usize = 16 << 20;
 
 impl<S: Signer> Replica<S> {
     /// N2: handles a PRE-PREPARE with its batch. The primary signed the PRE-PREPARE, but any peer
@@ -48,21 +50,32 @@ impl<S: Signer> Replica<S> {
             let message = quorate_crypto::CheckedMessage::Proposal { pre_prepare, batch };
             return self.buffer_beyond_window(from, seq, message);
         }
+        if seq > self.progress.committed().plus(self.config.parameters.depth) && self.holds_too_much() {
+            return Verdict::Ignored(Ignored::TooFarAhead);
+        }
         let proposed = PrePrepare { view, digest, signature: pre_prepare.signature };
         if let Some(verdict) = self.note_pre_prepare(seq, proposed, out) {
             return verdict;
         }
         self.check_primary_clock(now, seq, batch.batch().time, out);
         if from == self.primary() {
-            self.note_delivery(seq, batch.batch().size(), now.monotonic);
+            self.arrivals.note_delivery(seq, now.monotonic);
         }
-        let verdict = self.check_batch(now, seq, from, &batch, out);
+        let verdict = self.check_batch(now, &batch);
         self.hold_batch(seq, batch);
         if verdict == Verdict::Accepted {
             self.accept(now, seq, digest, out);
         }
         self.advance(seq, out);
         verdict
+    }
+
+    /// N2: whether the batches of this view's uncommitted proposals have reached their limit.
+    fn holds_too_much(&self) -> bool {
+        let open = self.slots.range(self.progress.committed().next()..).map(|(_, slot)| slot);
+        let batches =
+            open.flat_map(|slot| slot.pre_prepares.iter().filter_map(|one| slot.batches.get(&one.digest)));
+        batches.map(|batch| batch.batch().size()).sum::<usize>() >= UNCOMMITTED_BYTES
     }
 
     /// Keeps the primary's PRE-PREPARE. Two PRE-PREPAREs with different digests for one slot prove
@@ -97,14 +110,7 @@ impl<S: Signer> Replica<S> {
 
     /// N2: performs the batch checks that do not depend on the ledger's state. The remaining checks
     /// happen during execution.
-    pub(crate) fn check_batch(
-        &mut self,
-        now: Now,
-        seq: Seq,
-        from: ReplicaId,
-        hashed: &HashedBatch,
-        out: &mut Outbox,
-    ) -> Verdict {
+    pub(crate) fn check_batch(&self, now: Now, hashed: &HashedBatch) -> Verdict {
         let parameters = &self.config.parameters;
         let batch = hashed.batch();
         let mut ids = BTreeSet::new();
@@ -125,39 +131,7 @@ impl<S: Signer> Replica<S> {
         if batch.time.0 > now.wall.0.saturating_add(skew) {
             return Verdict::Ignored(Ignored::Clock);
         }
-        // A replica checks held proposals again until it has executed them, with itself as `from`.
-        let first_hand =
-            from == self.primary() && from != self.me() && seq > self.highest_other_proposal(seq);
-        // The quorum sets the pace, so proposals queue on a slower link. The backups that were first judge them.
-        let is_judged = seq <= self.progress.committed().max(self.attestations.agreed);
-        if first_hand
-            && !is_judged
-            && batch.time.0.saturating_add(self.allowed_lag_ms(batch.size())) < now.wall.0
-        {
-            self.suspect(Suspicion::BadTime, out);
-        }
         Verdict::Accepted
-    }
-
-    /// N2: how many milliseconds the timestamp of a new proposal may lag behind this replica's
-    /// clock. The limit is twice the allowed skew plus one view timeout (V6). The skew counts twice
-    /// because the primary's clock may be slow while this replica's clock is fast. The view timeout
-    /// covers how long a correct proposal may take to reach a busy replica and be handled there. Its
-    /// `bytes` add their time on the link.
-    fn allowed_lag_ms(&self, bytes: usize) -> u64 {
-        let timeout = self.view.timeout() + crossing_time(bytes, self.view.timeout());
-        let timeout = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-        (2 * self.config.parameters.max_clock_skew_ms).saturating_add(timeout)
-    }
-
-    /// The highest slot other than `seq` that has a proposal. The caller uses it to tell whether
-    /// `seq` is the newest proposal. This matters when a proposal's timestamp is too old: a backup
-    /// then suspects the primary only if the proposal is the newest (N2). An earlier proposal may
-    /// have an old timestamp merely because it was retransmitted.
-    fn highest_other_proposal(&self, seq: Seq) -> Seq {
-        let others =
-            self.slots.iter().rev().find(|(other, slot)| **other != seq && !slot.pre_prepares.is_empty());
-        others.map_or(Seq::ZERO, |(other, _)| *other)
     }
 
     /// N3: records the proposal, then sends PREPARE.
@@ -183,24 +157,8 @@ impl<S: Signer> Replica<S> {
             hit("a restarted replica abstains");
             return;
         }
-        self.note_empty_batch(now, &batch, out);
         self.record_proposal(seq, digest, &batch, out);
         self.send_vote(Statement::Prepare { view: self.view.number(), seq, digest }, out);
-    }
-
-    /// K6: suspects a primary that proposes empty batches too often. A correct primary proposes at
-    /// most one per tick (`tick_ms`). The replica suspects the primary if two arrive less than half
-    /// a tick apart. The threshold is only half a tick because network delays can bring two such
-    /// batches closer together.
-    fn note_empty_batch(&mut self, now: Now, batch: &HashedBatch, out: &mut Outbox) {
-        if !batch.batch().transactions.is_empty() {
-            return;
-        }
-        let half_tick = Duration::from_millis(self.config.parameters.tick_ms / 2);
-        if self.last_empty.is_some_and(|last| now.monotonic.since(last) < half_tick) {
-            self.suspect(Suspicion::BadTime, out);
-        }
-        self.last_empty = Some(now.monotonic);
     }
 
     /// Writes the accepted proposal and its batch to the log. Section D of `docs/internals/protocol.md`
@@ -408,7 +366,7 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let Some(batch) = slot.batches.get(&digest).cloned() else { return };
-        if self.check_batch(now, seq, self.me(), &batch, out) == Verdict::Accepted {
+        if self.check_batch(now, &batch) == Verdict::Accepted {
             self.accept(now, seq, digest, out);
         }
     }

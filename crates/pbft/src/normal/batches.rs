@@ -78,9 +78,9 @@ impl<S: Signer> Replica<S> {
             return out.broadcast(fetch);
         }
         // A replica that is behind fetches the certified blocks from one peer (T1), and needs no second source.
-        let ahead = Vec::from_iter(self.peers.status.iter().filter(|(_, status)| status.certified >= seq));
-        if ahead.len() >= self.peers.status.len().clamp(1, self.quorums().weak()) {
-            self.peers.fetch.hint.get_or_insert(*ahead[0].0);
+        let ahead = self.peers.status.values().filter(|status| status.certified >= seq).count();
+        if ahead >= self.peers.status.len().clamp(1, self.quorums().weak()) {
+            self.peers.fetch.is_wanted = true;
             return;
         }
         // Ask the primary first, which knows what it has sent. Each doubling of the wait adds a peer, and
@@ -90,7 +90,8 @@ impl<S: Signer> Replica<S> {
         };
         let mut peers = Vec::from_iter(ReplicaId::all(self.n()).filter(|peer| *peer != self.me()));
         peers.sort_by_key(|peer| (*peer != self.primary(), !has_voted(*peer)));
-        let looks = self.arrivals.looks.entry(seq).or_default();
+        let first_look = u32::from(self.is_left_out());
+        let looks = self.arrivals.looks.entry(seq).or_insert(first_look);
         *looks = looks.saturating_add(1);
         let count = if *looks < LOOKS_UNTIL_ALL { looks.ilog2() as usize + 1 } else { peers.len() };
         peers.into_iter().take(count).for_each(|peer| out.send(peer, fetch.clone()));

@@ -6,7 +6,6 @@ use crate::normal::senders::Senders;
 use crate::normal::uplink::Uplink;
 use crate::normal::weight::{Weight, crossing_time};
 use crate::outbox::Outbox;
-use crate::recovery::copies::Item;
 use crate::replica::Replica;
 use crate::timers::Timer;
 use quorate_crypto::Signer;
@@ -42,10 +41,14 @@ impl<S: Signer> Replica<S> {
         (self.config.parameters.view_timeout() / 2).max(self.lane.round_trip * ROUND_TRIPS)
     }
 
+    /// C6: the last block that a quorum is known to have executed.
+    pub(crate) fn done(&self) -> Seq {
+        self.attestations.agreed.max(self.attestations.proven()).max(self.progress.stable_checkpoint())
+    }
+
     /// C6: frees the credit of the blocks that a quorum has executed, even if this replica has not.
     fn free_credit(&mut self, now: Monotonic) {
-        let done =
-            self.attestations.agreed.max(self.attestations.proven()).max(self.progress.stable_checkpoint());
+        let done = self.done();
         let (horizon, executed, leads) = (self.horizon(), self.progress.executed(), self.is_primary());
         let flow = &mut self.pool.flow;
         flow.credit.finish(done, now, horizon);
@@ -63,7 +66,7 @@ impl<S: Signer> Replica<S> {
     }
 
     fn confirm_forwards(&mut self, now: Monotonic, out: &mut Outbox) {
-        let (primary, times) = (self.primary(), (self.horizon(), self.view.timeout()));
+        let (primary, times) = (self.primary(), (self.horizon(), self.config.parameters.view_timeout()));
         self.lane.uplink.confirm(now, times, |since| self.copies.forwards_arrived(primary, since, now, out));
     }
 
@@ -129,6 +132,7 @@ impl<S: Signer> Replica<S> {
         if self.lane.pleaded || self.lane_is_late(now.monotonic) {
             self.plead(now, out);
         }
+        self.plead_with_late(now.monotonic, out);
     }
 
     /// C7: sends the lane to the primary again, and its first floor to all other members. They then time
@@ -140,19 +144,26 @@ impl<S: Signer> Replica<S> {
         }
     }
 
+    /// V14: sends the other backups the oldest floor of the late requests, proposed or not.
+    fn plead_with_late(&mut self, now: Monotonic, out: &mut Outbox) {
+        let Some(after) = self.pleads_after(now).filter(|_| !mutant(Mutant::KeepLateRequests)) else {
+            return;
+        };
+        let late = self.pool.uncommitted(self.progress.committed());
+        let late = late.take_while(|(_, since)| now.since(*since) >= after).map(|(request, _)| request);
+        let (plea, spared) = (self.pool.first_of(late, Weight::FLOOR), [self.me(), self.primary()]);
+        for peer in ReplicaId::all(self.n()).filter(|peer| !spared.contains(peer)) {
+            if self.copies.allows(peer, &plea, now, out) {
+                self.forward(peer, plea.iter().map(|request| request.signed().clone()).collect(), out);
+            }
+        }
+    }
+
     pub(crate) fn resend_lane(&mut self, to: ReplicaId, now: Now, out: &mut Outbox) {
         let most =
             if to == self.primary() && self.view.is_active() { Weight::CEILING } else { Weight::FLOOR };
-        let (mut requests, mut weight) = (Vec::new(), Weight::default());
-        for (request, _) in self.pool.lane() {
-            if !weight.is_below(most) {
-                break;
-            }
-            weight += self.pool.weigh(request);
-            requests.push(request);
-        }
-        let Some(first) = requests.first() else { return };
-        if self.copies.allows(to, Item::Requests(first.id()), weight.bytes, now.monotonic, out) {
+        let requests = self.pool.first_of(self.pool.lane().map(|(request, _)| request), most);
+        if self.copies.allows(to, &requests, now.monotonic, out) {
             self.forward(to, requests.iter().map(|request| request.signed().clone()).collect(), out);
         }
     }

@@ -6,7 +6,7 @@
 //!                        at the primary: a queue for each member
 //! ```
 //!
-//! No timer runs for the waiting room. The primary owes a member only what is in its lane.
+//! No timer runs for the waiting room. The primary owes a member only what has left it.
 
 mod turns;
 
@@ -41,10 +41,17 @@ struct Request {
     own: Option<(Source, u64)>,
     /// If the request is in the lane: the readings at its handover.
     handed: Option<Readings>,
+    timed: Timed,
     /// The request's places in `RequestPool::ready`. Several members may hand over one request, and each
     /// times it.
     queued: Vec<(Option<ReplicaId>, u64)>,
 }
+
+/// An own request's key in `Flow::timed`: when it left the waiting room in this view, and a number for its order.
+#[derive(Clone, Copy, Debug, Default)]
+struct Timed(Option<(Monotonic, u64)>);
+
+crate::measured::alike!(Timed);
 
 /// The part of the pool that depends on measured times.
 #[derive(Clone, Debug, Default)]
@@ -55,6 +62,28 @@ pub(crate) struct Flow {
     pub(crate) pace: Credit<()>,
     /// The own requests that the last input removed without an outcome.
     pub(crate) dropped: Vec<HashedTransaction>,
+    /// Since when the oldest of them was timed.
+    pub(crate) lost: Option<Monotonic>,
+    /// V14: the own requests that have left the waiting room, by a handover or a proposal, and are not done.
+    timed: BTreeMap<(Monotonic, u64), TransactionId>,
+    /// The time of the present input.
+    now: Monotonic,
+}
+
+impl Flow {
+    fn start_timing(&mut self, request: &mut Request) {
+        request.timed.0.get_or_insert_with(|| {
+            let key = (self.now, self.timed.last_key_value().map_or(0, |((_, order), _)| order + 1));
+            self.timed.insert(key, request.transaction.id());
+            key
+        });
+    }
+
+    /// Returns since when `request` was timed.
+    fn stop_timing(&mut self, request: &mut Request) -> Option<Monotonic> {
+        let key = request.timed.0.take()?;
+        self.timed.remove(&key).map(|_| key.0)
+    }
 }
 
 crate::measured::alike!(Flow);
@@ -92,6 +121,11 @@ impl RequestPool {
         Self { place: Weight::of_place(parameters), ..Self::default() }
     }
 
+    pub(crate) fn begin_input(&mut self, now: Monotonic) {
+        self.flow.dropped.clear();
+        self.flow.now = now;
+    }
+
     pub(crate) fn weigh(&self, transaction: &HashedTransaction) -> Weight {
         self.place + Weight::of(transaction.signed()).above(self.place)
     }
@@ -122,6 +156,8 @@ impl RequestPool {
         self.keep(transaction, weight, now).own = Some((source, ticket));
         if waits {
             self.seat(&id);
+        } else if let Some(request) = self.requests.get_mut(&id) {
+            self.flow.start_timing(request);
         }
         Ok(())
     }
@@ -169,8 +205,8 @@ impl RequestPool {
     fn keep(&mut self, transaction: HashedTransaction, weight: Weight, since: Monotonic) -> &mut Request {
         let id = transaction.id();
         self.by_nonce.insert((transaction.signed().transaction.nonce(), id));
-        let new =
-            || Box::new(Request { transaction, weight, since, own: None, handed: None, queued: Vec::new() });
+        let (timed, queued) = (Timed::default(), Vec::new());
+        let new = || Box::new(Request { transaction, weight, since, own: None, handed: None, timed, queued });
         self.requests.entry(id).or_insert_with(new)
     }
 
@@ -204,6 +240,7 @@ impl RequestPool {
         request.queued.push((None, self.tickets));
         (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1)));
         credit.take(request.own?.0, request.weight);
+        self.flow.start_timing(request);
         Some(&request.transaction)
     }
 
@@ -214,6 +251,9 @@ impl RequestPool {
         for (owner, ticket) in request.queued.drain(..) {
             self.ready.remove(owner, ticket);
         }
+        if request.own.and(slot).is_some() {
+            self.flow.start_timing(request);
+        }
         match (request.own, request.handed.take(), slot) {
             (None, ..) => _ = self.forget(id),
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
@@ -223,13 +263,16 @@ impl RequestPool {
     }
 
     fn forget(&mut self, id: &TransactionId) -> Option<HashedTransaction> {
-        let request = self.requests.remove(id)?;
+        let mut request = self.requests.remove(id)?;
+        self.flow.stop_timing(&mut request);
         self.by_nonce.remove(&(request.transaction.signed().transaction.nonce(), *id));
         Some(request.transaction)
     }
 
     /// Removes a request that has no outcome.
     fn drop_request(&mut self, id: &TransactionId) {
+        let since = self.requests.get_mut(id).and_then(|request| self.flow.stop_timing(request));
+        self.flow.lost = self.flow.lost.into_iter().chain(since).min();
         self.dequeue(id, None);
         let own = self.forget(id);
         self.flow.dropped.extend(own);
@@ -285,6 +328,9 @@ impl RequestPool {
             self.seat(&id);
         }
         self.unassign_above(committed);
+        for id in std::mem::take(&mut self.flow.timed).into_values() {
+            self.requests.entry(id).and_modify(|request| request.timed = Timed::default());
+        }
         self.flow.credit.restart(committed);
         self.flow.pace.restart(committed);
         left
@@ -375,6 +421,46 @@ impl RequestPool {
     pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Readings)> {
         let requests = self.ready.of(None).map(|id| &self.requests[id]);
         requests.filter_map(|request| Some((&request.transaction, request.handed?)))
+    }
+
+    pub(crate) fn has_timed(&self) -> bool {
+        !self.flow.timed.is_empty()
+    }
+
+    /// V14: since when the oldest request is timed. Stops timing those in the slots up to `done`.
+    pub(crate) fn oldest_timed(&mut self, done: Seq) -> Option<Monotonic> {
+        loop {
+            let (&(since, _), id) = self.flow.timed.first_key_value()?;
+            if self.proposed.get(id).is_none_or(|seq| *seq > done) {
+                return Some(since);
+            }
+            self.flow.stop_timing(self.requests.get_mut(id)?);
+        }
+    }
+
+    /// The timed requests that are in no slot up to `committed`, oldest first, and since when each is timed.
+    pub(crate) fn uncommitted(
+        &self,
+        committed: Seq,
+    ) -> impl Iterator<Item = (&HashedTransaction, Monotonic)> {
+        let all = self.flow.timed.iter();
+        all.filter(move |(_, id)| self.proposed.get(id).is_none_or(|seq| *seq > committed))
+            .map(|((since, _), id)| (&self.requests[id].transaction, *since))
+    }
+
+    /// The first of `requests`, until their weight reaches `most`.
+    pub(crate) fn first_of<'r>(
+        &self,
+        requests: impl Iterator<Item = &'r HashedTransaction>,
+        most: Weight,
+    ) -> Vec<&'r HashedTransaction> {
+        let mut weight = Weight::default();
+        let fits = |request: &&HashedTransaction| {
+            let before = weight;
+            weight += self.weigh(request);
+            before.is_below(most)
+        };
+        requests.take_while(fits).collect()
     }
 
     pub(crate) fn lane_bytes(&self) -> usize {

@@ -18,8 +18,6 @@ pub(crate) struct Arrivals {
     announced: BTreeMap<ReplicaId, (u8, BTreeMap<Seq, usize>)>,
     /// The last announced proposal that a connection to the primary may have lost.
     pub(crate) lost: Seq,
-    /// Whether the primary has gained time by announcing more bytes than it sent.
-    has_lied: bool,
     /// The last proposal that the primary itself has delivered. Its stream keeps the order, so no lower one
     /// is on its way.
     delivered: Seq,
@@ -47,6 +45,15 @@ impl Arrivals {
         }
     }
 
+    /// Notes that the primary's proposal for `seq` has arrived.
+    pub(crate) fn note_delivery(&mut self, seq: Seq, now: Monotonic) {
+        if seq > self.delivered {
+            (self.delivered, self.awaited) = (seq, None);
+            self.recent.truncate(RECENT_PROPOSALS);
+            self.recent.push_front((seq, now));
+        }
+    }
+
     /// When the proposal for `seq` arrived, if that was lately.
     pub(crate) fn time_of(&self, seq: Seq) -> Option<Monotonic> {
         self.recent.iter().find(|(other, _)| *other == seq).map(|(_, at)| *at)
@@ -71,7 +78,7 @@ impl<S: Signer> Replica<S> {
     fn announcements(&self) -> Option<&BTreeMap<Seq, usize>> {
         let (view, slots) = self.arrivals.announced.get(&self.primary())?;
         let counts = *view == Signal::lowest_byte(self.view.number()) && self.view.is_active();
-        (counts && !self.arrivals.has_lied).then_some(slots)
+        counts.then_some(slots)
     }
 
     /// The highest slot that the primary has announced in this view.
@@ -82,22 +89,8 @@ impl<S: Signer> Replica<S> {
     /// How many bytes may cross the link until this replica has the batch for `seq`. If a connection has lost
     /// that batch, any later ones may come first.
     pub(crate) fn awaited_bytes(&self, seq: Seq) -> usize {
-        if self.arrivals.lost >= seq { usize::MAX } else { self.announced_bytes(seq) }
-    }
-
-    fn announced_bytes(&self, seq: Seq) -> usize {
-        self.announcements().and_then(|slots| slots.get(&seq).copied()).unwrap_or(0)
-    }
-
-    /// Notes that the primary's proposal for `seq` has arrived, with a batch of `bytes`.
-    pub(crate) fn note_delivery(&mut self, seq: Seq, bytes: usize, now: Monotonic) {
-        self.arrivals.has_lied |= bytes < self.announced_bytes(seq);
-        let arrivals = &mut self.arrivals;
-        if seq > arrivals.delivered {
-            (arrivals.delivered, arrivals.awaited) = (seq, None);
-            arrivals.recent.truncate(RECENT_PROPOSALS);
-            arrivals.recent.push_front((seq, now));
-        }
+        let announced = self.announcements().and_then(|slots| slots.get(&seq).copied());
+        if self.arrivals.lost >= seq { usize::MAX } else { announced.unwrap_or(0) }
     }
 
     /// When the next announced proposal must have crossed the slowest allowed link.
@@ -112,6 +105,12 @@ impl<S: Signer> Replica<S> {
             && seq <= self.announced()
             && !self.arrivals.is_late
             && !self.is_reproposed(seq)
+    }
+
+    /// Whether the last slot was committed without the primary's proposal or announcement. A replica that waited
+    /// for that primary in each slot would serve its own clients only a few times a second.
+    pub(crate) fn is_left_out(&self) -> bool {
+        self.arrivals.delivered.max(self.announced()) < self.progress.committed()
     }
 
     /// A faulty primary may announce and never send, so an announcement holds only until it is due.

@@ -49,7 +49,7 @@ impl<S: Signer> Replica<S> {
             self.catching_up = false;
             out.report(Report::CaughtUp { at: self.progress.executed() });
         }
-        let wanted = self.catching_up || self.peers.fetch.hint.is_some();
+        let wanted = self.catching_up || self.peers.fetch.is_wanted;
         if let Some(bytes) = self.peers.fetch.brought.take().filter(|_| wanted) {
             let fetch = &mut self.peers.fetch;
             // A peer keeps its turn while it keeps up with the slowest allowed link.
@@ -64,14 +64,15 @@ impl<S: Signer> Replica<S> {
     }
 
     pub(crate) fn on_fetch_timer(&mut self, now: Now, out: &mut Outbox) {
-        if !self.halted && (self.catching_up || self.peers.fetch.hint.is_some()) {
+        if !self.halted && (self.catching_up || self.peers.fetch.is_wanted) {
             self.fetch_blocks(now, out);
         }
     }
 
     /// Asks a peer for more blocks, unless enough slots are already queued for execution.
     fn fetch_blocks(&mut self, now: Now, out: &mut Outbox) {
-        self.timers.set(Timer::Fetch, now.monotonic.plus(self.config.tuning.fetch));
+        // A peer that has no newer block says nothing, so it is asked several times in its turn.
+        self.timers.set(Timer::Fetch, now.monotonic.plus(self.config.tuning.fetch / 4));
         if self.is_before_epoch()
             || self.progress.committed().above(self.progress.executed()) > limits::FETCH_BLOCKS as u64
         {
@@ -83,18 +84,13 @@ impl<S: Signer> Replica<S> {
         } else {
             self.progress.committed().next()
         };
-        // A STATUS from a peer that is ahead is a hint to fetch blocks from that peer. However, the
-        // peer may have pruned the blocks. Ignore the hint in that case, or this replica would keep
-        // asking the same peer in vain.
-        let hint = self.peers.fetch.hint.take().filter(|peer| !self.peers.lacks(*peer, from));
+        self.peers.fetch.is_wanted = false;
         // Only the peer that was asked last knows which blocks are on their way (R3), so ask it while its
-        // turn lasts. Then ignore a hint that points to it. Otherwise every FETCH could go to a faulty peer
-        // that keeps sending STATUS but never sends blocks.
+        // turn lasts.
         let asked = self.peers.fetch.asked;
         let source =
             asked.filter(|peer| now.monotonic < self.peers.fetch.until && !self.peers.lacks(*peer, from));
-        if let Some(peer) = source.or_else(|| self.new_source(hint.filter(|peer| Some(*peer) != asked), from))
-        {
+        if let Some(peer) = source.or_else(|| self.new_source(from)) {
             if source.is_none() {
                 let fetch = &mut self.peers.fetch;
                 (fetch.asked, fetch.since) = (Some(peer), now.monotonic);
@@ -105,10 +101,10 @@ impl<S: Signer> Replica<S> {
     }
 
     /// The primary's uplink sets the ledger's pace, so it gets a turn only after one that brought nothing.
-    fn new_source(&mut self, hint: Option<ReplicaId>, from: Seq) -> Option<ReplicaId> {
+    fn new_source(&mut self, from: Seq) -> Option<ReplicaId> {
         let fetch = &self.peers.fetch;
         let has_failed = fetch.asked.is_some() && fetch.until <= fetch.since.plus(self.config.tuning.fetch);
-        let (primary, first) = (self.primary(), hint.or_else(|| self.next_source(from))?);
+        let (primary, first) = (self.primary(), self.next_source(from)?);
         if first != primary || has_failed {
             return Some(first);
         }
@@ -123,7 +119,7 @@ impl<S: Signer> Replica<S> {
     /// another peer. Once f + 1 members have given this reply, this replica must fetch a state
     /// instead.
     pub(crate) fn on_pruned(&mut self, from: ReplicaId, first: Seq) -> Verdict {
-        if !self.catching_up && self.peers.fetch.hint.is_none() && !self.lacks_certificates() {
+        if !self.catching_up && !self.peers.fetch.is_wanted && !self.lacks_certificates() {
             return Verdict::Ignored(Ignored::Unasked);
         }
         self.peers.pruned.insert(from, first);
@@ -161,18 +157,15 @@ impl<S: Signer> Replica<S> {
             || (self.config.has_opening && self.progress.committed() == Seq::ZERO)
     }
 
-    /// Picks the next peer, in round-robin order, that may still have block `from`.
+    /// Picks the next peer, in round-robin order, that may still have block `from`. A STATUS may be a second
+    /// old, so a peer is asked even if none has claimed the block.
     fn next_source(&mut self, from: Seq) -> Option<ReplicaId> {
-        let n = self.n();
-        for _ in 0..n {
-            let peer = ReplicaId::new(self.peers.fetch.next_peer % n);
-            self.peers.fetch.next_peer = (self.peers.fetch.next_peer + 1) % n;
-            let has = |status: &Status| status.certified.max(status.local_checkpoint) >= from;
-            let has = self.peers.status.get(&peer).is_none_or(has);
-            if peer != self.me() && has && !self.peers.lacks(peer, from) {
-                return Some(peer);
-            }
-        }
-        None
+        let (n, first) = (self.n(), self.peers.fetch.next_peer);
+        let in_turn = (first..first + n).map(|index| ReplicaId::new(index % n));
+        let mut peers = in_turn.filter(|peer| *peer != self.me() && !self.peers.lacks(*peer, from));
+        let has = |status: &Status| status.certified.max(status.local_checkpoint) >= from;
+        let peer = peers.clone().find(|peer| self.peers.status.get(peer).is_none_or(has)).or(peers.next())?;
+        self.peers.fetch.next_peer = (peer.get() + 1) % n;
+        Some(peer)
     }
 }

@@ -6,6 +6,7 @@
 use crate::outbox::Outbox;
 use crate::recovery::repair::STATEMENT_BYTES;
 use crate::recovery::signal::{Class, Signal};
+use quorate_crypto::HashedTransaction;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Batch, LedgerTime, Message, Monotonic, ReplicaId, Seq, Signature, TransactionId, View, ViewChange,
@@ -25,7 +26,7 @@ const MAX_NOTES: usize = 512;
 
 /// What a large message carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Item {
+enum Item {
     /// A lane that begins with this request.
     Requests(TransactionId),
     /// A batch, alone or in a proposal. Its time and first signature tell it apart without hashing.
@@ -73,7 +74,7 @@ struct Link {
     /// For each stream, the times of the last fence that was sent, and of the last that was answered.
     asked: [Option<Monotonic>; 3],
     answered: [Option<Monotonic>; 3],
-    /// When the peer was last handed requests. They get no notes of their own.
+    /// When the peer was last sent requests. Handovers get no notes of their own.
     forwarded: Option<Monotonic>,
 }
 
@@ -128,23 +129,28 @@ impl Copies {
         self.0.entry(to).or_default().allows(to, (item, Class::of(message)), now, out)
     }
 
-    /// Like [`Self::admits`], for `bytes` of forwarded requests.
+    /// Like [`Self::admits`], for forwarded `requests`.
     pub(crate) fn allows(
         &mut self,
         to: ReplicaId,
-        item: Item,
-        bytes: usize,
+        requests: &[&HashedTransaction],
         now: Monotonic,
         out: &mut Outbox,
     ) -> bool {
-        if bytes < LARGE_BYTES {
+        let Some(item) = requests.first().map(|first| Item::Requests(first.id())) else { return false };
+        if requests.iter().map(|request| request.signed().size()).sum::<usize>() < LARGE_BYTES {
             return true;
         }
         let link = self.0.entry(to).or_default();
-        if let Some(sent) = link.forwarded.filter(|_| !link.notes.contains_key(&item)) {
+        // These may overlap with any earlier requests. Pleas would otherwise pile up on a thin link.
+        let is_on_link = |sent: &Monotonic| link.answered[Class::Proposals as usize] <= Some(*sent);
+        if let Some(sent) = link.forwarded.filter(|sent| is_on_link(sent) && !link.notes.contains_key(&item))
+        {
             link.note(item, Class::Proposals, sent);
         }
-        link.allows(to, (item, Class::Proposals), now, out)
+        let allows = link.allows(to, (item, Class::Proposals), now, out);
+        link.forwarded = allows.then_some(now).or(link.forwarded);
+        allows
     }
 
     /// Notes that `message` is on its way to each of `members`.

@@ -85,8 +85,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Handles the STATUS of a peer in another epoch. A peer in an earlier epoch is sent the proof
-    /// that its epoch has ended. A peer in a later epoch becomes the preferred source from which
-    /// this replica fetches blocks.
+    /// that its epoch has ended. A peer in a later epoch makes this replica fetch blocks.
     pub(crate) fn on_status_of_other_epoch(
         &mut self,
         now: Now,
@@ -97,7 +96,7 @@ impl<S: Signer> Replica<S> {
         // The peer is not in this epoch now, so forget any STATUS stored for it.
         self.peers.status.remove(&from);
         if status.epoch > self.epoch() {
-            self.peers.fetch.hint = Some(from);
+            self.peers.fetch.is_wanted = true;
             return Verdict::Ignored(Ignored::OtherEpoch);
         }
         if self.may_repair(from, now) {

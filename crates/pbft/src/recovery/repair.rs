@@ -51,7 +51,7 @@ impl<S: Signer> Replica<S> {
             epoch: self.epoch(),
             view: self.view.number(),
             active: self.view.is_active(),
-            suspicion: self.view.suspicion(),
+            suspicion: self.suspicion(),
             stable_checkpoint: self.progress.stable_checkpoint(),
             local_checkpoint: self.progress.local_checkpoint(),
             executed: self.progress.executed(),
@@ -205,10 +205,14 @@ impl<S: Signer> Replica<S> {
         }
         self.peers.status.insert(from, status.clone());
         self.note_left_behind(now, from, &status, out);
+        // Repair needs commit certificates, which a restart loses (N7), or votes in an active view.
+        let is_stalled = now.monotonic.since(self.last_change.1) >= self.config.tuning.status_idle
+            && !self.is_coming(self.progress.committed().next());
         if status.local_checkpoint > self.progress.executed()
+            || (is_stalled && status.certified > self.progress.committed())
             || status.certified > self.attestations.certified().plus(ATTESTS_PER_STATUS as u64)
         {
-            self.peers.fetch.hint = Some(from);
+            self.peers.fetch.is_wanted = true;
         }
         if !self.may_repair(from, now) {
             return Verdict::Accepted;

@@ -77,11 +77,13 @@ impl Signal {
         }
     }
 
-    pub(crate) fn lowest_byte(view: View) -> u8 {
+    /// What an announcement says of `view`.
+    pub fn lowest_byte(view: View) -> u8 {
         view.get().to_le_bytes()[0]
     }
 
-    pub(crate) fn message(self) -> Message {
+    /// The PING or PONG that carries this signal.
+    pub fn message(self) -> Message {
         Message::Notice(match self {
             Self::Fence { stream, at } => {
                 let kind = if stream == Class::Proposals { 1 } else { 2 };

@@ -411,24 +411,14 @@ fn n9_a_second_new_view_for_the_view_of_a_commit_halts_nobody() {
     assert_eq!(cluster.status(3).view, View::ZERO);
 }
 
-/// Whether member 3 suspects the primary when the primary's proposal arrives `millis` milliseconds
-/// late.
-fn suspects_who_is_late_by(millis: u64) -> bool {
+#[test]
+fn n2_a_proposal_with_an_old_time_is_prepared_without_a_suspicion() {
     let mut cluster = Cluster::new(4);
     cluster.request(0, transaction(1, 0));
-    cluster.now.wall = quorate_types::Wall(cluster.now.wall.0 + millis);
+    cluster.now.wall = quorate_types::Wall(cluster.now.wall.0 + 60_000);
     cluster.deliver_if(|_, to, message| to == id(3) && matches!(message, Message::Proposal(_)));
-    assert!(cluster.sent.iter().any(|own| own.signer == id(3)), "member 3 prepares all the same");
-    cluster.status(3).suspicion.is_some()
-}
-
-#[test]
-fn n2_a_proposal_may_be_as_late_as_the_view_timeout() {
-    let parameters = parameters();
-    let allowed = 2 * parameters.max_clock_skew_ms + parameters.view_timeout_ms;
-    assert!(!suspects_who_is_late_by(2 * parameters.max_clock_skew_ms + 1));
-    assert!(!suspects_who_is_late_by(allowed));
-    assert!(suspects_who_is_late_by(allowed + 1));
+    assert!(cluster.sent.iter().any(|own| own.signer == id(3)));
+    assert_eq!(cluster.status(3).suspicion, None);
 }
 
 #[test]

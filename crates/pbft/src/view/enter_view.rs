@@ -178,7 +178,9 @@ impl<S: Signer> Replica<S> {
     /// Then sends PREPARE for each re-proposed batch that this replica holds.
     fn enter_view(&mut self, now: Now, new_view: Arc<NewView>, reproposals: &Reproposals, out: &mut Outbox) {
         self.note_adoption(reproposals);
+        let has_suspected = self.suspicion().is_some();
         self.view.enter(new_view.clone());
+        self.service.begin_view();
         self.timers.cancel(Timer::NewView);
         // V7: write the re-proposed batches to the log first, and the NEW-VIEW after them. A crash
         // may cut off the last records, and the log must never contain a NEW-VIEW without its
@@ -212,6 +214,10 @@ impl<S: Signer> Replica<S> {
             self.advance(seq, out);
         }
         self.replay_buffered(now, out);
+        // V6: the peers still count this replica's suspicion of the view that it has just entered.
+        if has_suspected {
+            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+        }
     }
 
     /// Records which rare cases this NEW-VIEW triggers, so that the simulator can count how often
@@ -299,7 +305,7 @@ impl<S: Signer> Replica<S> {
         }
         let batch = slot.batches.get(&digest).cloned();
         if let Some(batch) = batch.as_ref().filter(|_| mutant(Mutant::CheckClockOfReproposals))
-            && self.check_batch(now, seq, self.me(), batch, out) != Verdict::Accepted
+            && self.check_batch(now, batch) != Verdict::Accepted
         {
             return;
         }

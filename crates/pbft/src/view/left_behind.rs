@@ -1,10 +1,9 @@
 //! V13: handles members that left the current view too early and are waiting alone in the next
 //! view.
 //!
-//! A replica can leave view v just before the other members accept the NEW-VIEW for v. That replica
-//! then waits in v+1 and casts no votes in v. Once the replica has waited for the maximum view
-//! timeout, the other members also ask to leave v (they *suspect* v), so that all members meet in
-//! v+1.
+//! A replica leaves view v when a blocking set suspects it. If some of them withdraw before the others have heard
+//! of it, that replica waits in v+1 and casts no votes in v. Once it has waited for the maximum view timeout, the
+//! other members also ask to leave v (they *suspect* v), so that all members meet in v+1.
 
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -55,8 +54,12 @@ crate::measured::alike!(LeftBehind);
 impl<S: Signer> Replica<S> {
     /// V13: uses `status` to track whether member `from` is waiting in the next view. Once the
     /// member has waited for the maximum view timeout, this replica suspects the current view.
+    ///
+    /// A STATUS costs its sender nothing, so it counts only with a signed VIEW-CHANGE.
     pub(crate) fn note_left_behind(&mut self, now: Now, from: ReplicaId, status: &Status, out: &mut Outbox) {
-        if !self.view.is_active() || status.active || status.view != self.view.number().next() {
+        let next = self.view.number().next();
+        let has_signed = self.view.view_changes().get(&from).is_some_and(|held| held.view() == next);
+        if !self.view.is_active() || status.active || status.view != next || !has_signed {
             self.left_behind.waiting.remove(&from);
             if self.view.suspicion() == Some(Suspicion::LeftBehind) {
                 self.withdraw_suspicion(out);
@@ -73,10 +76,6 @@ impl<S: Signer> Replica<S> {
             && !mutant(Mutant::AbandonStragglers);
         if long_enough && self.left_behind.may_suspect_for(from, now, longest * INTERVAL_TIMEOUTS) {
             hit("a view is suspected for a member that was left behind");
-            // The member was left behind because its timeout expired just before the NEW-VIEW
-            // arrived. A doubled timeout makes such an early expiry less likely in the next view
-            // (V6).
-            self.double_timeout();
             self.suspect(Suspicion::LeftBehind, out);
         }
     }

@@ -26,9 +26,12 @@ impl<S: Signer> Replica<S> {
             Some(known @ (Suspicion::Abstention | Suspicion::LeftBehind)) => suspicion != known,
             Some(known) => suspicion == Suspicion::Misbehaviour && known != suspicion,
         };
-        if !self.view.is_active() || !self.can_vote() || !stronger || self.role.is_pair() {
-            return;
+        if self.view.is_active() && self.can_vote() && stronger && !self.role.is_pair() {
+            self.begin_suspicion(suspicion, out);
         }
+    }
+
+    pub(super) fn begin_suspicion(&mut self, suspicion: Suspicion, out: &mut Outbox) {
         self.view.suspect(suspicion);
         out.report(Report::Suspects { view: self.view.number(), suspicion });
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
@@ -46,6 +49,7 @@ impl<S: Signer> Replica<S> {
     /// primary misbehaved, the suspicion stays.
     pub(crate) fn withdraw_suspicion(&mut self, out: &mut Outbox) {
         let lasts = |suspicion| match suspicion {
+            _ if !self.view.is_active() => true,
             Suspicion::Misbehaviour => true,
             Suspicion::Abstention => self.is_abstaining(),
             Suspicion::Silence | Suspicion::BadTime => false,

@@ -103,8 +103,6 @@ pub(crate) struct Turnaround {
     owed: Stopwatch,
     /// The block that this replica executes, and since when.
     executing: Option<(Seq, Monotonic)>,
-    /// A slot that the primary has skipped, and since when.
-    skipped: Option<(View, Seq, Monotonic)>,
     /// A proposal that is not committed with all below it, and the reading of `owed` since which it waits.
     uncommitted: Option<(View, Seq, Duration)>,
     turn: Option<Turn>,
@@ -232,7 +230,8 @@ impl<S: Signer> Replica<S> {
         }
         let is_timed = self.may_time_primary();
         let arrival = self.arrival_due().unwrap_or(now);
-        let skips = is_timed && lowest > Some(committed.next()) && self.announced() <= committed;
+        // The request may be in a proposal that was lost. V10 times that slot.
+        let skips = lowest > Some(committed.next()) && self.announced() <= committed;
         let is_busy = !self.pool.flow.pace.under_way().is_below(Weight::FLOOR);
         // A block that this replica has yet to execute may make a request void, or end the epoch.
         let is_excused = is_busy || skips || open >= self.config.parameters.depth || executed < committed;
@@ -243,8 +242,6 @@ impl<S: Signer> Replica<S> {
             .executing
             .filter(|(seq, _)| *seq > executed)
             .or((executed < committed).then_some((executed.next(), now)));
-        let still = watches.skipped.filter(|(of, seq, _)| (*of, *seq) == (view, committed.next()));
-        watches.skipped = skips.then(|| still.unwrap_or((view, committed.next(), now)));
         let still = watches.uncommitted.filter(|(of, seq, _)| *of == view && *seq > committed);
         watches.uncommitted = still.or(highest.map(|seq| (view, seq, watches.owed.read(now))));
         watches.idle.run(now, arrival, if is_timed && !is_excused { FOR_EVER } else { now });
@@ -294,8 +291,6 @@ impl<S: Signer> Replica<S> {
         let limit = watches.limit(tuning.order_least, timeout).filter(|_| !self.is_primary());
         let lane = self.lane_since();
         let idle = |limit: Duration| watches.idle.reaches(lane?.idle + limit);
-        // The network may have lost the proposal, so the peers get time to resend it (R1).
-        let skipped = |limit| Some(watches.skipped?.2.plus(tuning.stall + tuning.status_busy + limit));
         let owed = lane
             .map(|since| since.owed)
             .into_iter()
@@ -308,7 +303,6 @@ impl<S: Signer> Replica<S> {
                 Suspicion::RequestTimeout,
             ),
             (limit.and_then(idle), Suspicion::Slow),
-            (limit.and_then(skipped), Suspicion::Slow),
             (idle(timeout), Suspicion::RequestTimeout),
             (owed.and_then(|since| watches.owed.reaches(since + self.deadline())), Suspicion::RequestTimeout),
         ];
@@ -319,10 +313,7 @@ impl<S: Signer> Replica<S> {
     /// C7: whether the lane has waited so long that its requests may be lost.
     pub(crate) fn lane_is_late(&self, now: Monotonic) -> bool {
         let now = self.turnaround.readings(now);
-        self.lane_since().is_some_and(|since| {
-            now.idle >= since.idle + self.config.tuning.forward
-                || now.owed >= since.owed + self.deadline() / 2
-        })
+        self.lane_since().is_some_and(|since| now.idle >= since.idle + self.config.tuning.forward)
     }
 }
 

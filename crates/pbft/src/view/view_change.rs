@@ -34,15 +34,14 @@ impl<S: Signer> Replica<S> {
         if let Some(view) = self.joined_view(blocking) {
             return Some((view, ViewChangeReason::Joined));
         }
-        if !self.view.is_active() {
-            return None;
-        }
-        let next = self.view.number().next();
+        let (next, is_active) = (self.view.number().next(), self.view.is_active());
         let by_primary = self.view.view_changes().get(&self.primary());
-        if !self.is_primary() && by_primary.is_some_and(|view_change| view_change.view() == next) {
+        if is_active && !self.is_primary() && by_primary.is_some_and(|view_change| view_change.view() == next)
+        {
             return Some((next, ViewChangeReason::Abdication));
         }
-        (self.suspecting() >= blocking).then_some((next, ViewChangeReason::Suspicion))
+        let reason = if is_active { ViewChangeReason::Suspicion } else { ViewChangeReason::Timeout };
+        (self.suspecting() >= blocking).then_some((next, reason))
     }
 
     /// V5: the view in which this replica should join the others. This is the highest view v for
@@ -72,7 +71,7 @@ impl<S: Signer> Replica<S> {
                     .get(member)
                     .is_some_and(|view_change| view_change.view() > self.view.number());
                 let suspects = if *member == self.me() {
-                    self.view.suspicion().is_some()
+                    self.suspicion().is_some()
                 } else {
                     self.peers.suspects(*member, self.view.number())
                 };
@@ -103,6 +102,7 @@ impl<S: Signer> Replica<S> {
         }
         self.judge_timeout();
         self.view.leave_for(to);
+        self.service.begin_view();
         self.safety.leave_for(to);
         self.timers.cancel(Timer::NewView);
         let view_change = Arc::new(self.build_view_change(out));
@@ -182,6 +182,7 @@ impl<S: Signer> Replica<S> {
         let arrived = self.view_changes_for_pending();
         if (usize::from(arrived) >= self.quorums().strong() || mutant(Mutant::TimeNewViewWithoutQuorum))
             && !self.timers.is_set(Timer::NewView)
+            && self.view.suspicion().is_none()
         {
             self.timers.set(Timer::NewView, now.monotonic.plus(self.view.timeout()));
         }
@@ -202,21 +203,21 @@ impl<S: Signer> Replica<S> {
         bitmap(latest.filter(|(_, held)| held.view() >= self.view.number()).map(|(sender, _)| *sender))
     }
 
-    /// V6: no NEW-VIEW came in time. Doubles the timeout, up to its maximum, and moves on to the
-    /// next view.
-    pub(crate) fn on_new_view_timeout(&mut self, now: Now, out: &mut Outbox) {
+    /// V6: no NEW-VIEW came in time. Doubles the timeout, up to its maximum, and suspects the view. If this replica
+    /// left by itself, the NEW-VIEW might still open the view for all others.
+    pub(crate) fn on_new_view_timeout(&mut self, out: &mut Outbox) {
         if self.view.is_active() || !self.can_vote() {
             return;
         }
         self.double_timeout();
-        self.start_view_change(now, self.view.number().next(), ViewChangeReason::Timeout, out);
+        self.begin_suspicion(Suspicion::RequestTimeout, out);
     }
 
     /// V6: when this replica leaves a view, doubles the view timeout if it seems too short. Otherwise slow
     /// members or links could keep changing views for ever. One expiry may be the primary's fault, so only
     /// a further one counts.
     fn judge_timeout(&mut self) {
-        let timed_out = matches!(self.view.suspicion(), Some(Suspicion::RequestTimeout | Suspicion::BadTime));
+        let timed_out = self.view.is_active() && self.view.suspicion() == Some(Suspicion::RequestTimeout);
         if timed_out && self.view.note_timeout() && !mutant(Mutant::KeepShortTimeout) {
             hit("a timeout doubles after a second slow view");
             self.double_timeout();

@@ -3,6 +3,9 @@
 #[path = "quorate-sim/twins.rs"]
 mod twins;
 
+#[path = "quorate-sim/worst.rs"]
+mod worst;
+
 #[cfg(feature = "mutants")]
 #[path = "quorate-sim/mutants.rs"]
 mod mutants;
@@ -13,6 +16,7 @@ use quorate_simulator::seed::contracts::{contracts_draw, run_contracts_draw};
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
 use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
 use quorate_simulator::seed::{contracts, greedy, reopening, roles, trades};
+use quorate_simulator::worst::Plan;
 use quorate_simulator::{
     Failure, Report, contracts_story, pair_story, roles_story, run_contracts_seed, run_draw, run_pair_seed,
     run_reopening_seed, run_roles_seed, run_seed, shrink, story, trades_story,
@@ -36,6 +40,11 @@ quorate-sim --trace SEED                          print the events of a seed
 quorate-sim --shrink SEED                         find the smallest configuration that still fails
 quorate-sim --twins N [--from I]                  run N Twins scenarios, starting at number I
 quorate-sim --twins-trace I                       print the events of a Twins scenario
+quorate-sim --worst SECONDS [--members N]         search for the worst faulty members (default: 4 members)
+quorate-sim --plan FILE                           play a plan that --worst has printed
+
+--worst runs one search on each thread, with the seeds from --from on. It fails if a plan does more
+harm than the security model allows. With one --plan or more, it begins with those.
 
 With --pairs, the seeds draw pairs and clusters of one to three members. It goes with all options
 but --campaign and those of Twins. The markers for --into then say `pairs`.
@@ -80,6 +89,7 @@ enum Task {
     Twins,
     TwinsTrace,
     Mutants,
+    Worst,
 }
 
 /// What the seeds draw.
@@ -115,6 +125,8 @@ struct Options {
     count: u64,
     jobs: usize,
     starts: u64,
+    members: u16,
+    plans: Vec<Plan>,
     mutant: Option<Mutant>,
     into: Option<PathBuf>,
     campaign: Option<PathBuf>,
@@ -131,6 +143,8 @@ impl Options {
             count: 200,
             jobs: 0,
             starts: 5,
+            members: 4,
+            plans: Vec::new(),
             mutant: None,
             into: None,
             campaign: None,
@@ -172,6 +186,10 @@ fn options() -> Result<Options, String> {
             options.traces = Some(PathBuf::from(value));
             continue;
         }
+        if name == "--plan" {
+            options.plans.push(worst::read(&value).map_err(|why| format!("{value}: {why}"))?);
+            continue;
+        }
         let number: u64 = value.parse().map_err(|_| format!("{value:?} is not a number"))?;
         let mutant = options.mutant;
         let one = |task| Options::one(number, mutant, task);
@@ -184,6 +202,11 @@ fn options() -> Result<Options, String> {
             "--trace" => options = one(Task::Trace),
             "--shrink" => options = one(Task::Shrink),
             "--twins" => (options.count, options.task) = (number, Task::Twins),
+            "--worst" => (options.count, options.task) = (number, Task::Worst),
+            "--members" => {
+                let members = u16::try_from(number).ok().filter(|members| (4..=31).contains(members));
+                options.members = members.ok_or("--members must be from 4 to 31")?;
+            }
             "--twins-trace" => options = one(Task::TwinsTrace),
             "--mutants" if quorate_types::mutants::BUILT_IN => {
                 (options.count, options.task) = (number, Task::Mutants);
@@ -196,8 +219,9 @@ fn options() -> Result<Options, String> {
             return Err("choose only one of --pairs, --reopen, --roles, --contracts, --trades and --greedy"
                 .to_owned());
         }
-        if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace) {
-            return Err(format!("{flag} goes with neither --campaign nor Twins"));
+        if options.campaign.is_some() || matches!(options.task, Task::Twins | Task::TwinsTrace | Task::Worst)
+        {
+            return Err(format!("{flag} goes with none of --campaign, --worst and Twins"));
         }
         options.kind = kind;
     }
@@ -400,6 +424,7 @@ fn main() -> ExitCode {
         }
     };
     match options.task {
+        Task::Run if !options.plans.is_empty() => worst::replay(&options),
         Task::Run => match &options.campaign {
             None => run_all(&options),
             Some(path) => run_campaign(&options, path).unwrap_or_else(|why| {
@@ -423,6 +448,7 @@ fn main() -> ExitCode {
             let mutant = options.mutant;
             twins::run_all(options.from, options.count, options.jobs, &|| activate(mutant))
         }
+        Task::Worst => worst::search(&options),
         Task::TwinsTrace => {
             activate(options.mutant);
             twins::trace(options.from)

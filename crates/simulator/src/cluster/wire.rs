@@ -2,6 +2,7 @@
 //! message. The simulator's checkers then inspect the message, the simulated network carries it,
 //! and the receiver verifies it.
 
+use super::tap::Tapped;
 use super::{Cluster, InFlight, Network, ScheduledEvent, Sent, StoryEvent};
 use crate::adversary::{Adversary, Key};
 use crate::checkers::{domains, durability, encoding};
@@ -60,7 +61,7 @@ impl Cluster {
 
     /// Sends a Byzantine replica's message. The encoding may be invalid, in which case no receiver
     /// can decode the message.
-    fn send_lie(&mut self, from: ReplicaId, to: ReplicaId, hold: u64, message: &Message) {
+    pub(super) fn send_lie(&mut self, from: ReplicaId, to: ReplicaId, hold: u64, message: &Message) {
         let mut bytes = encode_message(message);
         if let Some(adversary) = self.adversaries.get_mut(&from) {
             bytes = adversary.bytes(bytes);
@@ -77,6 +78,10 @@ impl Cluster {
     }
 
     pub(super) fn send(&mut self, from: ReplicaId, to: &[ReplicaId], mut message: Message) {
+        if self.tap.members.contains(&from) {
+            let tapped = |&peer| Tapped { member: from, peer, is_incoming: false, message: message.clone() };
+            return self.tap.waiting.extend(to.iter().map(tapped));
+        }
         if let Some(adversary) = self.adversaries.get_mut(&from) {
             let now = self.now;
             let replaced: Vec<_> = to.iter().map(|to| (*to, adversary.instead(now, *to, &message))).collect();
@@ -261,6 +266,10 @@ impl Cluster {
     /// [`Costs`](crate::Costs)), the receiver gets the message only after the time needed to decode
     /// and verify it.
     pub(super) fn arrive(&mut self, in_flight: InFlight) {
+        if self.tap.members.contains(&in_flight.to) {
+            let (member, peer, message) = (in_flight.to, in_flight.from, in_flight.message().clone());
+            return self.tap.waiting.push_back(Tapped { member, peer, is_incoming: true, message });
+        }
         let Some(costs) = &self.costs else { return self.deliver(&in_flight) };
         let (sent, meter) = (&in_flight.sent, &mut self.meters[in_flight.to.index()]);
         let at = meter.receive(costs, self.now, &sent.message, sent.bytes);

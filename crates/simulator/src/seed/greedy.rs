@@ -280,12 +280,9 @@ impl Run {
             }
         }
         for (member, report) in self.cluster.reports.drain(..) {
-            let accused = match report {
-                quorate_pbft::Report::Suspects { view, .. } => (view.get() == 0).then_some(FIRST_PRIMARY),
-                quorate_pbft::Report::VoidHandover { member } => Some(member),
-                _ => continue,
-            };
-            if !self.draw.is_faulty(member) && !accused.is_some_and(|accused| self.draw.is_faulty(accused)) {
+            let quorate_pbft::Report::Suspects { view, .. } = report else { continue };
+            let is_deserved = view.get() == 0 && self.draw.is_faulty(FIRST_PRIMARY);
+            if !self.draw.is_faulty(member) && !is_deserved {
                 return Err(Violation {
                     property: "L8 no false suspicion",
                     what: format!("{member}: {report:?}"),

@@ -38,9 +38,6 @@ fn c2_only_the_primary_holds_a_number_above_the_window_and_only_once() {
     }
     assert_eq!([0, 1].map(|member| world.status(member).pool_requests), [1, 0]);
     world.run(Duration::from_secs(5));
-    // The void entry has given the member away, so it gets no second one.
-    world.cluster.forge(id(3), id(0), Message::Forward(variants));
-    world.run(Duration::from_secs(1));
     for status in world.present() {
         assert_eq!((status.view, status.executed.get(), status.pool_requests), (View::ZERO, 1, 0));
     }

@@ -9,6 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::outcome::committed;
 use crate::schema::{ALL_UNPROVEN, Typed};
 use futures_util::future::join_all;
+use quorate_client::condition::{Condition, alarm};
 use quorate_client::{Client, ErrorCode, Operations, Outcome, v1};
 use serde::Serialize;
 use std::time::Instant;
@@ -65,7 +66,8 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     // A replica may be ready without a quorum: it cannot tell whether its peers vote.
     let (exit, verdict) = survey.verdict(&Voters::connected(survey.statuses(), &survey.down()));
     let no_quorum = (exit == NO_QUORUM_EXIT).then_some(verdict);
-    let ready = no_quorum.is_none() && answers.iter().any(is_ready);
+    let is_served = is_served(answers, client.trust().members().quorums().weak());
+    let ready = no_quorum.is_none() && is_served && answers.iter().any(is_ready);
     let (mut commit, mut agreement) = (None, None);
     if deep {
         let statuses = || survey.statuses();
@@ -96,6 +98,9 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     }
     let healthy = ready || deep;
     let lines = match &commit {
+        None if no_quorum.is_none() && !is_served => {
+            lines(&Vec::from_iter(answers.iter().filter(|report| !is_ready(report)).cloned()), None)
+        }
         None => lines(answers, no_quorum.as_deref()),
         Some(commit) => {
             let agree = agreement.as_ref().map_or(String::new(), |found| {
@@ -128,6 +133,12 @@ fn is_ready(report: &Report) -> bool {
     report.answer.as_ref().is_ok_and(|status| {
         ["normal", "standby"].contains(&status.state.as_str()) && status.not_ready.is_empty()
     })
+}
+
+/// V14: whether fewer than `weak` replicas report bad service. The primary that causes it calls itself ready.
+fn is_served(reports: &[Report], weak: usize) -> bool {
+    let statuses = reports.iter().filter_map(|report| report.answer.as_ref().ok());
+    statuses.filter_map(|status| Condition::of(status).alarm(alarm::BAD_SERVICE)).count() < weak
 }
 
 /// Why a replica accepts no transactions.

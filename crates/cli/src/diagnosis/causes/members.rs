@@ -236,6 +236,11 @@ fn advice(kind: &str) -> (&'static str, &'static str) {
             "signer",
             "a failover may take many views: move the key to a quicker signer; see docs/operate/hsm.md",
         ),
+        alarm::BAD_SERVICE => (
+            "service",
+            "wait: the members replace a primary that goes on so. If each primary does, the load is too much \
+             for the links: raise view-timeout with quorate operator set (docs/operate/network.md)",
+        ),
         alarm::SLOW_DISK => (
             "disk",
             "move the data directory to a faster disk, or stop other programs that write to this disk",

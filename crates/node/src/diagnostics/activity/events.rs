@@ -170,7 +170,6 @@ impl Events {
             }
             Report::LocalCheckpoint { .. }
             | Report::HelloComplete
-            | Report::VoidHandover { .. }
             | Report::Alone { .. }
             | Report::AwaitsStandby { .. }
             | Report::PrimaryClockAhead { .. } => return,

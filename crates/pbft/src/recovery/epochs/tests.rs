@@ -177,7 +177,7 @@ fn g2_a_peer_of_an_older_epoch_is_sent_its_end() {
 }
 
 #[test]
-fn g2_a_replica_asks_peers_of_a_later_epoch_for_blocks() {
+fn g2_a_peer_of_a_later_epoch_makes_a_replica_ask_for_blocks() {
     let mut cluster = Cluster::new(4);
     let mut later = later();
     later.deliver_all();
@@ -185,9 +185,9 @@ fn g2_a_replica_asks_peers_of_a_later_epoch_for_blocks() {
     cluster.queue.clear();
     let verdict = cluster.hand(3, 0, Message::Notice(Notice::Status(status)));
     assert_eq!(verdict, Verdict::Ignored(Ignored::OtherEpoch));
-    let asked = cluster.queue.iter().any(|(from, to, message)| {
+    let asked = cluster.queue.iter().any(|(from, _, message)| {
         let fetch = matches!(message, Message::Notice(Notice::Fetch(quorate_types::Fetch::Blocks { .. })));
-        fetch && *from == id(0) && *to == id(3)
+        fetch && *from == id(0)
     });
     assert!(asked, "{:?}", cluster.queue);
 }

@@ -2,8 +2,12 @@
 //! K2, R1, V10).
 
 use crate::Verdict;
-use crate::testing::{Cluster, id, signed, transaction};
-use quorate_types::{CheckpointProof, Digest, Message, Record, Seq, Statement, StatementKind, View};
+use crate::testing::{Cluster, id, signed, sized, transaction};
+use quorate_crypto::{HashedBatch, HashedTransaction};
+use quorate_types::{
+    CheckpointProof, Digest, LedgerTime, Message, Notice, Parameters, Proposal, Record, Seq, Statement,
+    StatementKind, View,
+};
 use std::time::Duration;
 
 /// Whether `message` is an ATTEST for block `height` or contains that block's certificate.
@@ -196,9 +200,9 @@ fn r1_executed_slots_reach_a_member_after_their_primary_died() {
 #[test]
 fn v10_a_window_that_stays_full_ends_the_view() {
     let mut cluster = window_filled_without_one();
-    let other = quorate_crypto::HashedBatch::of(quorate_types::LedgerTime(0), Vec::new());
+    let other = HashedBatch::of(LedgerTime(0), Vec::new());
     let statement = Statement::PrePrepare { view: View::ZERO, seq: Seq::new(1), digest: other.digest() };
-    let lie = quorate_types::Proposal { pre_prepare: signed(0, statement), batch: other.batch().clone() };
+    let lie = Proposal { pre_prepare: signed(0, statement), batch: other.batch().clone() };
     let _ = cluster.hand(0, 3, Message::Proposal(lie));
     cluster.crash(0);
     for member in [1, 2] {
@@ -210,4 +214,57 @@ fn v10_a_window_that_stays_full_ends_the_view() {
     let done = cluster.run_until(Duration::from_secs(120), |cluster| cluster.executed(3) > 8);
     assert!(done, "{:?} {:?}", cluster.status(1), cluster.status(3));
     cluster.assert_safe();
+}
+
+#[test]
+fn n2_proposals_for_far_slots_fill_only_a_part_of_the_pool() {
+    let mut cluster = Cluster::cold(4, Parameters::default());
+    cluster.deliver_all();
+    let mut propose = |seq: u64| {
+        let requests = (0..4).map(|index| HashedTransaction::new(sized(9, 4 * seq + index, 250_000)));
+        let batch = HashedBatch::of(LedgerTime(0), requests.collect());
+        let statement =
+            Statement::PrePrepare { view: View::ZERO, seq: Seq::new(seq), digest: batch.digest() };
+        let proposal = Proposal { pre_prepare: signed(0, statement), batch: batch.batch().clone() };
+        cluster.hand(0, 1, Message::Proposal(proposal)) == Verdict::Accepted
+    };
+    assert_eq!((100..120).filter(|seq| propose(*seq)).count(), 17);
+    assert!(propose(8), "a slot that a correct primary may use");
+}
+
+/// Members 0 to 2 have certified three blocks, and their restart has lost the commit certificates. No quorum is left.
+#[test]
+fn t1_a_learner_fetches_the_last_blocks_without_a_quorum() {
+    let mut cluster = Cluster::new(4);
+    cluster.crash(3);
+    for number in 0..3 {
+        cluster.request(1, transaction(1, number));
+        cluster.deliver_all();
+    }
+    (0..3).for_each(|member| cluster.crash(member));
+    cluster.nodes[3].may_vote = false;
+    [0, 1, 3].into_iter().for_each(|member| cluster.start(member));
+    assert!(cluster.run_until(Duration::from_secs(3), |cluster| cluster.executed(3) == 3));
+}
+
+#[test]
+fn t1_peers_that_claim_blocks_and_send_none_get_only_their_turns() {
+    let mut cluster = Cluster::new(7);
+    let mut ahead = cluster.nodes[5].replica.as_ref().expect("the replica runs").own_status();
+    ahead.local_checkpoint = Seq::new(4);
+    let mut asked = Vec::new();
+    for _ in 0..300 {
+        // Each correct peer has the blocks too, but the liar that was not asked last always speaks last.
+        for from in [1, 2, 3, if asked.last() == Some(&5) { 6 } else { 5 }] {
+            let _ = cluster.hand(from, 4, Message::Notice(Notice::Status(ahead.clone())));
+        }
+        cluster.advance(Duration::from_millis(10));
+        let fetches = cluster
+            .queue
+            .drain(..)
+            .filter(|(.., message)| matches!(message, Message::Notice(Notice::Fetch(_))));
+        asked.extend(fetches.map(|(_, to, _)| to.get()));
+    }
+    asked.dedup();
+    assert_eq!(asked[..5], [1, 2, 3, 5, 6]);
 }

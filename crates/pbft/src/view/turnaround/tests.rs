@@ -121,7 +121,7 @@ fn v12_a_proposal_withdraws_the_suspicion() {
 /// If the primary skips a slot, no slot above it can be executed. So members also measure how long
 /// a skipped slot stays empty.
 #[test]
-fn v12_a_slot_passed_over_is_timed() {
+fn v10_a_slot_passed_over_is_timed() {
     let mut cluster = experienced();
     cluster.request(1, transaction(2, 0));
     deliver_but_proposals(&mut cluster);
@@ -130,8 +130,8 @@ fn v12_a_slot_passed_over_is_timed() {
     assert_eq!((cluster.executed(1), cluster.status(1).pool_requests), (10, 2));
     cluster.advance(ORDER_LEAST);
     assert_eq!(cluster.status(1).suspicion, None, "the proposal may have been lost");
-    cluster.advance(ms(250));
-    assert_eq!(cluster.status(1).suspicion, Some(Suspicion::Slow), "slot 11 is missing");
+    cluster.advance(TIMEOUT - ORDER_LEAST);
+    assert_eq!(cluster.status(1).suspicion, Some(Suspicion::RequestTimeout), "slot 11 is missing");
 }
 
 /// The parameter `depth` limits the number of uncommitted proposals. No member may suspect a

@@ -61,3 +61,15 @@ fn a_refusal_says_nothing_about_the_health() {
         not_committed(Outcome::Unknown { id, why }, None).sentence().starts_with("the health is unknown")
     );
 }
+
+#[test]
+fn v14_two_backups_outweigh_a_primary_that_calls_itself_ready_and_one_does_not() {
+    let mut answers = [0, 1, 2, 3].map(|member| answer(member, "normal"));
+    let served = [1, 2].map(|member| {
+        let status = answers[member].answer.as_mut().unwrap();
+        status.why_kind = "other".to_owned();
+        status.alarm_details.push(v1::Alarm::new(alarm::BAD_SERVICE, String::new()));
+        is_served(&answers, 2)
+    });
+    assert_eq!(served, [true, false]);
+}

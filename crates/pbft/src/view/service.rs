@@ -1,0 +1,166 @@
+//! V14: bad service ends a view, whatever its cause.
+//!
+//! The other timers replace a bad primary sooner. But each has excuses, and follows a timeout that faulty members
+//! can raise. This rule uses only the ledger's settings, and asks only what clients get.
+
+use crate::outbox::{Outbox, Report};
+use crate::replica::Replica;
+use quorate_crypto::Signer;
+use quorate_types::mutants::{Mutant, mutant};
+use quorate_types::{LedgerTime, Message, Monotonic, Notice, Now, Parameters, Seq, Suspicion};
+use std::time::Duration;
+
+/// These times are in units.
+const LATE: u32 = 2;
+const OLD: u32 = 3;
+const AFTER_LOSS: u32 = 10;
+const PATIENCE: u32 = 20;
+/// Good service drains the debt this many times more slowly than bad service adds to it.
+const DRAIN: u32 = 10;
+
+/// What is wrong with a view's service (V14).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum BadService {
+    /// Requests are late, or have expired so.
+    LateRequests,
+    /// Blocks have old times, or a due block does not come.
+    OldTime,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Service {
+    /// When this replica entered its view. No age counts from before that.
+    began: Option<Monotonic>,
+    /// How the service has been since `judged`.
+    bad: Option<BadService>,
+    judged: Monotonic,
+    debt: Duration,
+    /// Until when service is bad because a late request has left without an outcome.
+    lost_until: Monotonic,
+    /// The same for an old block. `None` after a fresh one.
+    old_until: Option<Monotonic>,
+    /// When the service or the suspicion changes without an input.
+    pub(crate) deadline: Option<Monotonic>,
+    pub(crate) suspects: bool,
+}
+
+crate::measured::alike!(Service);
+
+impl Service {
+    pub(crate) fn begin_view(&mut self) {
+        *self = Self::default();
+    }
+
+    fn age(&self, now: Monotonic) -> Duration {
+        self.began.map_or(Duration::ZERO, |began| now.since(began))
+    }
+}
+
+/// U. Two correct clocks may differ by half of it.
+fn unit(parameters: &Parameters) -> Duration {
+    parameters.view_timeout().max(Duration::from_millis(2 * parameters.max_clock_skew_ms))
+}
+
+/// B. It outlasts a view change at the longest timeout.
+fn patience(parameters: &Parameters) -> Duration {
+    (unit(parameters) * PATIENCE).max(parameters.view_timeout_max() * 5 / 2)
+}
+
+impl<S: Signer> Replica<S> {
+    fn units(&self, count: u32) -> Duration {
+        unit(&self.config.parameters) * count
+    }
+
+    /// Why this replica suspects its view, by this rule or another (V1).
+    pub(crate) fn suspicion(&self) -> Option<Suspicion> {
+        self.view.suspicion().or(self.service.suspects.then_some(Suspicion::Slow))
+    }
+
+    /// What is wrong, once the debt is half of what ends a view.
+    pub(crate) fn lasting_bad_service(&self) -> Option<BadService> {
+        self.service.bad.filter(|_| self.service.debt >= patience(&self.config.parameters) / 2)
+    }
+
+    /// How long a request must have been timed before this replica pleads with it. `None` if it judges no view.
+    pub(crate) fn pleads_after(&self, now: Monotonic) -> Option<Duration> {
+        self.service.began?;
+        Some(if now < self.service.lost_until { Duration::ZERO } else { self.units(LATE) })
+    }
+
+    /// Judges the `time` of block `seq`, which this replica has just executed.
+    pub(crate) fn judge_time(&mut self, now: Now, seq: Seq, time: LedgerTime) {
+        let age =
+            Duration::from_millis(now.wall.0.saturating_sub(time.0)).min(self.service.age(now.monotonic));
+        let excess =
+            age.saturating_sub(self.units(OLD)).min(patience(&self.config.parameters) + self.units(1));
+        // A replica that lags finds every block old. But f + 1 correct ones execute a block before a quorum has.
+        let lags = seq <= self.done() || self.slots.get(&seq).is_some_and(|slot| slot.block.is_some());
+        if excess.is_zero() || mutant(Mutant::IgnoreBlockTime) {
+            self.service.old_until = None;
+        } else if !lags || self.service.old_until.is_some() {
+            self.service.old_until = Some(now.monotonic.plus(excess));
+        }
+    }
+
+    /// When the block that is due (K6) will be overdue.
+    fn overdue_at(&self, now: Now) -> Option<Monotonic> {
+        let due = self.obligation.filter(|_| self.progress.executed() >= self.done())?;
+        let grace = self.units(OLD) + self.config.parameters.tick();
+        let due = Duration::from_millis(due.max(self.progress.ledger_time()).0).saturating_add(grace);
+        let left = due.saturating_sub(Duration::from_millis(now.wall.0));
+        Some(now.monotonic.plus(left.max(grace.saturating_sub(self.service.age(now.monotonic)))))
+    }
+
+    /// Updates the debt and the suspicion. Runs after every input.
+    pub(crate) fn judge_service(&mut self, now: Now, out: &mut Outbox) {
+        let lost = self.pool.flow.lost.take();
+        if !self.view.is_active() || self.is_primary() || !self.can_vote() || self.role.is_pair() {
+            return self.service.begin_view();
+        }
+        let (at, patience) = (now.monotonic, patience(&self.config.parameters));
+        let (late, after_loss, ceiling) =
+            (self.units(LATE), self.units(AFTER_LOSS), patience + self.units(1));
+        let began = *self.service.began.get_or_insert(at);
+        let late_at = |since: Monotonic| since.max(began).plus(late);
+        // Until a slot is committed here, the quorum may have executed another batch in it.
+        let late_request = self.pool.oldest_timed(self.done().min(self.progress.committed())).map(late_at);
+        // It cannot see what the primary has ordered. The f + 1 correct members behind the checkpoint can.
+        let lacks_blocks = self.catching_up && !self.only_execution_lags();
+        let overdue = self.overdue_at(now);
+
+        let service = &mut self.service;
+        let passed = at.since(std::mem::replace(&mut service.judged, at));
+        service.debt = match service.bad {
+            Some(_) => (service.debt + passed).min(ceiling),
+            None => service.debt.saturating_sub(passed / DRAIN),
+        };
+        if lost.is_some_and(|since| late_at(since) <= at) && !mutant(Mutant::ForgetLostRequests) {
+            service.lost_until = at.plus(after_loss);
+        }
+        let is_past = |time: Option<Monotonic>| time.is_some_and(|time| time <= at);
+        service.bad = if lacks_blocks {
+            None
+        } else if is_past(late_request) || at < service.lost_until {
+            Some(BadService::LateRequests)
+        } else {
+            (is_past(overdue) || Some(at) < service.old_until).then_some(BadService::OldTime)
+        };
+        let falls_due = service.bad.map(|_| at.plus(patience.saturating_sub(service.debt)));
+        let changes = [late_request, overdue, Some(service.lost_until), service.old_until, falls_due];
+        service.deadline = changes.into_iter().flatten().filter(|change| *change > at).min();
+
+        let suspects = service.debt >= patience && !mutant(Mutant::TolerateBadService);
+        if std::mem::replace(&mut service.suspects, suspects) != suspects && self.view.suspicion().is_none() {
+            let view = self.view.number();
+            out.report(match suspects {
+                true => Report::Suspects { view, suspicion: Suspicion::Slow },
+                false => Report::SuspicionWithdrawn { view },
+            });
+            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

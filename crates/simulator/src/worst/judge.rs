@@ -1,0 +1,194 @@
+//! Holds a run to the table in `docs/concepts/security-model.md`. The limits come from the ledger's settings
+//! alone, and the measures from what clients see: their answers, and each gateway's view and ledger time.
+
+use super::plan::{Plan, Tactic};
+use super::{STEP_MS, now_ms};
+use crate::Cluster;
+use crate::replica::EPOCH_MS;
+use quorate_types::{ReplicaId, View};
+use std::collections::BTreeMap;
+
+/// A run lasts at most this many units.
+const HORIZON: u64 = 120;
+/// The percentage of a harm that must not occur at all.
+const BEYOND: u64 = 999;
+
+/// What faulty members can do to clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Harm {
+    /// A write waits within one view.
+    Wait,
+    /// Writes are late for too large a part of a view.
+    LateShare,
+    /// Ledger time stays behind within one view.
+    LedgerTime,
+    /// A write waits through several views.
+    TotalWait,
+    /// The view of a correct primary ends.
+    Deposal,
+    /// A replica panics, or violates a property of the simulator's checkers.
+    Violation,
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// For each harm, the percentage of its limit that the run reached, and the worst moment in words.
+    pub harms: BTreeMap<Harm, (u64, String)>,
+}
+
+impl Verdict {
+    /// The verdict on a plan that has caused a panic.
+    pub fn of_panic() -> Self {
+        let mut verdict = Self::default();
+        verdict.note(Harm::Violation, BEYOND, || "a panic".to_owned());
+        verdict
+    }
+
+    /// The first harm beyond its limit.
+    pub fn excess(&self) -> Option<Harm> {
+        self.harms.iter().find(|(_, (percent, _))| *percent > 100).map(|(harm, _)| *harm)
+    }
+
+    /// Returns whether `percent` is a new maximum.
+    pub(super) fn note(&mut self, harm: Harm, percent: u64, what: impl FnOnce() -> String) -> bool {
+        let rises = percent > self.harms.get(&harm).map_or(0, |(known, _)| *known);
+        if rises {
+            self.harms.insert(harm, (percent, what()));
+        }
+        rises
+    }
+}
+
+/// A view in which more than half of the correct members vote.
+struct Term {
+    view: View,
+    began: u64,
+    /// Grows while a write is late, and otherwise drains ten times more slowly.
+    late_ms: u64,
+    stale_ms: u64,
+}
+
+impl Term {
+    fn new(view: View, began: u64) -> Self {
+        Self { view, began, late_ms: 0, stale_ms: 0 }
+    }
+}
+
+pub(super) struct Judge<'p> {
+    plan: &'p Plan,
+    correct: Vec<ReplicaId>,
+    /// U and B of V14.
+    unit: u64,
+    patience: u64,
+    /// How long a write may wait without being late.
+    late: u64,
+    began: u64,
+    now: u64,
+    term: Term,
+    /// When a harm last rose.
+    rose: u64,
+    has_lost: bool,
+    verdict: Verdict,
+}
+
+impl<'p> Judge<'p> {
+    pub(super) fn new(plan: &'p Plan, cluster: &Cluster) -> Self {
+        let (unit, now) = (plan.unit_ms(), now_ms(cluster));
+        // A plea can take a gateway's credit, and a write then waits for that one first.
+        let has_pleas = plan.moves().any(|one| matches!(one.tactic, Tactic::Plead(_)));
+        Self {
+            plan,
+            late: unit * if has_pleas { 10 } else { 5 },
+            correct: plan.correct().into_iter().map(ReplicaId::new).collect(),
+            unit,
+            patience: (20 * unit).max(plan.view_timeout_max_ms * 5 / 2),
+            began: now,
+            now,
+            term: Term::new(View::ZERO, now),
+            rose: now,
+            has_lost: false,
+            verdict: Verdict::default(),
+        }
+    }
+
+    pub(super) fn has_seen_enough(&self) -> bool {
+        let calm = self.plan.cycle_ms().max(self.plan.view_timeout_max_ms) + 2 * self.unit;
+        let end = (self.rose + calm).min(self.began + HORIZON * self.unit);
+        self.has_lost || self.verdict.excess().is_some() || self.now >= end
+    }
+
+    pub(super) fn verdict(self) -> Verdict {
+        self.verdict
+    }
+
+    /// `waits_since` is when the oldest write without an outcome began.
+    pub(super) fn look(&mut self, cluster: &mut Cluster, waits_since: Option<u64>) {
+        self.now = now_ms(cluster);
+        let wait = waits_since.map_or(0, |since| self.now - since);
+        let each = self.patience + self.late + self.plan.view_timeout_max_ms;
+        self.measure(Harm::TotalWait, wait, self.plan.faulty.len() as u64 * each);
+
+        if let Some(view) = self.running_view(cluster) {
+            self.follow(cluster, view);
+            self.look_at_term(cluster, wait.min(self.now - self.term.began));
+            let is_served = self.now >= self.term.began + 2 * self.unit && wait < self.unit;
+            self.has_lost = is_served && self.is_correct(cluster, view) && self.plan.faulty.contains(&0);
+        }
+
+        cluster.reports.clear();
+        cluster.observe();
+        if let Some(violation) = cluster.checkers.violations.first() {
+            self.verdict.note(Harm::Violation, BEYOND, || format!("{violation:?}"));
+        }
+    }
+
+    fn measure(&mut self, harm: Harm, ms: u64, limit: u64) {
+        let (view, at) = (self.term.view, self.now - self.began);
+        let what = || format!("{ms} of {limit} ms in view {view}, after {at} ms");
+        if self.verdict.note(harm, (100 * ms).div_ceil(limit), what) {
+            self.rose = self.now;
+        }
+    }
+
+    fn is_correct(&self, cluster: &Cluster, view: View) -> bool {
+        self.correct.contains(&cluster.members().primary(view))
+    }
+
+    fn running_view(&self, cluster: &Cluster) -> Option<View> {
+        let statuses = self.correct.iter().filter_map(|member| cluster.status(*member));
+        let views = Vec::from_iter(statuses.filter(|status| status.active).map(|status| status.view));
+        let runs = |view: &View| 2 * views.iter().filter(|other| *other == view).count() > self.correct.len();
+        views.iter().copied().find(runs)
+    }
+
+    /// Judges the views that have ended before `view`. A correct primary falls only to a signed VIEW-CHANGE,
+    /// and only after the cap (V13).
+    fn follow(&mut self, cluster: &Cluster, view: View) {
+        let may_fall = self.plan.moves().any(|one| one.tactic == Tactic::Leave);
+        while self.term.view < view {
+            let (ended, lasted) = (self.term.view, self.now - self.term.began);
+            if self.is_correct(cluster, ended) {
+                let early = 100 * self.plan.view_timeout_max_ms / (lasted + self.unit / 4);
+                let percent = if may_fall { early } else { BEYOND };
+                self.verdict.note(Harm::Deposal, percent, || format!("view {ended} lasted {lasted} ms"));
+                self.rose = self.now;
+            }
+            self.term = Term::new(ended.next(), self.now);
+        }
+    }
+
+    fn look_at_term(&mut self, cluster: &Cluster, wait: u64) {
+        let time = self.correct.iter().filter_map(|member| cluster.ledger_time(*member)).max();
+        let lag =
+            (EPOCH_MS + self.now).saturating_sub(time.unwrap_or_default().0).min(self.now - self.term.began);
+        let (term, late) = (&mut self.term, self.late);
+        term.late_ms =
+            if wait > late { term.late_ms + STEP_MS } else { term.late_ms.saturating_sub(STEP_MS / 10) };
+        term.stale_ms = if lag > 8 * self.unit { term.stale_ms + STEP_MS } else { 0 };
+        self.measure(Harm::Wait, wait, self.patience + late);
+        self.measure(Harm::LateShare, self.term.late_ms, self.patience);
+        self.measure(Harm::LedgerTime, self.term.stale_ms, self.patience);
+    }
+}
