@@ -107,10 +107,10 @@ impl<S: Signer> Replica<S> {
             && !self.is_reproposed(seq)
     }
 
-    /// Whether the last slot was committed without the primary's proposal or announcement. A replica that waited
+    /// Whether the last slot was committed without a proposal from the primary. A replica that waited
     /// for that primary in each slot would serve its own clients only a few times a second.
     pub(crate) fn is_left_out(&self) -> bool {
-        self.arrivals.delivered.max(self.announced()) < self.progress.committed()
+        self.arrivals.delivered < self.progress.committed()
     }
 
     /// A faulty primary may announce and never send, so an announcement holds only until it is due.
