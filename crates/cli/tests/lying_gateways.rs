@@ -20,7 +20,7 @@ use prost::Message;
 use quorate::DevLedger;
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::Query;
-use quorate_client::{Client, ClientError, Freshness, Guarantee, Operations, Outcome};
+use quorate_client::{Client, ClientError, ErrorCode, Freshness, Guarantee, Operations, Outcome};
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::ReadMark;
 use quorate_types::{Epoch, Seq, StateKey, TransactionId};
@@ -151,10 +151,18 @@ fn forge(path: &str, encoded: &[u8], _: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-async fn client(ledger: &DevLedger, endpoints: Vec<String>) -> Client {
+fn refuse(outcome: &mut v1::Outcome, code: ErrorCode) {
+    let code = code.code().to_owned();
+    outcome.result = Some(v1::outcome::Result::Refused(v1::Refused { code, ..Default::default() }));
+}
+
+fn builder(ledger: &DevLedger, endpoints: Vec<String>) -> quorate_client::Builder {
     let builder = Client::builder().endpoints(endpoints).timeout(LONG);
-    let builder = builder.genesis_file(ledger.genesis()).unwrap().key_file(ledger.key()).unwrap();
-    builder.connect().await.unwrap()
+    builder.genesis_file(ledger.genesis()).unwrap().key_file(ledger.key()).unwrap()
+}
+
+async fn client(ledger: &DevLedger, endpoints: Vec<String>) -> Client {
+    builder(ledger, endpoints).connect().await.unwrap()
 }
 
 /// Connects two clients. The first uses all replicas, but the lying gateway takes the place of

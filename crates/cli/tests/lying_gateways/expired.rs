@@ -1,21 +1,22 @@
 //! A gateway that calls a transaction expired, although it executes. A correct one does so during a view change.
 
-use super::{LONG, Liar, changed, client};
+use super::{LONG, Liar, builder, changed, client, refuse};
 use quorate::DevLedger;
 use quorate_api::v1;
-use quorate_client::{Client, ErrorCode, Operations, Outcome};
+use quorate_client::{ErrorCode, Operations, Outcome};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn c3_a_transaction_that_was_refused_as_expired_but_has_executed_gets_its_receipt() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();
-    let hasty = Client::builder().endpoints(ledger.endpoints().to_vec()).timeout(LONG);
-    let hasty = hasty.genesis_file(ledger.genesis()).unwrap().key_file(ledger.key()).unwrap();
+    let hasty = builder(&ledger, ledger.endpoints().to_vec());
     let hasty = hasty.valid_for(Duration::from_secs(1)).connect().await.unwrap();
     let (honest, nothing) = (ledger.client().await.unwrap(), Operations::default());
+    let begun = Instant::now();
     let signed = loop {
+        assert!(begun.elapsed() < LONG, "no transaction executes within a second");
         let signed = hasty.sign(&nothing).unwrap();
         if let Outcome::Committed(_) = honest.submit(signed.clone()).await.unwrap() {
             break signed;
@@ -32,9 +33,7 @@ async fn c3_a_transaction_that_was_refused_as_expired_but_has_executed_gets_its_
             if matches!(outcome.result, Some(v1::outcome::Result::Receipt(_)))
                 && !refused.swap(true, Ordering::SeqCst)
             {
-                let code = ErrorCode::Expired.code().to_owned();
-                outcome.result =
-                    Some(v1::outcome::Result::Refused(v1::Refused { code, ..Default::default() }));
+                refuse(outcome, ErrorCode::Expired);
             }
         };
         path.ends_with("/SubmitStream").then(|| changed(encoded, change))?

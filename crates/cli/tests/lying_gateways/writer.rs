@@ -16,9 +16,7 @@ async fn a_false_refusal_makes_a_writer_neither_repeat_nor_reorder() {
         let change = |outcome: &mut v1::Outcome| {
             if let Some(v1::outcome::Result::Receipt(_) | v1::outcome::Result::Superseded(_)) = outcome.result
             {
-                let code = ErrorCode::Unregistered.code().to_owned();
-                outcome.result =
-                    Some(v1::outcome::Result::Refused(v1::Refused { code, ..Default::default() }));
+                super::refuse(outcome, ErrorCode::Unregistered);
             }
         };
         (path.ends_with("/SubmitStream") && lies.load(Ordering::SeqCst)).then(|| changed(encoded, change))?
