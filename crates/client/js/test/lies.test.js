@@ -141,6 +141,16 @@ test("a false claim of expiry does not make the client write twice", async () =>
   assert.equal((await honest.topic("twice")).length, 1n);
 });
 
+test("a transaction that was refused as expired but has executed gets its receipt", async () => {
+  const { receipt } = await (await net.connect({ validForMs: 2_000 })).put("hasty", "1");
+  const signed = receipt.transaction;
+  await until(async () => (await honest.put("later", "1")).timeMs > signed.transaction.validUntilMs);
+  const codes = ["Q0405"];
+  const expire = (answer) => codes.length && Object.assign(answer, { receipt: null, refused: { code: codes.pop() } });
+  const { ledger } = await deceived(1, { SubmitAndWait: expire }, { endpoints: [proxies[0].address] });
+  assert.deepEqual([(await ledger.submit(signed)).kind, codes], ["committed", []]);
+});
+
 test("a member that signs an overstated mark cannot block reads", async () => {
   const [vote, { id }] = [await loadKey(await net.read("node0/vote.pem")), await parseGenesis(net.genesis)];
   async function overstate(mark, { nonce }) {

@@ -503,7 +503,11 @@ class AsyncClient(Sealing):
         except TooOldError:
             if self._key is None or self._key.public != transaction.sender:
                 return refused
-        except (ClientError, ProofError):
+        except ProofError:
+            # A new view may have executed the transaction since the refusals. Then the gateways have its receipt.
+            again = await self._send(_Submission(signed, transaction.id))
+            return again if isinstance(again, FINAL) else refused
+        except ClientError:
             return refused
         try:
             empty = await self._signed(self._build(self._key, payload([]), transaction.session, transaction.number), self.timeout)

@@ -317,3 +317,19 @@ def test_an_only_gateway_cannot_make_a_watch_skip_blocks(net: Net) -> None:
 
     with lying(gateways(net)[0], "GetBlock", _far_ahead) as liar:
         assert asyncio.run(first_value(liar.address)) == b"seen"
+
+
+def test_a_transaction_that_was_refused_as_expired_but_has_executed_gets_its_receipt(net: Net) -> None:
+    with connect(net, valid_for=2) as hasty, connect(net) as client:
+        outcome = hasty.put("hasty", "1")
+        signed = outcome.receipt.transaction
+        while outcome.verified.time_ms <= signed.transaction.valid_until_ms:
+            outcome = client.put("later", "1")
+    codes = ["Q0405"]
+
+    def refuse_once(answer: Any) -> None:
+        if codes:
+            answer.refused.code = codes.pop()
+
+    with lying(gateways(net)[0], "SubmitAndWait", refuse_once) as liar, connect(net, endpoints=[liar.address]) as client:
+        assert isinstance(client.submit(signed), Committed) and not codes

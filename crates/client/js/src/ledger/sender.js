@@ -1,5 +1,5 @@
 // Signs transactions with one key, and sees them through to their outcome.
-import { ClientError, InputError, LayoutError, SignerError } from "../errors.js";
+import { ClientError, InputError, LayoutError, ProofError, SignerError } from "../errors.js";
 import { asBytes, equal, quoted, utf8 } from "../format/bytes.js";
 import { sessionKey } from "../format/leaves.js";
 import { encodeOperations } from "../format/operations.js";
@@ -282,6 +282,11 @@ export class Sender {
       await proof.verify(core.trust);
       return expired(proof);
     } catch (error) {
+      if (error instanceof ProofError) {
+        // A new view may have executed the transaction since the refusals. Then the gateways have its receipt.
+        const again = await new Submission(core, signed).send(signal);
+        return isFinal(again) ? again : refusal;
+      }
       if (!isTooOld(error) || !this.#numbersOf(signed)) return refusal;
     }
     const empty = await abortable(this.#signed(EMPTY, signed.transaction), signal).catch(() => null);
