@@ -12,7 +12,7 @@ from quorate_client.wire import SERVICE, message
 from ledger import Ledger
 
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0), ("grpc.so_reuseport", 0)]
-OWN_ANSWERS = ("GetMark", "GetStatus", "GetWaits", "ReadSigned")
+OWN_ANSWERS = ("GetMark", "RelayMark", "GetStatus", "GetWaits", "ReadSigned")
 DETAILS = "grpc-status-details-bin"
 
 

@@ -6,9 +6,11 @@ from dataclasses import replace
 
 import pytest
 from quorate_client import Append, Key, Put
+from quorate_client.layout import tag, u64
+from quorate_client.wire import message
 
 from driver import SDKS, Driver
-from gateway import Gateways, OutageError
+from gateway import Gateways, OldNodeError, OutageError
 from ledger import PATIENCE_S, digits, until
 
 sdks = pytest.mark.parametrize("call", SDKS, indirect=True)
@@ -158,7 +160,7 @@ def test_each_outage_leaves_what_needs_no_more_gateways(call, ledger, name):
         assert call(ledger, "get", name, "current", via=via).value == "x"
         gateways.down = {0, 1, 2}
         until(lambda: call(ledger, "get", name, "proven", via=via).value == "x")
-        assert call(ledger, "get", name, "current", via=via, timeout=2).error == "Q0510"
+        assert call(ledger, "get", name, "current", via=via).value == "x"
         gateways.down = {0, 1, 2, 3}
         assert call(ledger, "get", name, "proven", via=via, timeout=1).error == "Q0505"
 
@@ -204,3 +206,42 @@ def test_a_million_entries_take_linear_time_and_level_memory(sdk, ledger, longes
     runs = [[read(count) for count in longest_topics] for _ in range(3)]
     (short, small), (long, large) = (sorted(some)[1] for some in zip(*runs, strict=True))
     assert long <= 12 * short and large <= 1.25 * small
+
+
+def test_a_current_read_needs_one_correct_gateway(call, ledger, name):
+    earlier = {}
+
+    def replay(passing):
+        if passing.method == "RelayMark" and passing.gateway == 0:
+            passing.answer = earlier.setdefault(passing.answer.member, passing.answer)
+
+    def lack_the_method(passing):
+        if passing.method == "RelayMark":
+            raise OldNodeError
+
+    with Gateways(ledger, replay) as gateways:
+        liar, correct = gateways.addresses[:2]
+        assert call(ledger, "put", name, "old", via=[correct]).value == "committed"
+        assert call(ledger, "get", name, "current", via=[liar]).value == "old"
+        assert call(ledger, "put", name, "new", via=[correct]).value == "committed"
+        assert call(ledger, "get", name, "current", via=[liar, correct]).value == "new"
+        assert call(ledger, "get", name, "current", via=[liar], timeout=2).error in ("Q0510", "Q0602")
+    with Gateways(ledger, lack_the_method) as gateways:
+        # Asking again cannot help, so the call does not wait for its timeout.
+        assert call(ledger, "get", name, "current", via=gateways.addresses[:1], timeout=3_600).error == "Q0510"
+
+
+def test_a_relayed_mark_outvotes_an_inflated_one(call, ledger, name):
+    vote = Key.read(ledger.folder / "node0/vote.pem")
+    prefix = tag("quorate/read-mark/v1") + bytes.fromhex(ledger.run("genesis", "hash", "genesis.toml"))
+
+    def inflate(passing):
+        if passing.method == "GetMark" and passing.gateway == 0:
+            mark, nonce = passing.answer, message("GetMarkRequest").FromString(passing.request).nonce
+            mark.executed = 1 << 40
+            mark.signature = vote.sign(prefix + u64(mark.epoch) + nonce + u64(mark.executed))
+
+    with Gateways(ledger, inflate) as gateways:
+        via, gateways.down = gateways.addresses, {3}
+        assert call(ledger, "put", name, "x", via=via).value == "committed"
+        until(lambda: call(ledger, "get", name, "current", via=via).value == "x")

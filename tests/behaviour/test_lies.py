@@ -25,7 +25,7 @@ from truth import differences, unproven_fields
 # Many lies end in a timeout, so several calls run at once.
 LANES = 10
 # All calls handle these answers in one place.
-GREETING = ("GetStatus", "GetMark", "GetHandovers")
+GREETING = ("GetStatus", "GetMark", "RelayMark", "GetHandovers")
 # The calls that only some clients offer.
 ONLY = {
     "topics": "python javascript command",

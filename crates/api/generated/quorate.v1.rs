@@ -201,6 +201,15 @@ pub struct GetMarkRequest {
     pub nonce: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayMarkRequest {
+    /// As in `GetMarkRequest`.
+    #[prost(bytes = "vec", tag = "1")]
+    pub nonce: ::prost::alloc::vec::Vec<u8>,
+    /// The index of the member in the node's epoch.
+    #[prost(uint32, tag = "2")]
+    pub member: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mark {
     /// The index of the member in its epoch.
     #[prost(uint32, tag = "1")]
@@ -2001,6 +2010,30 @@ pub mod ledger_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Ledger", "GetMark"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns another member's mark, which this node fetches over its link to that member. A client
+        /// that reaches fewer gateways than a quorum needs it. The call fails with `NOT_FOUND` if the member
+        /// gives no mark within 1.5 s.
+        pub async fn relay_mark(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayMarkRequest>,
+        ) -> std::result::Result<tonic::Response<super::Mark>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/RelayMark",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "RelayMark"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns a stored block. The answer includes the block's own certificate if there is one.
         /// Otherwise the answer has no certificate, even if the certificate of a later block proves this
         /// block.
@@ -2534,6 +2567,13 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetMarkRequest>,
         ) -> std::result::Result<tonic::Response<super::Mark>, tonic::Status>;
+        /// Returns another member's mark, which this node fetches over its link to that member. A client
+        /// that reaches fewer gateways than a quorum needs it. The call fails with `NOT_FOUND` if the member
+        /// gives no mark within 1.5 s.
+        async fn relay_mark(
+            &self,
+            request: tonic::Request<super::RelayMarkRequest>,
+        ) -> std::result::Result<tonic::Response<super::Mark>, tonic::Status>;
         /// Returns a stored block. The answer includes the block's own certificate if there is one.
         /// Otherwise the answer has no certificate, even if the certificate of a later block proves this
         /// block.
@@ -3040,6 +3080,49 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetMarkSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/RelayMark" => {
+                    #[allow(non_camel_case_types)]
+                    struct RelayMarkSvc<T: Ledger>(pub Arc<T>);
+                    impl<T: Ledger> tonic::server::UnaryService<super::RelayMarkRequest>
+                    for RelayMarkSvc<T> {
+                        type Response = super::Mark;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayMarkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::relay_mark(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RelayMarkSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

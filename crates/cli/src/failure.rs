@@ -262,7 +262,7 @@ impl From<ClientError> for Failure {
             ClientError::Endpoint(error) => error.into(),
             ClientError::NotCurrent(_) => failure
                 .what(error.to_string())
-                .why("too few replicas run, or this command knows the gateways of too few")
+                .why("too few replicas run, or this command's gateways reach too few")
                 .fix("see which replicas answer: quorate status; name more gateways with --endpoint")
                 .fix(
                     "kv get and topic read can do with one gateway, and an older block: --consistency proven",

@@ -329,8 +329,12 @@ async fn x2_a_gateway_with_a_false_clock_cannot_make_an_old_block_look_new() {
     let (among, alone) = among_others_and_alone(&ledger, address).await;
     assert_eq!((among.clock_ahead_ms() / 1_000, alone.clock_ahead_ms() / 1_000), (0, -120));
     let of_now = Freshness { height: 0, max_age: Some(Duration::ZERO) };
-    let old = alone.read_proven(&KEY, of_now).await.unwrap_err();
-    assert!(matches!(old, ClientError::TooOld(_)), "{old}");
+    let read = alone.read_proven(&KEY, of_now).await.unwrap();
+    assert_eq!(
+        read.guarantee,
+        Guarantee::Current,
+        "the block is too old, so only the members' marks can help"
+    );
     // The false clock does affect the expiry time of new transactions. A client computes that time
     // from its gateways' clocks, because its own clock may be wrong. So the client that knows only
     // the lying gateway sets an expiry time that is two minutes too early.

@@ -226,7 +226,7 @@ impl From<TrustFileError> for ClientError {
 fn not_current(quorum: usize) -> String {
     let (few, needed) = match quorum {
         1 => ("too few gateways".to_owned(), "the gateway of the primary".to_owned()),
-        _ => (format!("fewer than {quorum} members"), format!("the gateways of {quorum} members")),
+        _ => (format!("fewer than {quorum} members"), "a gateway that reaches them".to_owned()),
     };
     format!("{few} answered, so the read cannot be proven current; the client must know and reach {needed}")
 }

@@ -71,7 +71,7 @@ pub struct PastWrite {
 }
 
 impl Client {
-    /// Reads `key` with a linearizable read. If the client cannot reach a quorum of gateways, falls
+    /// Reads `key` with a linearizable read. If no quorum answers, falls
     /// back to one gateway's latest state. That state is proven too, but may be stale.
     async fn read_newest(&self, key: StateKey<'_>) -> Result<ProvenRead, ClientError> {
         match self.read_current(&[key]).await {

@@ -64,7 +64,7 @@ impl Kv<'_> {
     /// cannot hold that state while the client reads. [`Kv::listing`] tells which is the case.
     ///
     /// # Errors
-    /// If the client knows too few gateways, or if fewer than a quorum of them respond. Also if no
+    /// If fewer than a quorum of members respond. Also if no
     /// gateway sends the list.
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<KeyValue>, ClientError> {
         let Listing { entries, heights } = self.listing(prefix).await?;
@@ -245,7 +245,7 @@ impl Topic<'_> {
     /// ```
     ///
     /// # Errors
-    /// If the client knows too few gateways, or if fewer than a quorum of them respond. Also if no
+    /// If fewer than a quorum of members respond. Also if no
     /// gateway has all entries. A node lacks old entries if it prunes old blocks or joined the
     /// ledger late.
     pub async fn read(&self) -> Result<Vec<TopicEntry>, ClientError> {

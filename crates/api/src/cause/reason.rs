@@ -88,6 +88,8 @@ reasons! {
     BadDeadline = "BAD_DEADLINE", FailedPrecondition, RulesNotRaised;
     /// The node refuses a raise for another reason.
     RaiseRefused = "RAISE_REFUSED", FailedPrecondition, RulesNotRaised;
+    /// The member whose mark the node should relay has given none.
+    NoMark = "NO_MARK", NotFound, TooOld;
 }
 
 impl Reason {

@@ -43,7 +43,7 @@ test("a client that knows only the ledger id reads through the gateway that dema
   const genesis = hex((await parseGenesis(net.genesis)).id);
   const ledger = await net.connect({ genesis, endpoints: endpoints.slice(3), tls: () => tls });
   assert.equal(fromUtf8(await ledger.value("sealed", { guarantee: "proven" })), "first");
-  await assert.rejects(ledger.value("sealed"), /connect to more endpoints/);
+  assert.equal(fromUtf8(await ledger.value("sealed")), "first");
 });
 
 test("nobody reads without a registered key", async () => {

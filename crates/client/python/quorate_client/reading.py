@@ -48,6 +48,10 @@ from .wire import handover_from, message, state_from
 _BLOCK_WAIT_S = 0.5
 # The pause before all members are asked again, when too few have answered.
 _RETRY_DELAY_S = 0.05
+# If the gateways' own marks form no quorum within this time, the client asks them for the other members' too.
+_RELAY_DELAY_S = 0.25
+# How long a client with too few gateways waits to find more, since relayed marks cost the ledger more work.
+_SEARCH_WAIT_S = 1.0
 # How long the client waits for a quorum to say which block is the newest, if it can do without.
 _QUORUM_WAIT_S = 2.0
 # What the members of a pair say about themselves in their status.
@@ -96,6 +100,8 @@ class Reading(metaclass=HidesInternals):
         # The latest known ledger time.
         self._ledger_ms = 0
         self._batcher, self._wait_for_all = ReadBatcher(self._read_index), False
+        # Whether a gateway has ever relayed a valid mark. Those of releases up to 0.3.0 cannot.
+        self._has_relay = False
         self._streams: WeakSet[Blocks] = WeakSet()
         self._subscriptions: WeakSet[Subscription] = WeakSet()
         self._follower: Follower | None = None
@@ -390,8 +396,8 @@ class Reading(metaclass=HidesInternals):
         """Reads a key from a state that includes every write acknowledged to any client before this call.
 
         The read is linearizable and proven, and submits no transaction. The client first asks a
-        quorum of members which block they executed last. It must therefore know and reach a quorum
-        of gateways; in a pair, the primary's. Concurrent reads share one round of these questions.
+        quorum of members which block they executed last, directly or through one correct
+        gateway. In a pair, it must reach the primary's. Concurrent reads share one round of these questions.
         """
         found = await self._at_read_index(lambda height: self._get(key, height, 0, _BLOCK_WAIT_S))
         return replace(found, guarantee="current")
@@ -439,11 +445,6 @@ class Reading(metaclass=HidesInternals):
         self._follow()
         try:
             async with asyncio.timeout(self.timeout):
-                while len(self._signers()) < self._trust.members.quorum:
-                    if self._follower is None or not self._follower.may_grow:
-                        advice = f"connect to at least {quorum} endpoints, or read with another guarantee"
-                        raise ClientError(f"{too_few}: {advice}")._coded(TooOldError.code)
-                    await self._follower.changed()
                 yield
         except TimeoutError:
             if lies := [gateway.last_lie[1] for gateway in self._signers() if gateway.last_lie[0] >= begun]:
@@ -501,34 +502,22 @@ class Reading(metaclass=HidesInternals):
         """Asks the members for the read index: a height that includes every write that was
         acknowledged before this call.
         """
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_SEARCH_WAIT_S):
+                while self._is_short() and self._follower and self._follower.may_grow:
+                    await self._follower.changed()
         while True:
-            nonce, epoch, begun = secrets.token_bytes(32), self._trust.epoch, time.monotonic()
-            quorum, marks, rest = self._trust.members.quorum, dict[int, int](), None
-            asked = {asyncio.ensure_future(self._mark(gateway, nonce)) for gateway in self._signers()}
-            left = asked
-            try:
-                # A mark is a member's signed report of the last block that it executed. Marks from
-                # different epochs cannot form a quorum, so a new epoch ends this round.
-                while left and self._trust.epoch == epoch:
-                    if len(marks) >= quorum:
-                        if not self._wait_for_all or self._trust.members.is_pair:
-                            break
-                        rest = rest or time.monotonic() + straggler_wait(time.monotonic() - begun)
-                    pause = None if rest is None else max(rest - time.monotonic(), 0)
-                    done, left = await asyncio.wait(left, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
-                    if not done:
-                        break
-                    marks.update(mark for task in done if (mark := task.result()) is not None)
-                if self._trust.epoch == epoch and len(marks) >= quorum:
-                    # Each mark is the executed height that one member reports. Within a quorum, the
-                    # highest mark is at least the height of every completed write. Choose the
-                    # quorum with the lowest marks: then a liar cannot inflate the index once a
-                    # quorum of honest members has answered.
-                    return sorted(marks.values())[quorum - 1]
-            finally:
-                for task in asked:
-                    task.cancel()
-                await asyncio.gather(*asked, return_exceptions=True)
+            epoch, quorum = self._trust.epoch, self._trust.members.quorum
+            marks = await self._marks()
+            if self._trust.epoch == epoch and len(marks) >= quorum:
+                # Each mark is the executed height that one member reports. Within a quorum, the
+                # highest mark is at least the height of every completed write. Choose the
+                # quorum with the lowest marks: then a liar cannot inflate the index once a
+                # quorum of honest members has answered.
+                return sorted(marks.values())[quorum - 1]
+            if self._trust.epoch == epoch and self._is_short() and not (self._follower and self._follower.may_grow):
+                advice = f"connect to at least {quorum} endpoints, or read with another guarantee"
+                raise ClientError(f"{_too_few(quorum)}: {advice}")._coded(TooOldError.code)
             if self._trust.epoch == epoch and await self._knows_only_a_standby():
                 advice = "connect to the primary too, or read with another guarantee"
                 raise _OnlyStandbyError(f"{_too_few(1)}: {self.gateways[0].address} is a standby; {advice}")
@@ -536,10 +525,58 @@ class Reading(metaclass=HidesInternals):
             # epoch. So pause, and then ask all members again.
             await asyncio.sleep(_RETRY_DELAY_S)
 
-    async def _mark(self, gateway: Gateway, nonce: bytes) -> tuple[int, int] | None:
-        """Asks a member for its last executed height. Returns `None` if no valid answer comes."""
+    def _is_short(self) -> bool:
+        """Whether the client knows too few gateways for a quorum, of which none has relayed a mark."""
+        return len(self._signers()) < self._trust.members.quorum and not self._has_relay
+
+    async def _marks(self) -> dict[int, int]:
+        """Asks once for the members' marks: their signed reports of the last block that they executed."""
+        nonce, epoch, begun = secrets.token_bytes(32), self._trust.epoch, time.monotonic()
+        members, signers = self._trust.members, self._signers()
+        marks, everyone = dict[int, int](), set(range(len(members.members)))
+        relay_at, rest = begun + _RELAY_DELAY_S, None
+        direct = {asyncio.ensure_future(self._mark(gateway, nonce)): gateway for gateway in signers}
+        # The first f + 1 gateways that answer may relay, since one of them is correct.
+        relays, places = list[Gateway](), 0 if members.is_pair else members.faults + 1
+        asked, left = set(direct), set(direct)
         try:
-            mark = await gateway.call("GetMark", message("GetMarkRequest")(nonce=nonce), REQUEST_TIMEOUT_S)
+            # Marks from different epochs cannot form a quorum, so a new epoch ends this round.
+            while (missing := everyone - marks.keys()) and self._trust.epoch == epoch:
+                now = time.monotonic()
+                if len(marks) >= members.quorum and rest is None:
+                    if not self._wait_for_all or members.is_pair:
+                        break
+                    rest = straggler_wait(now - begun)
+                    relay_at = now + rest
+                is_due = not left or now >= relay_at
+                while is_due and relays:
+                    relay = relays.pop()
+                    left |= {asyncio.ensure_future(self._mark(relay, nonce, member)) for member in missing}
+                    asked |= left
+                if not left:
+                    break
+                pause = relay_at - now if relays else rest
+                done, left = await asyncio.wait(left, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
+                if not done and not relays:
+                    break
+                for task in done:
+                    if (mark := task.result()) is not None:
+                        marks[mark[0]] = mark[1]
+                        self._has_relay |= task not in direct
+                        if task in direct and places:
+                            relays.append(direct[task])
+                            places -= 1
+            return marks
+        finally:
+            for task in asked:
+                task.cancel()
+            await asyncio.gather(*asked, return_exceptions=True)
+
+    async def _mark(self, gateway: Gateway, nonce: bytes, member: int | None = None) -> tuple[int, int] | None:
+        """Asks a gateway for the last executed height of `member`, or its own. Returns `None` if no valid answer comes."""
+        method, of = ("GetMark", {}) if member is None else ("RelayMark", {"member": member})
+        try:
+            mark = await gateway.call(method, message(f"{method}Request")(nonce=nonce, **of), REQUEST_TIMEOUT_S)
             await self._learn(gateway, mark.epoch)
         except NoAnswer:
             return None

@@ -90,6 +90,10 @@ def test_a_read_names_the_gateways_that_tls_keeps_away_and_stderr_stays_empty(ne
     program = """
 import sys
 from quorate_client import Client, ClientError
+from quorate_client.reading import Reading
+# The other two gateways must not relay the missing marks.
+ask = Reading._mark
+Reading._mark = lambda self, gateway, nonce, member=None: ask(self, gateway, nonce)
 with Client("genesis.toml", endpoints=sys.argv[1:], tls_trust="old.pem", timeout=3) as ledger:
     try:
         ledger.value("a")

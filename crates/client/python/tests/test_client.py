@@ -180,8 +180,8 @@ def test_max_age_on_an_idle_ledger_reads_from_a_quorum(net: Net) -> None:
         with pytest.raises(TooOldError):
             client.get_proven("idle", at_least=height + 1, max_age=0.2, wait=0)
         gateways = list(client.status())
-    with connect(net, endpoints=gateways[:2], follow_members=False) as client, pytest.raises(TooOldError):
-        client.get_proven("idle", max_age=0.2, wait=0)
+    with connect(net, endpoints=gateways[:2], follow_members=False) as client:
+        assert client.get_proven("idle", max_age=0.2, wait=0).guarantee == "current"
 
 
 def test_an_answer_that_cannot_be_decoded_is_skipped(net: Net) -> None:

@@ -80,7 +80,7 @@ def test_concurrent_reads_share_rounds_on_a_ledger(net: Net) -> None:
 
             async def count(*question: Any) -> Any:
                 nonlocal asked
-                asked += 1
+                asked += len(question) == 2  # A slow round also asks for relayed marks.
                 return await ask(*question)
 
             client._mark = count  # type: ignore[method-assign]

@@ -16,7 +16,6 @@ from quorate_client import (
     AsyncClient,
     Change,
     Client,
-    ClientError,
     Committed,
     Entry,
     Failed,
@@ -63,8 +62,7 @@ def test_one_call_reads_a_value_a_list_or_a_topic(net: Net) -> None:
         assert client.entries("colours", authors=False)[:-1] == entries
     with connect(net, endpoints=[Genesis.read(net.directory / "genesis.toml").members[0].api], follow_members=False) as client:
         assert client.value("colour", "proven") == b"red"
-        with pytest.raises(ClientError, match="connect to at least 3 endpoints, or read with another guarantee"):
-            client.value("colour")
+        assert client.value("colour") == b"red"
 
 
 def test_an_expiry_is_a_change(net: Net) -> None:

@@ -71,8 +71,8 @@ impl Client {
     /// write that was acknowledged to any client before this call. The client submits no
     /// transaction for this read.
     ///
-    /// The client first asks a quorum of members which block they executed last. It must therefore
-    /// be able to reach a quorum of gateways; in a pair, the primary's. If several reads run
+    /// The client first asks a quorum of members which block they executed last, directly or through
+    /// one correct gateway. In a pair, it must reach the primary's. If several reads run
     /// concurrently on the same client, they share one round of these requests.
     ///
     /// ```no_run
@@ -88,7 +88,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// If the client knows too few gateways for a quorum, or too few of them answer within its
+    /// If too few members answer within the client's
     /// timeout. Also fails if no gateway proves a state that is new enough, or if `keys` is empty
     /// or has more than 64 entries.
     pub async fn read_current(&self, keys: &[StateKey<'_>]) -> Result<ProvenRead, ClientError> {
@@ -167,14 +167,7 @@ impl Client {
         &self,
         read: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
-        let read = tokio::time::timeout(self.timeout, async {
-            let pool = &self.pool;
-            pool.until(|known| known.signers.len() >= pool.quorum() || !known.may_grow).await;
-            if pool.signers().len() < pool.quorum() {
-                return Err(ClientError::NotCurrent(pool.quorum()));
-            }
-            read.await
-        });
+        let read = tokio::time::timeout(self.timeout, read);
         read.await.map_err(|_| ClientError::NotCurrent(self.pool.quorum()))?
     }
 

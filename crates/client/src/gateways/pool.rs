@@ -13,7 +13,7 @@ use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
 use quorate_proof::TrustRoot;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -32,6 +32,8 @@ pub(crate) struct Pool {
     pub(crate) known: watch::Receiver<Known>,
     /// The index of the gateway that is asked first.
     preferred: AtomicUsize,
+    /// Whether a gateway has ever relayed a valid mark. Those of releases up to 0.3.0 cannot.
+    pub(crate) has_relay: AtomicBool,
     pub(crate) trust: Arc<Trust>,
     pub(crate) clock: Clock,
     /// The response times of local reads, which a gateway answers at once from its own state.
@@ -53,6 +55,7 @@ impl Pool {
             given: gateways.iter().map(|gateway| gateway.url.clone()).collect(),
             known: Known::fixed(gateways),
             preferred: preferred.into(),
+            has_relay: AtomicBool::new(false),
             trust: trust.into(),
             clock,
             local_delay: HedgeDelay::default(),

@@ -107,7 +107,7 @@ impl AppKeys {
     /// an error.
     ///
     /// # Errors
-    /// If fewer than a quorum of gateways respond, or none sends a valid page, as when all are too old
+    /// If fewer than a quorum of members respond, or none sends a valid page, as when all are too old
     /// to have this list. On a private ledger, also if no grant of the key covers the whole prefix.
     pub async fn next(&mut self) -> Result<Option<Vec<AppEntry>>, ClientError> {
         if self.has_ended {

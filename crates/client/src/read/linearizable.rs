@@ -11,13 +11,14 @@
 use super::proven::{Freshness, Guarantee, ProvenRead, read_keys};
 use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
-use crate::gateways::{Api, Gateway, Pool, straggler_wait};
+use crate::gateways::{Api, Gateway, Known, Pool, straggler_wait};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{mark_from, v1};
 use quorate_proof::{Nonce, ReadIndex, ReadMark};
-use quorate_types::{Seq, StateKey};
+use quorate_types::{ReplicaId, Seq, StateKey};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -27,6 +28,10 @@ use tokio::sync::oneshot;
 const MARK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the client asks all members again, if too few have answered.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// If the gateways' own marks form no quorum within this time, the client asks them for the other members' too.
+const RELAY_DELAY: Duration = Duration::from_millis(250);
+/// How long a client with too few gateways waits to find more, since relayed marks cost the ledger more work.
+const SEARCH_WAIT: Duration = Duration::from_secs(1);
 /// If a read takes this long, the client checks whether a member has inflated the read index.
 const DOUBT_DELAY: Duration = Duration::from_millis(250);
 
@@ -201,10 +206,14 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 /// answered, a faulty member can no longer inflate the read index.
 ///
 /// # Errors
-/// If the client knows only a standby. Otherwise this function asks until a quorum answers.
+/// If the client knows only a standby, or too few gateways, of which none relays marks. Otherwise this function
+/// asks until a quorum answers.
 pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> Result<u64, ClientError> {
+    let is_short =
+        |known: &Known| known.signers.len() < pool.quorum() && !pool.has_relay.load(Ordering::Relaxed);
+    _ = tokio::time::timeout(SEARCH_WAIT, pool.until(|known| !is_short(known) || !known.may_grow)).await;
     loop {
-        let signers = pool.signers();
+        let (signers, epoch) = (pool.signers(), pool.root().members().epoch());
         let found = tokio::select! {
             biased;
             found = try_read_index(pool, wait_for_all) => found,
@@ -213,6 +222,10 @@ pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> Result<u64, C
         };
         if let Some(height) = found {
             return Ok(height);
+        }
+        let known = pool.known.borrow().clone();
+        if is_short(&known) && !known.may_grow && pool.root().members().epoch() == epoch {
+            return Err(ClientError::NotCurrent(pool.quorum()));
         }
         if pool.knows_only_a_standby().await {
             return Err(ClientError::NotCurrent(1));
@@ -223,7 +236,7 @@ pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> Result<u64, C
     }
 }
 
-/// Like [`read_index`], but asks each member only once. `None` if no quorum answers.
+/// Like [`read_index`], but makes only one round. `None` if no quorum answers.
 pub(super) fn try_read_index(pool: &Pool, wait_for_all: bool) -> BoxFuture<'_, Option<u64>> {
     Box::pin(async move {
         let mut nonce = Nonce::default();
@@ -231,13 +244,37 @@ pub(super) fn try_read_index(pool: &Pool, wait_for_all: bool) -> BoxFuture<'_, O
         let mut index = ReadIndex::new(nonce);
         let start = Instant::now();
         let signers = pool.signers();
-        let ask = |gateway| async move { (gateway, ask_mark(pool, gateway, nonce).await) };
-        let mut asked: FuturesUnordered<_> = signers.iter().map(ask).collect();
+        let ask = |gateway, of| async move { (gateway, of, ask_mark(pool, gateway, nonce, of).await) };
+        let mut asked: FuturesUnordered<_> = signers.iter().map(|gateway| ask(gateway, None)).collect();
         let (mut found, mut timeout) = (None, MARK_TIMEOUT);
-        while let Ok(Some((gateway, mark))) = tokio::time::timeout(timeout, asked.next()).await {
-            let Some(mark) = mark else { continue };
+        let mut missing = BTreeSet::from_iter(pool.root().members().iter().map(|(member, _)| member));
+        let mut relay_at = start + RELAY_DELAY;
+        // The first f + 1 gateways that answer may relay, since one of them is correct.
+        let (mut relays, mut places) = (Vec::new(), if pool.is_pair() { 0 } else { pool.weak_quorum() });
+        while !missing.is_empty() {
+            let pause = relay_at.saturating_duration_since(Instant::now());
+            if asked.is_empty() || pause.is_zero() {
+                for gateway in std::mem::take(&mut relays) {
+                    asked.extend(missing.iter().map(|member| ask(gateway, Some(*member))));
+                }
+            }
+            let is_pause = !relays.is_empty();
+            let (gateway, of, mark) =
+                match tokio::time::timeout(if is_pause { pause } else { timeout }, asked.next()).await {
+                    Ok(Some((gateway, of, Some(mark)))) => (gateway, of, mark),
+                    Ok(Some(_)) => continue,
+                    Err(_) if is_pause => continue,
+                    Ok(None) | Err(_) => break,
+                };
             let trust = pool.root();
-            index.add(&trust, &mark);
+            if index.add(&trust, &mark) {
+                missing.remove(&mark.member);
+                pool.has_relay.fetch_or(of.is_some(), Ordering::Relaxed);
+                if of.is_none() && places > 0 {
+                    places -= 1;
+                    relays.push(gateway);
+                }
+            }
             let had_quorum = found.is_some();
             found = index.height(&trust);
             if found.is_some() && trust.members().is_pair() {
@@ -247,6 +284,7 @@ pub(super) fn try_read_index(pool: &Pool, wait_for_all: bool) -> BoxFuture<'_, O
             }
             if found.is_some() && !had_quorum {
                 timeout = straggler_wait(start.elapsed());
+                relay_at = Instant::now() + timeout;
             }
             if found.is_some() && !wait_for_all {
                 break;
@@ -256,8 +294,15 @@ pub(super) fn try_read_index(pool: &Pool, wait_for_all: bool) -> BoxFuture<'_, O
     })
 }
 
-async fn ask_mark(pool: &Pool, gateway: &Gateway, nonce: Nonce) -> Option<ReadMark> {
-    let ask = |mut api: Api| async move { api.get_mark(v1::GetMarkRequest { nonce: nonce.to_vec() }).await };
+/// Asks `gateway` for the mark of the member `of`, or for its own.
+async fn ask_mark(pool: &Pool, gateway: &Gateway, nonce: Nonce, of: Option<ReplicaId>) -> Option<ReadMark> {
+    let ask = |mut api: Api| async move {
+        let nonce = nonce.to_vec();
+        match of {
+            Some(member) => api.relay_mark(v1::RelayMarkRequest { nonce, member: member.get().into() }).await,
+            None => api.get_mark(v1::GetMarkRequest { nonce }).await,
+        }
+    };
     let mark = gateway.ask(MARK_TIMEOUT, ask).await.ok()?;
     pool.trust.learn(&mut gateway.api(), mark.epoch).await;
     mark_from(&mark).ok()

@@ -10,6 +10,7 @@ const WHAT = new Map([
   ["GetOutcome", "receipt"],
   ["ProveState", "value"],
   ["GetMark", "read mark"],
+  ["RelayMark", "read mark"],
   ["GetHeaders", "header"],
   ["GetBlock", "block"],
   ["GetHandovers", "list of members"],

@@ -5,12 +5,13 @@ use crate::api::errors::{Reason, refuse};
 use crate::api::service::Service;
 use crate::config::FileConfig;
 use crate::pipeline::channel::lock;
+use crate::pipeline::marks::RelayTurn;
 use crate::pipeline::signer::{Lane, Unsigned};
 use crate::startup::identity::{has_next_vote_key, vote_keys};
 use quorate_api::{handover_to, v1};
 use quorate_custody::SigningKey;
 use quorate_proof::{Nonce, ReadMark};
-use quorate_types::{Epoch, LedgerId, PublicKey, Ready, Seq, Signature, StoreId};
+use quorate_types::{Epoch, LedgerId, PublicKey, Ready, ReplicaId, Seq, Signature, StoreId};
 use std::sync::Mutex;
 use tonic::Status;
 
@@ -24,6 +25,10 @@ pub(crate) struct Readiness {
     pub(crate) store: StoreId,
     keys: Mutex<Vec<SigningKey>>,
     config: FileConfig,
+}
+
+fn nonce_of(bytes: &[u8]) -> Result<Nonce, Status> {
+    bytes.try_into().map_err(|_| refuse(Reason::BadRequest, "a nonce has 32 bytes"))
 }
 
 impl Readiness {
@@ -98,8 +103,7 @@ impl Service {
 
     /// X1: supports linearizable reads by signing the height of this member's last executed block.
     pub(crate) async fn read_index(&self, nonce: &[u8]) -> Result<v1::Mark, Status> {
-        let nonce: Nonce =
-            nonce.try_into().map_err(|_| refuse(Reason::BadRequest, "a nonce has 32 bytes"))?;
+        let nonce = nonce_of(nonce)?;
         let members = self.shared.trust.members();
         if self.shared.is_standby() {
             return Err(refuse(Reason::NotVoting, "a standby serves no linearizable reads: ask the primary"));
@@ -114,6 +118,26 @@ impl Service {
             executed: executed.get(),
             signature: self.sign_in_turn(Lane::Anybody, self.shared.signer.key(), bytes).await?.0.to_vec(),
         })
+    }
+
+    /// X1: fetches another member's mark. This node verifies it, or the client would blame it for a peer's lie.
+    pub(crate) async fn relayed_mark(
+        &self,
+        v1::RelayMarkRequest { nonce, member }: v1::RelayMarkRequest,
+        turn: &RelayTurn,
+    ) -> Result<v1::Mark, Status> {
+        let (peer, trust) = (ReplicaId::new(member.try_into().unwrap_or(u16::MAX)), &self.shared.trust);
+        if peer == self.shared.me {
+            return self.read_index(&nonce).await;
+        }
+        let (nonce, epoch) = (nonce_of(&nonce)?, trust.members().epoch());
+        let answer = self.shared.marks.relay(peer, nonce, turn).await;
+        let is_valid = |&(executed, signature): &_| {
+            ReadMark { epoch, member: peer, executed, signature }.verify(trust, &nonce)
+        };
+        let none = || refuse(Reason::NoMark, format!("member {member} has given this node no mark"));
+        let (executed, signature) = answer.filter(is_valid).ok_or_else(none)?;
+        Ok(v1::Mark { member, epoch: epoch.get(), executed: executed.get(), signature: signature.0.to_vec() })
     }
 
     /// G3: signs a READY with each vote key that may give one to whoever asks.

@@ -154,6 +154,11 @@ impl Ledger for Service {
         self.read_index(&request.into_inner().nonce).await.map(Response::new)
     }
 
+    async fn relay_mark(&self, request: Request<v1::RelayMarkRequest>) -> Result<Response<v1::Mark>, Status> {
+        let turn = request.extensions().get().cloned().expect("every connection must have a turn");
+        self.relayed_mark(request.into_inner(), &turn).await.map(Response::new)
+    }
+
     async fn get_block(&self, request: Request<v1::GetBlockRequest>) -> Result<Response<v1::Block>, Status> {
         self.slowly(|service| service.block(request.into_inner())).await.map(Response::new)
     }

@@ -8,11 +8,12 @@ use crate::api::errors::{Reason, refuse};
 use crate::api::http::is_grpc;
 use crate::api::http::json::problem::Problem;
 use crate::api::{access_log, delivery};
-use axum::Router;
+use crate::pipeline::marks::RelayTurn;
 use axum::extract::Request;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::serve::Listener;
+use axum::{Extension, Router};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -93,6 +94,7 @@ async fn serve_one(
     mut stopped: watch::Receiver<()>,
 ) {
     let app = app.layer(middleware::from_fn_with_state(account.clone(), delivery::track));
+    let app = app.layer(Extension(RelayTurn::default()));
     let app = match caller {
         Some(caller) => app.layer(middleware::from_fn_with_state(caller, access_log::record)),
         None => app,

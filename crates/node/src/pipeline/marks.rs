@@ -5,6 +5,7 @@
 //! one nonce, and serves all reads that arrived before it began. However many reads wait, the other
 //! members therefore get one request at a time.
 
+mod relay;
 pub(crate) mod wire;
 
 use crate::pipeline::channel::lock;
@@ -13,7 +14,8 @@ use crate::pipeline::signer::Lane;
 use quorate_network::{Network, Stream};
 use quorate_proof::{Nonce, ReadIndex, ReadMark, TrustRoot};
 use quorate_types::{ReplicaId, Seq, Signature, View};
-use std::collections::{BTreeMap, BTreeSet};
+use relay::Relay;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -21,6 +23,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use wire::Frame;
 
+pub(crate) use relay::RelayTurn;
 pub(crate) use wire::FEATURE;
 
 /// The least time between the beginnings of two rounds, and between two marks for one peer. It
@@ -28,6 +31,8 @@ pub(crate) use wire::FEATURE;
 const PACE: Duration = Duration::from_millis(2);
 /// How soon a round asks a silent member again. The member may have been starting or reconnecting.
 const REPEAT: Duration = Duration::from_millis(100);
+/// The requests that wait for each peer: a window of relayed ones, and room for its rounds.
+const ASKS: usize = 2 * relay::WINDOW;
 
 /// What the rounds need from the node.
 pub(crate) trait Replica {
@@ -81,6 +86,7 @@ impl Replica for Running<'_> {
 #[derive(Default)]
 pub(crate) struct Marks {
     mail: Mutex<Mail>,
+    relay: Relay,
     /// The round that has not begun yet. Its value becomes `true` when it has succeeded.
     next: Mutex<watch::Sender<bool>>,
     is_wanted: Notify,
@@ -92,10 +98,12 @@ pub(crate) struct Marks {
 struct Mail {
     /// The connected peers, and whether each one understands the frames of [`wire`].
     peers: BTreeMap<ReplicaId, bool>,
-    /// The latest request and the latest answer of each peer.
-    asks: BTreeMap<ReplicaId, Nonce>,
+    /// The latest requests and the latest answer of each peer.
+    asks: BTreeMap<ReplicaId, VecDeque<Nonce>>,
     answers: BTreeMap<ReplicaId, (Nonce, Seq, Signature)>,
-    /// The members with a valid mark in the latest round, and the read index that results.
+    /// The nonce of the latest round.
+    nonce: Nonce,
+    /// The members with a valid mark in that round, and the read index that results.
     marked: BTreeSet<ReplicaId>,
     index: Option<Seq>,
 }
@@ -115,11 +123,18 @@ impl Marks {
         match Frame::decode(bytes) {
             None => return false,
             Some(Frame::Ask(nonce)) => {
-                lock(&self.mail).asks.insert(peer, nonce);
+                let mut mail = lock(&self.mail);
+                let asks = mail.asks.entry(peer).or_default();
+                asks.truncate(ASKS - 1);
+                asks.push_front(nonce);
                 self.is_asked.notify_one();
             }
             Some(Frame::Mark(nonce, executed, signature)) => {
-                lock(&self.mail).answers.insert(peer, (nonce, executed, signature));
+                self.relay.deliver((peer, nonce), (executed, signature));
+                let mut mail = lock(&self.mail);
+                if nonce == mail.nonce {
+                    mail.answers.insert(peer, (nonce, executed, signature));
+                }
                 self.is_answered.notify_one();
             }
         }
@@ -164,13 +179,17 @@ impl Marks {
 
     /// Runs the rounds and answers the peers, until the future is dropped.
     pub(crate) async fn run(&self, replica: &impl Replica) {
-        tokio::join!(self.answer_peers(replica), self.make_rounds(replica));
+        tokio::join!(self.answer_peers(replica), self.make_rounds(replica), self.relay.run(replica));
     }
 
     async fn answer_peers(&self, replica: &impl Replica) {
         loop {
-            self.is_asked.notified().await;
-            let asks = std::mem::take(&mut lock(&self.mail).asks);
+            let oldest = |(peer, asks): (&ReplicaId, &mut VecDeque<Nonce>)| Some((*peer, asks.pop_back()?));
+            let asks = Vec::from_iter(lock(&self.mail).asks.iter_mut().filter_map(oldest));
+            if asks.is_empty() {
+                self.is_asked.notified().await;
+                continue;
+            }
             for (peer, nonce) in asks {
                 if let Some((executed, signature)) = replica.mark(&nonce).await {
                     replica.send(peer, Frame::Mark(nonce, executed, signature).encode());
@@ -198,6 +217,7 @@ impl Marks {
     async fn round(&self, replica: &impl Replica) {
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
+        lock(&self.mail).nonce = nonce;
         let (trust, mut progress) = (replica.trust(), replica.progress());
         let (mut index, mut marked) = (ReadIndex::new(nonce), BTreeSet::new());
         let (mut awaited, mut ask_at) = (BTreeSet::new(), Instant::now());

@@ -121,5 +121,5 @@ fn one_gateway_of_four_leads_commands_to_a_member_that_has_joined() {
     net.succeed(&["testnet", "kill", "2"]);
     let read = |when: &str| run(format!("-e {one} --follow-members {when} kv get a --consistency current"));
     until("the new member completes the quorum", || read("auto").stdout == b"1");
-    assert_eq!(read("never").status.code(), Some(75));
+    until("the gateway relays its mark", || read("never").stdout == b"1");
 }

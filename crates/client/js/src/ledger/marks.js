@@ -16,11 +16,17 @@ const [MIN_RETRY_MS, MAX_RETRY_MS] = [50, 400];
 const GRACE_MS = 250;
 // A gateway that sends its mark endlessly must not keep a round from being repeated.
 const ROUND_MS = 5_000;
+// If the gateways' own marks form no quorum within this time, the client asks them for the other members' too.
+const RELAY_DELAY_MS = 250;
+// How long a client with too few gateways waits to find more, since relayed marks cost the ledger more work.
+const SEARCH_MS = 1_000;
 
 /** Concurrent reads share a round of questions, and only one round runs at a time. */
 export class ReadIndex {
   /** Whether to wait for more marks than a quorum, because a member may have overstated its height. */
   waitsForAll = false;
+  /** Whether a gateway has ever relayed a valid mark. Those of releases up to 0.3.0 cannot. */
+  #hasRelay = false;
   #turns = new Turns(1);
   #begun = 0;
   #ended = 0;
@@ -91,44 +97,74 @@ export class ReadIndex {
 
   /** @param {AbortSignal} signal */
   async #rounds(signal) {
+    const searchEnds = performance.now() + SEARCH_MS;
+    const isShort = () => !this.hasEnoughGateways && !this.#hasRelay;
     for (let pauseMs = MIN_RETRY_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_RETRY_MS)) {
       const {
         trust: { epoch },
         signers,
         following,
       } = this.#core;
-      const height = await this.#round(signal);
+      const searches = isShort() && following?.mayGrow && performance.now() < searchEnds;
+      const height = await this.#round(!searches, signal);
       if (height !== undefined) return height;
       if (this.#core.trust.epoch !== epoch || this.#core.signers.some((one) => !signers.includes(one))) continue;
       if (following?.mayGrow) following.look();
-      else if (this.hasEnoughGateways) await this.#refuseLoneStandby(signal);
+      else if (searches) continue;
+      else if (!isShort()) await this.#refuseLoneStandby(signal);
       else throw this.#tooFew("connect to more endpoints, or read with another guarantee");
       await sleep(pauseMs, signal);
     }
   }
 
-  /** @param {AbortSignal} signal */
-  async #round(signal) {
+  /** @param {boolean} mayRelay @param {AbortSignal} signal */
+  async #round(mayRelay, signal) {
     const { trust, signers: gateways, closed } = this.#core;
-    const [nonce, begun, quorum] = [randomBytes(32), performance.now(), trust.members.quorum];
+    const { quorum, faults, isPair, members } = trust.members;
+    const [nonce, begun] = [randomBytes(32), performance.now()];
     const scope = new Scope(closed);
     /** @type {Inbox<Mark | null>} */
     const inbox = new Inbox();
     /** @type {Map<number, bigint>} */
     const marks = new Map();
-    const asked = gateways.map(async (gateway) => inbox.put(await this.#mark(gateway, nonce, scope.signal)));
-    Promise.all(asked).then(() => scope.end());
+    /** @type {Gateway[]} */
+    const relays = [];
+    /** @type {Promise<void>[]} */
+    const asked = [];
+    // The first f + 1 gateways that answer may relay, since one of them is correct.
+    let places = mayRelay && !isPair ? faults + 1 : 0;
+    /** @param {Gateway} gateway @param {number} [member] */
+    const ask = async (gateway, member) => {
+      const mark = await this.#mark(gateway, nonce, member, scope.signal);
+      if (mark && member !== undefined) this.#hasRelay = true;
+      else if (mark && places-- > 0) relays.push(gateway);
+      inbox.put(mark);
+    };
+    asked.push(...gateways.map((gateway) => ask(gateway)));
+    let [taken, restMs, relayAt, end] = [0, 0, begun + RELAY_DELAY_MS, begun + ROUND_MS];
     try {
       // Marks of different epochs form no quorum, so a new epoch ends the round.
-      for (let left = asked.length, end = begun + ROUND_MS; left > 0 && this.#core.trust === trust; left--) {
-        if (marks.size >= quorum && (!this.waitsForAll || trust.members.isPair)) break;
-        if (marks.size >= quorum) end = Math.min(end, performance.now() + stragglerWaitMs(begun));
-        const mark = await inbox.next(end - performance.now(), signal);
-        if (mark === undefined) break;
+      while (marks.size < members.length && this.#core.trust === trust) {
+        const now = performance.now();
+        if (marks.size >= quorum && !restMs) {
+          if (!this.waitsForAll || isPair) break;
+          restMs = stragglerWaitMs(begun);
+          [relayAt, end] = [now + restMs, now + 2 * restMs];
+        }
+        const isDue = taken === asked.length || now >= relayAt;
+        for (const gateway of isDue ? relays.splice(0) : []) {
+          for (const member of members.keys()) if (!marks.has(member)) asked.push(ask(gateway, member));
+        }
+        if (taken === asked.length) break;
+        const isPause = relays.length > 0;
+        const mark = await inbox.next((isPause ? relayAt : end) - now, signal);
+        if (mark !== undefined) taken++;
+        else if (!isPause) break;
         if (mark) marks.set(mark.member, mark.executed);
       }
     } finally {
       scope.limit(GRACE_MS, () => new TimeUp());
+      Promise.all(asked).then(() => scope.end());
     }
     // In any quorum, the highest mark includes every completed write. The lowest quorum leaves out an overstated one.
     return this.#core.trust === trust ? [...marks.values()].sort((a, b) => Number(a - b)).at(quorum - 1) : undefined;
@@ -138,12 +174,14 @@ export class ReadIndex {
    * A verified mark of the latest known epoch.
    * @param {Gateway} gateway
    * @param {Uint8Array} nonce
+   * @param {number | undefined} member Whose mark the gateway should relay. Without it, the gateway gives its own.
    * @param {AbortSignal} signal
    */
-  async #mark(gateway, nonce, signal) {
+  async #mark(gateway, nonce, member, signal) {
     const core = this.#core;
+    const method = member === undefined ? "GetMark" : "RelayMark";
     try {
-      const found = await core.ask(gateway, "GetMark", { nonce }, signal, async (mark) => {
+      const found = await core.ask(gateway, method, { nonce, member }, signal, async (mark) => {
         await core.learn(gateway, mark.epoch, signal);
         if (mark.epoch < core.trust.epoch)
           throw gateway.error("FAILED_PRECONDITION", `it is still in epoch ${mark.epoch}`);

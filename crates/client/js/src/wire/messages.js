@@ -19,6 +19,7 @@
  *   silentMs: bigint, askedMs: bigint, }} ProvenState
  * @typedef {{ value: Uint8Array | null, siblings: Uint8Array[], terminal: Uint8Array, }} ProvenLeaf
  * @typedef {{ nonce: Uint8Array, }} GetMarkRequest
+ * @typedef {{ nonce: Uint8Array, member: number, }} RelayMarkRequest
  * @typedef {{ member: number, epoch: bigint, executed: bigint, signature: Uint8Array, }} Mark
  * @typedef {{ ledgerId: Uint8Array, height: bigint, parent: Uint8Array, txRoot: Uint8Array, resultRoot: Uint8Array,
  *   stateRoot: Uint8Array, membersHash: Uint8Array, timeMs: bigint, txCount: number, batchDigest: Uint8Array,
@@ -132,13 +133,13 @@
  * @typedef {{ Transaction: Transaction, SubmitAndWaitRequest: SubmitAndWaitRequest,
  *   GetOutcomeRequest: GetOutcomeRequest, Outcome: Outcome, Refused: Refused, Unknown: Unknown, Path: Path,
  *   Receipt: Receipt, ProveStateRequest: ProveStateRequest, ProvenState: ProvenState, ProvenLeaf: ProvenLeaf,
- *   GetMarkRequest: GetMarkRequest, Mark: Mark, Header: Header, Certificate: Certificate, Vote: Vote,
- *   ReadLocalRequest: ReadLocalRequest, KvList: KvList, KvKeys: KvKeys, KvScan: KvScan, TopicRead: TopicRead,
- *   TopicList: TopicList, TopicPage: TopicPage, KvExpiring: KvExpiring, SessionQuery: SessionQuery,
- *   ReadLocalResponse: ReadLocalResponse, ReadListRequest: ReadListRequest, ExpiringSince: ExpiringSince,
- *   AppScan: AppScan, ListPage: ListPage, KvEntry: KvEntry, TopicInfo: TopicInfo, TopicEntry: TopicEntry,
- *   Session: Session, GetBlockRequest: GetBlockRequest, SubscribeRequest: SubscribeRequest, Block: Block,
- *   BlockTransaction: BlockTransaction, GetHeadersRequest: GetHeadersRequest, Headers: Headers,
+ *   GetMarkRequest: GetMarkRequest, RelayMarkRequest: RelayMarkRequest, Mark: Mark, Header: Header,
+ *   Certificate: Certificate, Vote: Vote, ReadLocalRequest: ReadLocalRequest, KvList: KvList, KvKeys: KvKeys,
+ *   KvScan: KvScan, TopicRead: TopicRead, TopicList: TopicList, TopicPage: TopicPage, KvExpiring: KvExpiring,
+ *   SessionQuery: SessionQuery, ReadLocalResponse: ReadLocalResponse, ReadListRequest: ReadListRequest,
+ *   ExpiringSince: ExpiringSince, AppScan: AppScan, ListPage: ListPage, KvEntry: KvEntry, TopicInfo: TopicInfo,
+ *   TopicEntry: TopicEntry, Session: Session, GetBlockRequest: GetBlockRequest, SubscribeRequest: SubscribeRequest,
+ *   Block: Block, BlockTransaction: BlockTransaction, GetHeadersRequest: GetHeadersRequest, Headers: Headers,
  *   CertifiedHeader: CertifiedHeader, GetHandoversRequest: GetHandoversRequest, Handovers: Handovers,
  *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,
  *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessRole: AccessRole, Grant: Grant,

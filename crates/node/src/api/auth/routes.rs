@@ -39,7 +39,7 @@ const PUBLIC_BEGINNINGS: [&str; 2] = ["/grpc.", "/v1/errors/"];
 
 /// These routes show the ledger's own records, hashes and votes, but no application's data. A name
 /// follows each path that ends with a slash. A query checks the right to call by itself.
-const FOR_REGISTERED: [&str; 20] = [
+const FOR_REGISTERED: [&str; 21] = [
     "/v1/genesis",
     "/v1/members",
     "/v1/clients",
@@ -54,6 +54,7 @@ const FOR_REGISTERED: [&str; 20] = [
     "/quorate.v1.Ledger/GetGenesis",
     "/quorate.v1.Ledger/GetAccess",
     "/quorate.v1.Ledger/GetHeaders",
+    "/quorate.v1.Ledger/RelayMark",
     "/quorate.v1.Ledger/GetWaits",
     "/quorate.v1.Ledger/GetActivity",
     "/quorate.v1.Ledger/DeclareRules",

@@ -170,15 +170,51 @@ async fn x7_an_inflated_mark_holds_up_no_read() {
 }
 
 #[tokio::test]
-async fn a_burst_of_requests_costs_one_signature() {
-    let gateway = Gateway::new();
-    for number in 0..=200 {
+async fn of_a_burst_of_requests_only_the_latest_get_a_signature_each_in_its_turn() {
+    let (gateway, begun) = (Gateway::new(), Instant::now());
+    for number in 0..200 {
         gateway.marks.receive(ReplicaId::new(1), &Frame::Ask([number; 32]).encode());
     }
     let test = async {
-        let sent = gateway.frames.lock().await.recv().await;
-        assert!(matches!(sent, Some((1, Frame::Mark(nonce, ..))) if nonce == [200; 32]), "{sent:?}");
-        assert_eq!(gateway.signed.get(), 1);
+        for number in (0..200).skip(200 - ASKS) {
+            let sent = gateway.frames.lock().await.recv().await;
+            assert!(matches!(sent, Some((1, Frame::Mark(nonce, ..))) if nonce == [number; 32]), "{sent:?}");
+        }
+        assert_eq!(gateway.signed.get(), ASKS);
+        assert!(begun.elapsed() >= PACE * u32::try_from(ASKS - 1).unwrap());
+    };
+    gateway.during(test).await;
+}
+
+#[tokio::test]
+async fn x1_a_flood_of_relays_takes_one_window_and_lets_other_connections_take_turns() {
+    let (gateway, peer) = (Gateway::new(), ReplicaId::new(3));
+    let (flooder, other) = (RelayTurn::default(), RelayTurn::default());
+    let test = async {
+        assert_eq!(gateway.marks.relay(ReplicaId::new(9), [0; 32], &other).await, None);
+        // A call that is cancelled keeps its place.
+        for number in 0..100 {
+            let call = tokio::task::unconstrained(gateway.marks.relay(peer, [number; 32], &flooder));
+            assert!(call.now_or_never().is_none());
+        }
+        let mut flood =
+            pin!(join_all((100..110).map(|number| gateway.marks.relay(peer, [number; 32], &flooder))));
+        let mut read = pin!(gateway.marks.relay(peer, [200; 32], &other));
+        assert!(flood.as_mut().now_or_never().is_none() && read.as_mut().now_or_never().is_none());
+        for number in (0..).take(relay::WINDOW) {
+            assert_eq!(gateway.asked().await, [number; 32]);
+        }
+        assert!(gateway.frames.lock().await.try_recv().is_err());
+        (0..2).for_each(|number| gateway.answer(3, [number; 32], 5));
+        let answer = async {
+            let mut asked = [gateway.asked().await, gateway.asked().await];
+            asked.sort_unstable();
+            assert_eq!(asked, [[100; 32], [200; 32]]);
+            gateway.answer(3, [200; 32], 7);
+            pending().await
+        };
+        let mark = tokio::select! { mark = read => mark, _ = flood => None, never = answer => never };
+        assert_eq!(mark.map(|(executed, _)| executed), Some(Seq::new(7)));
     };
     gateway.during(test).await;
 }
