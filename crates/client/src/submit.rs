@@ -1,5 +1,6 @@
 //! Submits signed transactions and obtains their proven outcomes.
 
+mod backlog;
 mod denial;
 mod not_committed;
 mod outcome;

@@ -1,6 +1,7 @@
 //! The caller's side of transaction submission. This code runs in the caller's task, limits the
 //! number of transactions in flight, and enforces the caller's deadline.
 
+use super::backlog::Backlog;
 use super::outcome::Outcome;
 use super::task::{Command, SubmitTask};
 use super::window::SessionWindow;
@@ -17,6 +18,7 @@ pub(crate) struct Submitter {
     commands: mpsc::Sender<Command>,
     in_flight: Semaphore,
     window: SessionWindow,
+    backlog: Backlog,
 }
 
 impl Submitter {
@@ -25,6 +27,7 @@ impl Submitter {
             commands: SubmitTask::start(pool),
             in_flight: Semaphore::new(limits::SUBMITS_IN_FLIGHT),
             window: SessionWindow::default(),
+            backlog: Backlog::default(),
         }
     }
 
@@ -66,6 +69,7 @@ impl Submitter {
         deadline: Instant,
     ) -> Result<Outcome, ClientError> {
         let entry = self.window.enter(&transaction.transaction);
+        let mut is_held_back = false;
         let outcome = async {
             // Wait until the transaction's number is less than `window` above the session's lowest
             // number in flight. Only then acquire an `in_flight` permit. All sessions share the
@@ -75,12 +79,16 @@ impl Submitter {
                 return Ok(Outcome::unsent(id));
             }
             let _permit = self.in_flight.acquire().await.map_err(|_| ClientError::Closed)?;
+            is_held_back = true;
+            let _sent = self.backlog.leave(transaction.size(), deadline).await;
+            is_held_back = false;
             let (reply, outcome) = oneshot::channel();
             let command = Command::Submit { id, transaction, reply };
             self.commands.send(command).await.map_err(|_| ClientError::Closed)?;
             outcome.await.map_err(|_| ClientError::Closed)
         };
-        match tokio::time::timeout_at(deadline, outcome).await {
+        let outcome = tokio::time::timeout_at(deadline, outcome).await;
+        match outcome {
             Ok(outcome) => {
                 // `set_used` must run before `entry` is dropped. Dropping `entry` wakes the waiting
                 // transactions. Without `set_used`, they would see this transaction's number as
@@ -89,6 +97,11 @@ impl Submitter {
                     entry.set_used();
                 }
                 outcome
+            }
+            Err(_) if is_held_back => {
+                let why =
+                    "the client has held it back, since the ledger is slow with its earlier transactions";
+                Ok(Outcome::Unknown { id, why: why.to_owned() })
             }
             Err(_) => {
                 let (reply, why) = oneshot::channel();
