@@ -59,6 +59,12 @@ fn epoch(net: &support::harness::Net<'_>) -> u64 {
     net.json(&["member", "list"])["epoch"].as_u64().unwrap()
 }
 
+/// All replicas restart for a new epoch, so for a while none may answer.
+fn is_in(net: &support::harness::Net<'_>, epoch: u64) -> bool {
+    let list = net.run(&["-o", "json", "member", "list"]).stdout;
+    serde_json::from_slice::<serde_json::Value>(&list).is_ok_and(|list| list["epoch"] == epoch)
+}
+
 /// Waits until every replica votes in `epoch`.
 fn all_in(net: &support::harness::Net<'_>, epoch: u64) {
     until(&format!("every replica votes in epoch {epoch}"), || {
@@ -83,7 +89,7 @@ fn all_keys_rotate_under_load_and_receipts_verify_with_the_genesis() {
         let rotate = [&["member", "rotate", "--dir", &dir], &OPERATOR[..]].concat();
         let changed = if node == 0 { change_with_busy_node(&net, &rotate) } else { change(&net, &rotate) };
         assert_eq!(changed["change"], format!("node{node} gets other keys"), "{changed}");
-        until("the next epoch", || epoch(&net) == node + 1);
+        until("the next epoch", || is_in(&net, node + 1));
         all_in(&net, node + 1);
         load.progress(50);
     }
@@ -246,7 +252,7 @@ fn a_member_leaves_once_most_operators_agree() {
     let approved = by("operator3", &["member", "approve", proposed["proposal"].as_str().unwrap()]);
     check(&place, &approved);
     assert!(approved["effective_from"].is_number(), "{approved}");
-    until("the next epoch", || epoch(&net) == 1);
+    until("the next epoch", || is_in(&net, 1));
     load.progress(100);
     let members = net.json(&["member", "list"])["members"].as_array().cloned().unwrap();
     let names: Vec<&str> = members.iter().filter_map(|member| member["name"].as_str()).collect();
@@ -274,7 +280,7 @@ fn a_replica_that_was_down_while_the_others_changed_their_keys_comes_back() {
     for node in 0..3_u64 {
         let dir = format!("node{node}");
         change(&net, &[&["member", "rotate", "--dir", &dir], &OPERATOR[..]].concat());
-        until("the next epoch", || epoch(&net) == node + 1);
+        until("the next epoch", || is_in(&net, node + 1));
         load.progress(50);
     }
     net.succeed(&["testnet", "start", "3"]);
@@ -440,7 +446,7 @@ fn members_join_and_take_the_place_of_others() {
     let id = proposed["proposal"].as_str().unwrap();
     let ready_proof = ready();
     change(&net, &["member", "approve", id, "--ready", &ready_proof, "--key", "keys/operator2.pem"]);
-    until("the next epoch", || epoch(&net) == 1);
+    until("the next epoch", || is_in(&net, 1));
     until("eve votes", || votes(&net, &eve));
     load.progress(50);
     let frank = newcomer(&net, &mut nodes, "frank", &place.host(6));
@@ -449,7 +455,7 @@ fn members_join_and_take_the_place_of_others() {
     assert_eq!(proposed["change"], "frank takes the place of node3");
     let id = proposed["proposal"].as_str().unwrap();
     change(&net, &["member", "approve", id, "--key", "keys/operator3.pem"]);
-    until("the second new epoch begins", || epoch(&net) == 2);
+    until("the second new epoch begins", || is_in(&net, 2));
     until("frank votes", || votes(&net, &frank));
     // Check that both new members really vote. A quorum is four of the five members, so with node0
     // down, every commit needs the votes of both eve and frank.
