@@ -123,7 +123,7 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         outcome(id_of(&known.foreign).0, Hidden),
         outcome([9; 32], Works),
         ("GetMark", v1::GetMarkRequest { nonce: vec![1; 32] }.encode_to_vec(), Works),
-        ("RelayMark", v1::RelayMarkRequest { nonce: vec![1; 32], member: 1 }.encode_to_vec(), Works),
+        ("RelayMark", v1::RelayMarkRequest { nonce: vec![1; 32], member: 0 }.encode_to_vec(), Works),
         ("GetBlock", Vec::new(), Hidden),
         ("Subscribe", Vec::new(), Hidden),
         ("GetState", state(What::PartsAbove(0)), Refused),
