@@ -107,10 +107,11 @@ impl<S: Signer> Replica<S> {
             && !self.is_reproposed(seq)
     }
 
-    /// Whether the last slot was committed without a proposal from the primary. A replica that waited
+    /// Whether this view has committed its last slot without a proposal from the primary. A replica that waited
     /// for that primary in each slot would serve its own clients only a few times a second.
     pub(crate) fn is_left_out(&self) -> bool {
-        self.arrivals.delivered < self.progress.committed()
+        let last = self.progress.committed();
+        self.arrivals.delivered < last && !self.is_reproposed(last)
     }
 
     /// A faulty primary may announce and never send, so an announcement holds only until it is due.
