@@ -21,11 +21,7 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 use turns::Turns;
-
-/// C5: a longer wait in the room is overload, not a burst. It ends when nobody was refused for as long.
-const LONG_WAIT: Duration = Duration::from_secs(2);
 
 /// Who takes turns in the waiting room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -70,10 +66,6 @@ pub(crate) struct Flow {
     pub(crate) lost: Option<Monotonic>,
     /// V14: the own requests that have left the waiting room, by a handover or a proposal, and are not done.
     timed: BTreeMap<(Monotonic, u64), TransactionId>,
-    /// When this replica entered its view. Earlier waiting says nothing of the ledger's pace.
-    view_began: Monotonic,
-    /// C5: until when the waiting room is limited by time.
-    overloaded_until: Monotonic,
     /// The time of the present input.
     now: Monotonic,
 }
@@ -158,10 +150,6 @@ impl RequestPool {
         if waits && !fits(self.room.held_by(source), weight, quota, self.room.weight()) {
             return Err(Ignored::PoolFull);
         }
-        if waits && self.would_wait_too_long(source, now) {
-            self.flow.overloaded_until = now.plus(LONG_WAIT);
-            return Err(Ignored::PoolFull);
-        }
         let source =
             if mutant(Mutant::OneQueueForAllKeys) { Source::Client(PublicKey([0; 32])) } else { source };
         let ticket = self.ticket();
@@ -172,14 +160,6 @@ impl RequestPool {
             self.flow.start_timing(request);
         }
         Ok(())
-    }
-
-    /// C5: under overload, a client waits behind at most two credits. Otherwise the ledger would work for
-    /// clients that have given up.
-    fn would_wait_too_long(&self, source: Source, now: Monotonic) -> bool {
-        now < self.flow.overloaded_until
-            && matches!(source, Source::Client(_))
-            && self.room.cost_ahead(source) >= 2 * self.flow.credit.limit().cost()
     }
 
     /// Queues a request that `member` has handed over to this primary.
@@ -258,9 +238,6 @@ impl RequestPool {
         self.tickets += 1;
         self.ready.insert(None, self.tickets, id, request.weight);
         request.queued.push((None, self.tickets));
-        if now.since(request.since.max(self.flow.view_began)) > LONG_WAIT {
-            self.flow.overloaded_until = now.plus(LONG_WAIT);
-        }
         (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1)));
         credit.take(request.own?.0, request.weight);
         self.flow.start_timing(request);
@@ -354,7 +331,6 @@ impl RequestPool {
         for id in std::mem::take(&mut self.flow.timed).into_values() {
             self.requests.entry(id).and_modify(|request| request.timed = Timed::default());
         }
-        self.flow.view_began = self.flow.now;
         self.flow.credit.restart(committed);
         self.flow.pace.restart(committed);
         left

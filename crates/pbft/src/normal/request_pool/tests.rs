@@ -50,27 +50,6 @@ fn c6_credit_begins_at_the_floor_and_grows_by_what_finished_lately() {
 }
 
 #[test]
-fn c5_after_a_long_wait_the_room_takes_only_what_it_can_hand_over_soon() {
-    let offer = |pool: &mut RequestPool, client, number, at| {
-        let request = request(client, number, 100_000);
-        pool.insert(request.clone(), Source::Client(request.signed().transaction.sender), at).is_ok()
-    };
-    let late = NOW.plus(2 * LONG_WAIT);
-    for is_after_view_change in [false, true] {
-        let mut pool = RequestPool::default();
-        assert!((0..20).all(|number| offer(&mut pool, 1, number, NOW)), "a burst finds room");
-        pool.begin_input(late);
-        if is_after_view_change {
-            pool.begin_view(Seq::ZERO);
-        }
-        pool.hand_over(late, |_| Weight::CEILING, |_| Readings::default()).unwrap();
-        assert_eq!(offer(&mut pool, 1, 20, late), is_after_view_change);
-        assert!(offer(&mut pool, 2, 0, late), "a key with nothing waiting gets its turn");
-        assert!(offer(&mut pool, 1, 21, late.plus(LONG_WAIT)), "the limit ends with the refusals");
-    }
-}
-
-#[test]
 fn c6_keys_take_turns_by_weight() {
     let mut pool = RequestPool::default();
     fill(&mut pool, 1, 10_000);

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Queue {
     /// By ticket.
     requests: BTreeMap<u64, (TransactionId, Weight)>,
-    weight: Weight,
+    bytes: usize,
     /// The virtual time at which the first request began to wait for its turn.
     start: u64,
 }
@@ -46,7 +46,7 @@ impl<K: Copy + Ord> Turns<K> {
         self.len += 1;
         self.weight += weight;
         self.change(owner, |queue| {
-            queue.weight += weight;
+            queue.bytes += weight.bytes;
             queue.requests.insert(ticket, (id, weight));
         });
     }
@@ -73,7 +73,7 @@ impl<K: Copy + Ord> Turns<K> {
         self.len -= 1;
         self.weight -= weight;
         self.change(owner, |queue| {
-            queue.weight -= weight;
+            queue.bytes -= weight.bytes;
             queue.requests.remove(&ticket);
             queue.start = start.unwrap_or(queue.start);
         });
@@ -109,13 +109,7 @@ impl<K: Copy + Ord> Turns<K> {
 
     /// The number of requests that `owner` has queued, and their bytes.
     pub(super) fn held_by(&self, owner: K) -> (usize, usize) {
-        self.queues.get(&owner).map_or((0, 0), |queue| (queue.requests.len(), queue.weight.bytes))
-    }
-
-    /// The most cost that is served until the queue of `owner` is empty.
-    pub(super) fn cost_ahead(&self, owner: K) -> u64 {
-        let own = self.queues.get(&owner).map_or(0, |queue| queue.weight.cost());
-        self.weight.cost().min(own * self.queues.len() as u64)
+        self.queues.get(&owner).map_or((0, 0), |queue| (queue.requests.len(), queue.bytes))
     }
 
     pub(super) fn len(&self) -> usize {
