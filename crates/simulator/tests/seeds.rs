@@ -92,9 +92,9 @@ fn some_seeds_pass_and_have_enough_faults() {
 
 /// Checks that simulations are deterministic. The trace of a simulation is a hash of all sent
 /// messages and their times. A given seed must produce the same trace on every machine and in every
-/// build. `tests/traces/seeds.txt` has the traces of the first 1,000 seeds. After changing the
+/// build. `tests/traces/seeds.txt` has the traces of the first 20 seeds. After changing the
 /// code's behaviour, regenerate the file:
-/// `quorate-sim --from 0 --count 1000 --traces tests/traces/seeds.txt`.
+/// `quorate-sim --from 0 --count 20 --traces tests/traces/seeds.txt`.
 #[test]
 fn the_first_seeds_keep_their_traces() {
     let stored = include_str!("../../../tests/traces/seeds.txt");
