@@ -16,7 +16,7 @@ use quorate_proof::{Agreement, SignedAnswer, TrustRoot};
 use quorate_simulator::draw::Draw;
 use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, OF_TRADES, run_against};
 use quorate_simulator::{run_seed, scenario};
-use quorate_storage::{SimulatedDisk, StateStore};
+use quorate_storage::{BlockStore, Disk, SimulatedDisk, StateStore};
 use quorate_types::mutants::{Mutant, activate};
 use quorate_types::{
     Batch, Digest, Epoch, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Notice,
@@ -163,6 +163,17 @@ fn starts_make_durable_what_they_read() -> bool {
     [1, 8, 10, 20, 25, 39, 44, 134]
         .iter()
         .all(|seed| catch_unwind(|| run_seed(*seed).is_ok()).unwrap_or(false))
+}
+
+/// D4: the block store acts on the names that it finds, so a power cut must not take them back.
+fn found_names_are_durable() -> bool {
+    let mut disk = SimulatedDisk::new();
+    let open = |disk: &SimulatedDisk| BlockStore::open(disk.clone(), LedgerId([1; 32])).unwrap();
+    open(&disk);
+    disk.create("unsynced", 0).unwrap();
+    open(&disk);
+    disk.crash(|_| 0);
+    disk.read("unsynced").is_ok()
 }
 
 /// A6: the removal of a client revokes all its keys.
@@ -372,7 +383,7 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::TrustLeaseHoldersClock, a_lease_has_one_holder),
     (Mutant::TrustUnsyncedLog, starts_make_durable_what_they_read),
     (Mutant::TrustUnsyncedBlocks, starts_make_durable_what_they_read),
-    (Mutant::TrustUnsyncedNames, starts_make_durable_what_they_read),
+    (Mutant::TrustUnsyncedNames, found_names_are_durable),
     (Mutant::IgnoreClockDifference, holders_subtract_the_clock_difference),
     (Mutant::CountSignerTwice, certificates_have_distinct_signers),
     (Mutant::TooFewAnswersToHello, a_quorum_answers_before_a_replica_signs),
