@@ -43,13 +43,15 @@ pub(crate) struct Service {
     /// When the service or the suspicion changes without an input.
     pub(crate) deadline: Option<Monotonic>,
     pub(crate) suspects: bool,
+    /// Until when V10 and V12 rest, because a view has ended in debt.
+    pub(crate) respite: Option<Monotonic>,
 }
 
 crate::measured::alike!(Service);
 
 impl Service {
     pub(crate) fn begin_view(&mut self) {
-        *self = Self::default();
+        *self = Self { respite: self.respite, ..Self::default() };
     }
 
     fn age(&self, now: Monotonic) -> Duration {
@@ -77,9 +79,22 @@ impl<S: Signer> Replica<S> {
         self.view.suspicion().or(self.service.suspects.then_some(Suspicion::Slow))
     }
 
-    /// What is wrong, once the debt is half of what ends a view.
+    /// Whether the debt is half of what ends a view.
+    fn is_in_debt(&self) -> bool {
+        self.service.debt >= patience(&self.config.parameters) / 2
+    }
+
     pub(crate) fn lasting_bad_service(&self) -> Option<BadService> {
-        self.service.bad.filter(|_| self.service.debt >= patience(&self.config.parameters) / 2)
+        self.service.bad.filter(|_| self.is_in_debt())
+    }
+
+    /// Called when this replica leaves a view. If overload has caused the debt, the links are still full, and the
+    /// quick timers would end one view after another.
+    pub(crate) fn end_service(&mut self, now: Monotonic) {
+        if self.is_in_debt() {
+            self.service.respite = Some(now.plus(patience(&self.config.parameters)));
+        }
+        self.service.begin_view();
     }
 
     /// How long a request must have been timed before this replica pleads with it. `None` if it judges no view.
@@ -114,6 +129,7 @@ impl<S: Signer> Replica<S> {
 
     /// Updates the debt and the suspicion. Runs after every input.
     pub(crate) fn judge_service(&mut self, now: Now, out: &mut Outbox) {
+        self.service.respite.take_if(|end| *end <= now.monotonic);
         let lost = self.pool.flow.lost.take();
         if !self.view.is_active() || self.is_primary() || !self.can_vote() || self.role.is_pair() {
             return self.service.begin_view();

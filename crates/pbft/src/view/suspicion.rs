@@ -172,9 +172,10 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V10: whether this replica may blame the primary for delayed requests. The primary is not to
-    /// blame while the window or this replica's execution queue is full.
+    /// blame while the window or this replica's execution queue is full. During a respite, only V14 judges it.
     pub(crate) fn may_time_primary(&self) -> bool {
-        self.follows_primary() && !self.window_waits() && !self.execution_is_full()
+        let is_blocked = self.window_waits() || self.execution_is_full();
+        self.follows_primary() && !is_blocked && self.service.respite.is_none()
     }
 
     /// V10: whether a full window is the only thing that blocks the pending requests. The window

@@ -102,7 +102,7 @@ impl<S: Signer> Replica<S> {
         }
         self.judge_timeout();
         self.view.leave_for(to);
-        self.service.begin_view();
+        self.end_service(now.monotonic);
         self.safety.leave_for(to);
         self.timers.cancel(Timer::NewView);
         let view_change = Arc::new(self.build_view_change(out));

@@ -44,3 +44,11 @@ fn v14_overload_of_thin_links_changes_the_view_once_in_twenty_seconds() {
     let changes = view_changes(1, 16_000, 56);
     assert!(changes.len() == 2 && changes[0] >= 20 && changes[1] >= changes[0] + 20, "{changes:?}");
 }
+
+/// The first view ends by V10 here, since one write takes six seconds to reach all backups.
+#[test]
+#[ignore = "slow: `.ci/run slow` runs it"]
+fn v14_a_view_that_ends_in_debt_is_followed_by_a_respite() {
+    let changes = view_changes(1, 250_000, 45);
+    assert!(changes.len() == 2 && changes[1] >= changes[0] + 20, "{changes:?}");
+}

@@ -45,23 +45,38 @@ fn v14_the_suspicion_lasts_only_while_the_debt_is_due() {
     assert_eq!((cluster.status(1).suspicion, cluster.status(1).view_timeout_ms), (None, 1_000));
 }
 
-#[test]
-fn v14_a_new_view_begins_without_debt_and_ages() {
+fn run_without_forwards(cluster: &mut Cluster, steps: u32) {
+    for _ in 0..steps {
+        cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
+        cluster.advance(STEP);
+    }
+}
+
+/// View 0 ends when member 2 has waited for `seconds`. Its request goes on waiting.
+fn second_view_after(seconds: u32) -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.request(2, transaction(1, 0));
-    let debt = |cluster: &Cluster| cluster.nodes[2].replica.as_ref().unwrap().service.debt;
-    let run = |cluster: &mut Cluster, steps| {
-        for _ in 0..steps {
-            cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
-            cluster.advance(STEP);
-        }
-    };
-    run(&mut cluster, 100);
-    assert_eq!(debt(&cluster).as_secs(), 8);
+    run_without_forwards(&mut cluster, 10 * seconds);
     cluster.crash(0);
     cluster.start(0);
-    run(&mut cluster, 15);
-    assert_eq!((cluster.status(2).view.get(), debt(&cluster)), (1, Duration::ZERO));
+    run_without_forwards(&mut cluster, 15);
+    assert_eq!(cluster.status(2).view.get(), 1);
+    cluster
+}
+
+#[test]
+fn v14_a_new_view_begins_without_debt_and_ages() {
+    assert_eq!(second_view_after(10).nodes[2].replica.as_ref().unwrap().service.debt, Duration::ZERO);
+}
+
+#[test]
+fn v14_the_quick_timers_rest_after_a_view_that_ended_in_debt() {
+    let suspects = |waited, steps| {
+        let mut cluster = second_view_after(waited);
+        run_without_forwards(&mut cluster, steps);
+        cluster.nodes[2].replica.as_ref().unwrap().doubts_primary()
+    };
+    assert_eq!([suspects(10, 10), suspects(14, 180), suspects(14, 220)], [true, false, true]);
 }
 
 #[test]
