@@ -176,6 +176,16 @@ pub fn mark_from(wire: &v1::Mark) -> Result<ReadMark, Malformed> {
     })
 }
 
+/// Writes a READ-MARK (X1).
+pub fn mark_to(mark: &ReadMark) -> v1::Mark {
+    v1::Mark {
+        member: mark.member.get().into(),
+        epoch: mark.epoch.get(),
+        executed: mark.executed.get(),
+        signature: mark.signature.0.to_vec(),
+    }
+}
+
 fn path_to(path: &MerklePath) -> v1::Path {
     v1::Path {
         index: path.index,

@@ -20,7 +20,7 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/ledger.binpb");
 
 pub use convert::{
     Malformed, certificate_from, certificate_to, handover_from, handover_to, header_from, header_to,
-    mark_from, proven_state_from, proven_state_to, receipt_from, receipt_to, receipt_with_id_to,
+    mark_from, mark_to, proven_state_from, proven_state_to, receipt_from, receipt_to, receipt_with_id_to,
     transaction_from, transaction_to,
 };
 

@@ -8,7 +8,7 @@ use crate::pipeline::channel::lock;
 use crate::pipeline::marks::RelayTurn;
 use crate::pipeline::signer::{Lane, Unsigned};
 use crate::startup::identity::{has_next_vote_key, vote_keys};
-use quorate_api::{handover_to, v1};
+use quorate_api::{handover_to, mark_to, v1};
 use quorate_custody::SigningKey;
 use quorate_proof::{Nonce, ReadMark};
 use quorate_types::{Epoch, LedgerId, PublicKey, Ready, ReplicaId, Seq, Signature, StoreId};
@@ -112,12 +112,8 @@ impl Service {
             return Err(refuse(Reason::NotVoting, "this node cannot serve linearizable reads now"));
         };
         let bytes = ReadMark::signed_bytes(&self.shared.trust.ledger(), members.epoch(), &nonce, executed);
-        Ok(v1::Mark {
-            member: self.shared.me.get().into(),
-            epoch: members.epoch().get(),
-            executed: executed.get(),
-            signature: self.sign_in_turn(Lane::Anybody, self.shared.signer.key(), bytes).await?.0.to_vec(),
-        })
+        let signature = self.sign_in_turn(Lane::Anybody, self.shared.signer.key(), bytes).await?;
+        Ok(mark_to(&ReadMark { epoch: members.epoch(), member: self.shared.me, executed, signature }))
     }
 
     /// X1: fetches another member's mark. This node verifies it, or the client would blame it for a peer's lie.
@@ -132,12 +128,9 @@ impl Service {
         }
         let (nonce, epoch) = (nonce_of(&nonce)?, trust.members().epoch());
         let answer = self.shared.marks.relay(peer, nonce, turn).await;
-        let is_valid = |&(executed, signature): &_| {
-            ReadMark { epoch, member: peer, executed, signature }.verify(trust, &nonce)
-        };
+        let mark = answer.map(|(executed, signature)| ReadMark { epoch, member: peer, executed, signature });
         let none = || refuse(Reason::NoMark, format!("member {member} has given this node no mark"));
-        let (executed, signature) = answer.filter(is_valid).ok_or_else(none)?;
-        Ok(v1::Mark { member, epoch: epoch.get(), executed: executed.get(), signature: signature.0.to_vec() })
+        mark.filter(|mark| mark.verify(trust, &nonce)).map(|mark| mark_to(&mark)).ok_or_else(none)
     }
 
     /// G3: signs a READY with each vote key that may give one to whoever asks.

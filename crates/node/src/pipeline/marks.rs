@@ -98,11 +98,11 @@ pub(crate) struct Marks {
 struct Mail {
     /// The connected peers, and whether each one understands the frames of [`wire`].
     peers: BTreeMap<ReplicaId, bool>,
-    /// The latest requests and the latest answer of each peer.
+    /// The latest requests of each peer.
     asks: BTreeMap<ReplicaId, VecDeque<Nonce>>,
-    answers: BTreeMap<ReplicaId, (Nonce, Seq, Signature)>,
-    /// The nonce of the latest round.
+    /// The nonce of the latest round, and each peer's latest answer to it.
     nonce: Nonce,
+    answers: BTreeMap<ReplicaId, (Seq, Signature)>,
     /// The members with a valid mark in that round, and the read index that results.
     marked: BTreeSet<ReplicaId>,
     index: Option<Seq>,
@@ -133,9 +133,9 @@ impl Marks {
                 self.relay.deliver((peer, nonce), (executed, signature));
                 let mut mail = lock(&self.mail);
                 if nonce == mail.nonce {
-                    mail.answers.insert(peer, (nonce, executed, signature));
+                    mail.answers.insert(peer, (executed, signature));
+                    self.is_answered.notify_one();
                 }
-                self.is_answered.notify_one();
             }
         }
         true
@@ -217,7 +217,10 @@ impl Marks {
     async fn round(&self, replica: &impl Replica) {
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
-        lock(&self.mail).nonce = nonce;
+        {
+            let mut mail = lock(&self.mail);
+            (mail.nonce, mail.answers) = (nonce, BTreeMap::new());
+        }
         let (trust, mut progress) = (replica.trust(), replica.progress());
         let (mut index, mut marked) = (ReadIndex::new(nonce), BTreeSet::new());
         let (mut awaited, mut ask_at) = (BTreeSet::new(), Instant::now());
@@ -231,11 +234,8 @@ impl Marks {
                 }
             }
             // One request buys a peer one check of a signature.
-            for (peer, (answered, executed, signature)) in std::mem::take(&mut lock(&self.mail).answers) {
-                if answered == nonce && awaited.remove(&peer) {
-                    marks.push((peer, (executed, signature)));
-                }
-            }
+            let answers = std::mem::take(&mut lock(&self.mail).answers);
+            marks.extend(answers.into_iter().filter(|(peer, _)| awaited.remove(peer)));
             for (member, (executed, signature)) in marks {
                 let mark = ReadMark { epoch: trust.members().epoch(), member, executed, signature };
                 if index.add(trust, &mark) {
