@@ -55,10 +55,6 @@ fn change_with_busy_node(net: &support::harness::Net<'_>, arguments: &[&str]) ->
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn epoch(net: &support::harness::Net<'_>) -> u64 {
-    net.json(&["member", "list"])["epoch"].as_u64().unwrap()
-}
-
 /// All replicas restart for a new epoch, so for a while none may answer.
 fn is_in(net: &support::harness::Net<'_>, epoch: u64) -> bool {
     let list = net.run(&["-o", "json", "member", "list"]).stdout;
@@ -226,7 +222,7 @@ fn an_illegal_change_of_members_is_refused_with_the_reason() {
     assert!(client["why"].as_str().unwrap().contains("not an operator"), "{client}");
     let unknown = refused(&[&["member", "approve", &"0".repeat(64)], &OPERATOR[..]].concat());
     assert_eq!(unknown["code"], "Q0701", "{unknown}");
-    assert_eq!(epoch(&net), 0);
+    assert!(is_in(&net, 0));
 }
 
 #[test]
@@ -248,7 +244,7 @@ fn a_member_leaves_once_most_operators_agree() {
     assert!(proposed["effective_from"].is_null(), "the proposal has only one of two approvals: {proposed}");
     assert_eq!(proposed["arithmetic"], "4 members -> tolerates f=1 faulty; commits need 3 signatures");
     load.progress(50);
-    assert_eq!(epoch(&net), 0);
+    assert!(is_in(&net, 0));
     let approved = by("operator3", &["member", "approve", proposed["proposal"].as_str().unwrap()]);
     check(&place, &approved);
     assert!(approved["effective_from"].is_number(), "{approved}");
