@@ -60,6 +60,8 @@ fn seeds_with_past_defects_pass() {
     must_pass(109_823);
     // Two replicas asked each other for the state that both lacked, with ever longer timeouts.
     must_pass(179_888_321_501_233);
+    // Among three members, only the dead primary had the duty to resend its proposal.
+    must_pass(179_899_400_001_916);
 }
 
 #[test]

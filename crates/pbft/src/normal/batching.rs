@@ -145,10 +145,11 @@ impl<S: Signer> Replica<S> {
         self.pool.cut_batch(self.next_proposal, self.full_batch(), most)
     }
 
-    /// N1: half of the pace, so that one batch crosses the links while the members vote on the other. On
-    /// long links it is a twelfth, so that the members work on some batches while others travel.
+    /// N1: two fifths of the pace, so that one batch crosses the links while the members vote on another. Two halves
+    /// would together raise the pace until each took all of T. On long links it is a twelfth, so that the members work
+    /// on some batches while others travel.
     fn full_batch(&self) -> Weight {
-        let percent = if self.lane.round_trip < LONG_LINK { 50 } else { 8 };
+        let percent = if self.lane.round_trip < LONG_LINK { 40 } else { 8 };
         let pace = &self.pool.flow.pace;
         let part = pace.limit().percent(percent);
         let mut full = part.above((pace.under_way() + part).above(pace.limit())).bounded();

@@ -70,6 +70,15 @@ impl<K: Copy + Ord> Credit<K> {
         }
     }
 
+    /// Frees placed weight, unless it has come back already. The limit does not grow.
+    pub(crate) fn cancel_in(&mut self, seq: Seq, owner: K, weight: Weight) {
+        let Some(parts) = self.slots.get_mut(&seq) else { return };
+        if let Some(at) = parts.iter().position(|part| *part == (owner, weight)) {
+            parts.swap_remove(at);
+            self.cancel(owner, weight);
+        }
+    }
+
     /// Frees the weight of the slots up to `last`, and returns it. The limit does not grow.
     pub(crate) fn cancel_through(&mut self, last: Seq) -> Weight {
         let mut freed = Weight::default();

@@ -132,7 +132,7 @@ impl<S: Signer> Replica<S> {
         if self.lane.pleaded || self.lane_is_late(now.monotonic) {
             self.plead(now, out);
         }
-        self.plead_with_late(now.monotonic, out);
+        self.plead_with_late(now, out);
     }
 
     /// C7: sends the lane to the primary again, and its first floor to all other members. They then time
@@ -144,14 +144,14 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// V14: sends the other backups the oldest floor of the late requests, proposed or not.
-    fn plead_with_late(&mut self, now: Monotonic, out: &mut Outbox) {
-        let Some(after) = self.pleads_after(now).filter(|_| !mutant(Mutant::KeepLateRequests)) else {
+    /// V14: pleads with the other backups while a request is late, proposed or not.
+    fn plead_with_late(&mut self, now: Now, out: &mut Outbox) {
+        let (past, committed, now) = (self.surely_past(now), self.progress.committed(), now.monotonic);
+        let Some([after, long]) = self.pleads_after(now).filter(|_| !mutant(Mutant::KeepLateRequests)) else {
             return;
         };
-        let late = self.pool.uncommitted(self.progress.committed());
-        let late = late.take_while(|(_, since)| now.since(*since) >= after).map(|(request, _)| request);
-        let (plea, spared) = (self.pool.first_of(late, Weight::FLOOR), [self.me(), self.primary()]);
+        self.pool.remove_late_expired(committed, after, past);
+        let (plea, spared) = (self.pool.plea(committed, after, long), [self.me(), self.primary()]);
         for peer in ReplicaId::all(self.n()).filter(|peer| !spared.contains(peer)) {
             if self.copies.allows(peer, &plea, now, out) {
                 self.forward(peer, plea.iter().map(|request| request.signed().clone()).collect(), out);

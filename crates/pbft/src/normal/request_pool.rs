@@ -8,6 +8,7 @@
 //!
 //! No timer runs for the waiting room. The primary owes a member only what has left it.
 
+mod late;
 mod turns;
 
 use crate::normal::credit::Credit;
@@ -47,9 +48,14 @@ struct Request {
     queued: Vec<(Option<ReplicaId>, u64)>,
 }
 
-/// An own request's key in `Flow::timed`: when it left the waiting room in this view, and a number for its order.
+/// What has become of an own request in this view.
 #[derive(Clone, Copy, Debug, Default)]
-struct Timed(Option<(Monotonic, u64)>);
+struct Timed {
+    /// Its key in `Flow::timed`: when it left the waiting room, and a number for its order.
+    key: Option<(Monotonic, u64)>,
+    /// The slot with which its credit comes back.
+    slot: Option<Seq>,
+}
 
 crate::measured::alike!(Timed);
 
@@ -72,7 +78,7 @@ pub(crate) struct Flow {
 
 impl Flow {
     fn start_timing(&mut self, request: &mut Request) {
-        request.timed.0.get_or_insert_with(|| {
+        request.timed.key.get_or_insert_with(|| {
             let key = (self.now, self.timed.last_key_value().map_or(0, |((_, order), _)| order + 1));
             self.timed.insert(key, request.transaction.id());
             key
@@ -81,8 +87,16 @@ impl Flow {
 
     /// Returns since when `request` was timed.
     fn stop_timing(&mut self, request: &mut Request) -> Option<Monotonic> {
-        let key = request.timed.0.take()?;
+        let key = request.timed.key.take()?;
         self.timed.remove(&key).map(|_| key.0)
+    }
+
+    /// Frees the credit that `request` has in a slot above `kept`. The primary may never reach that slot, and
+    /// without the request nothing would time it.
+    fn recall(&mut self, request: &mut Request, kept: Seq) {
+        if let (Some((source, _)), Some(seq)) = (request.own, request.timed.slot.take_if(|seq| *seq > kept)) {
+            self.credit.cancel_in(seq, source, request.weight);
+        }
     }
 }
 
@@ -255,26 +269,32 @@ impl RequestPool {
             self.flow.start_timing(request);
         }
         match (request.own, request.handed.take(), slot) {
-            (None, ..) => _ = self.forget(id),
+            (None, ..) => _ = self.forget(id, Seq::ZERO),
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
-            (Some((source, _)), Some(_), Some(seq)) => self.flow.credit.place(seq, source, request.weight),
+            (Some((source, _)), Some(_), Some(seq)) => {
+                self.flow.recall(request, Seq::ZERO);
+                self.flow.credit.place(seq, source, request.weight);
+                request.timed.slot = Some(seq);
+            }
             (Some((source, _)), Some(_), None) => self.flow.credit.cancel(source, request.weight),
         }
     }
 
-    fn forget(&mut self, id: &TransactionId) -> Option<HashedTransaction> {
+    /// The request's credit stays under way if it is in a slot up to `kept`.
+    fn forget(&mut self, id: &TransactionId, kept: Seq) -> Option<HashedTransaction> {
         let mut request = self.requests.remove(id)?;
+        self.flow.recall(&mut request, kept);
         self.flow.stop_timing(&mut request);
         self.by_nonce.remove(&(request.transaction.signed().transaction.nonce(), *id));
         Some(request.transaction)
     }
 
     /// Removes a request that has no outcome.
-    fn drop_request(&mut self, id: &TransactionId) {
+    fn drop_request(&mut self, id: &TransactionId, kept: Seq) {
         let since = self.requests.get_mut(id).and_then(|request| self.flow.stop_timing(request));
         self.flow.lost = self.flow.lost.into_iter().chain(since).min();
         self.dequeue(id, None);
-        let own = self.forget(id);
+        let own = self.forget(id, kept);
         self.flow.dropped.extend(own);
     }
 
@@ -367,11 +387,11 @@ impl RequestPool {
         for nonce in consumed {
             for id in Vec::from_iter(self.with_nonce(*nonce).map(|request| request.transaction.id())) {
                 self.dequeue(&id, None);
-                self.forget(&id);
+                self.forget(&id, seq);
             }
         }
         for id in self.vacate(seq) {
-            self.drop_request(&id);
+            self.drop_request(&id, seq);
         }
     }
 
@@ -379,14 +399,14 @@ impl RequestPool {
         let senders = BTreeSet::from_iter(senders);
         let removed = self.by_nonce.iter().filter(|(nonce, _)| senders.contains(&nonce.sender));
         for id in Vec::from_iter(removed.map(|(_, id)| *id)) {
-            self.drop_request(&id);
+            self.drop_request(&id, Seq::ZERO);
         }
     }
 
-    /// Removes the requests that expired before `time`. Those in a slot wait for its block.
+    /// Removes the requests that expired before `time`. Those in a slot wait for its block, until they are late.
     pub(crate) fn remove_expired(&mut self, time: LedgerTime) {
         while let Some(&(_, id)) = self.by_expiry.first().filter(|(valid_until, _)| *valid_until < time) {
-            self.drop_request(&id);
+            self.drop_request(&id, Seq::ZERO);
         }
     }
 
@@ -421,31 +441,6 @@ impl RequestPool {
     pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Readings)> {
         let requests = self.ready.of(None).map(|id| &self.requests[id]);
         requests.filter_map(|request| Some((&request.transaction, request.handed?)))
-    }
-
-    pub(crate) fn has_timed(&self) -> bool {
-        !self.flow.timed.is_empty()
-    }
-
-    /// V14: since when the oldest request is timed. Stops timing those in the slots up to `done`.
-    pub(crate) fn oldest_timed(&mut self, done: Seq) -> Option<Monotonic> {
-        loop {
-            let (&(since, _), id) = self.flow.timed.first_key_value()?;
-            if self.proposed.get(id).is_none_or(|seq| *seq > done) {
-                return Some(since);
-            }
-            self.flow.stop_timing(self.requests.get_mut(id)?);
-        }
-    }
-
-    /// The timed requests that are in no slot up to `committed`, oldest first, and since when each is timed.
-    pub(crate) fn uncommitted(
-        &self,
-        committed: Seq,
-    ) -> impl Iterator<Item = (&HashedTransaction, Monotonic)> {
-        let all = self.flow.timed.iter();
-        all.filter(move |(_, id)| self.proposed.get(id).is_none_or(|seq| *seq > committed))
-            .map(|((since, _), id)| (&self.requests[id].transaction, *since))
     }
 
     /// The first of `requests`, until their weight reaches `most`.

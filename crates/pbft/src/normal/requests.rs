@@ -55,7 +55,11 @@ impl<S: Signer> Replica<S> {
     /// executed. If it stayed in the pool, the request timer would expire and this replica would
     /// suspect a correct primary.
     pub(crate) fn drop_expired(&mut self, now: Now) {
+        self.pool.remove_expired(self.surely_past(now));
+    }
+
+    pub(crate) fn surely_past(&self, now: Now) -> LedgerTime {
         let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
-        self.pool.remove_expired(self.progress.ledger_time().max(by_clock));
+        self.progress.ledger_time().max(by_clock)
     }
 }

@@ -386,10 +386,10 @@ impl<S: Signer> Replica<S> {
     }
 
     /// Whether this member is responsible for resending the proposal for slot `seq` to peer `to`.
-    /// For each slot, f + 1 members other than `to` have this duty, so at least one of them is
-    /// correct.
+    /// For each slot, a blocking set of members other than `to` has this duty. So one of them is
+    /// correct and runs, while the ledger can commit at all.
     fn relays(&self, to: ReplicaId, seq: Seq) -> bool {
-        is_relay(self.me(), to, seq, self.n(), self.quorums().faults())
+        is_relay(self.me(), to, seq, self.n(), self.quorums().blocking())
     }
 
     /// Chooses the PRE-PREPARE that this replica resends to `to` for slot `seq`. The first case
@@ -398,7 +398,7 @@ impl<S: Signer> Replica<S> {
     /// - A replica that has executed the slot resends the PRE-PREPARE from its prepared
     ///   certificate. After a restart of all members, such certificates may hold the only copies of
     ///   a dead primary's PRE-PREPARE.
-    /// - The f + 1 members that [`is_relay`] selects resend the PRE-PREPARE that they accepted. If
+    /// - The members that [`is_relay`] selects resend the PRE-PREPARE that they accepted. If
     ///   no backup forwarded it, a faulty primary could withhold its proposal from f correct
     ///   members.
     fn proposal_of(&self, to: ReplicaId, seq: Seq, slot: &Slot) -> Option<Proposal> {
@@ -468,9 +468,9 @@ impl<S: Signer> Replica<S> {
     }
 }
 
-/// Whether `me` is one of the f + 1 members that resend the proposal for slot `seq` to peer `to`.
+/// Whether `me` is one of the `count` members that resend the proposal for slot `seq` to peer `to`.
 /// These members change from slot to slot, so that all members share the work.
-fn is_relay(me: ReplicaId, to: ReplicaId, seq: Seq, n: u16, faults: u16) -> bool {
+fn is_relay(me: ReplicaId, to: ReplicaId, seq: Seq, n: u16, count: usize) -> bool {
     let (n, me, to) = (u64::from(n), u64::from(me.get()), u64::from(to.get()));
     if me == to {
         return false;
@@ -478,7 +478,7 @@ fn is_relay(me: ReplicaId, to: ReplicaId, seq: Seq, n: u16, faults: u16) -> bool
     // The index of `me` among the members other than `to`, from 0 to n - 2. The member after `to`
     // has index 0.
     let place = (me + n - to - 1) % n;
-    (place + seq.get() % (n - 1)) % (n - 1) <= u64::from(faults)
+    (place + seq.get() % (n - 1)) % (n - 1) < count as u64
 }
 
 #[cfg(test)]

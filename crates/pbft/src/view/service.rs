@@ -97,10 +97,12 @@ impl<S: Signer> Replica<S> {
         self.service.begin_view();
     }
 
-    /// How long a request must have been timed before this replica pleads with it. `None` if it judges no view.
-    pub(crate) fn pleads_after(&self, now: Monotonic) -> Option<Duration> {
+    /// How long a request must have been timed before this replica pleads with it, and how long a large one. That may
+    /// wait for a large one of each member, and copies would fill the links. `None` if this replica judges no view.
+    pub(crate) fn pleads_after(&self, now: Monotonic) -> Option<[Duration; 2]> {
         self.service.began?;
-        Some(if now < self.service.lost_until { Duration::ZERO } else { self.units(LATE) })
+        let units = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(self.n())] };
+        Some(units.map(|count| self.units(count)))
     }
 
     /// Judges the `time` of block `seq`, which this replica has just executed.

@@ -172,7 +172,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V10: whether this replica may blame the primary for delayed requests. The primary is not to
-    /// blame while the window or this replica's execution queue is full. During a respite, only V14 judges it.
+    /// blame while the window or this replica's execution queue is full. Nor is it during a respite (V14).
     pub(crate) fn may_time_primary(&self) -> bool {
         let is_blocked = self.window_waits() || self.execution_is_full();
         self.follows_primary() && !is_blocked && self.service.respite.is_none()

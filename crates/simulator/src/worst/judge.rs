@@ -97,7 +97,7 @@ impl<'p> Judge<'p> {
     pub(super) fn new(plan: &'p Plan, cluster: &Cluster) -> Self {
         let (unit, now) = (plan.unit_ms(), now_ms(cluster));
         // A plea can take a gateway's credit, and a write then waits for that one first.
-        let has_pleas = plan.moves().any(|one| matches!(one.tactic, Tactic::Plead(_)));
+        let has_pleas = plan.moves().any(|one| matches!(one.tactic, Tactic::Plead(_) | Tactic::Plant { .. }));
         Self {
             plan,
             late: unit * if has_pleas { 10 } else { 5 },

@@ -70,9 +70,18 @@ pub(super) enum Tactic {
     Backdate {
         ms: u64,
     },
-    /// A primary proposes a peer's requests for a slot this far ahead, and tells only that peer.
+    /// A primary proposes a peer's requests for a slot this far ahead, and tells only that peer. If it `orders` them
+    /// too, they also get a true slot.
     Park {
         slots: u64,
+        #[serde(default)]
+        orders: bool,
+    },
+    /// A primary parks filler at a peer, and only then gives it to that peer, as a member or as a client.
+    Plant {
+        filler: Filler,
+        slots: u64,
+        as_client: bool,
     },
     Reconnect {
         every_ms: u64,
@@ -87,6 +96,8 @@ pub(super) struct Filler {
     pub(super) every_ms: u64,
     pub(super) bytes: usize,
     pub(super) operations: usize,
+    /// By default ten minutes.
+    pub(super) valid_ms: Option<u64>,
 }
 
 /// A kind of message. `Requests` are those that a faulty member receives, and the others those that it sends.
@@ -136,6 +147,7 @@ impl Tactic {
             Self::Plead(_) => "plead".to_owned(),
             Self::Backdate { .. } => "backdate".to_owned(),
             Self::Park { .. } => "park".to_owned(),
+            Self::Plant { .. } => "plant".to_owned(),
             Self::Reconnect { .. } => "reconnect".to_owned(),
             Self::Leave => "leave".to_owned(),
         }
@@ -168,7 +180,7 @@ impl Plan {
         let rate = |one: &Move| {
             let (filler, copies) = match one.tactic {
                 Tactic::Filler(filler) => (filler, 1),
-                Tactic::Plead(filler) => (filler, 2 * one.by.len()),
+                Tactic::Plead(filler) | Tactic::Plant { filler, .. } => (filler, 2 * one.by.len()),
                 _ => return 0,
             };
             (copies * (filler.bytes + 100 * filler.operations)) as u64 * 1_000 / filler.every_ms

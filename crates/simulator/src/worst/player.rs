@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Parked filler has reached its peer after this time.
+const PLANT_MS: u64 = 300;
+
 pub(super) struct Player<'p> {
     plan: &'p Plan,
     phase: usize,
@@ -31,6 +34,8 @@ pub(super) struct Player<'p> {
     /// The last slot that was announced to each peer, and the last in which requests were parked.
     announced: BTreeMap<ReplicaId, (View, Seq)>,
     parked: (View, Seq),
+    /// Parked filler, with when to give it to the peer, and whether as a client.
+    planted: Vec<(u64, (ReplicaId, ReplicaId), bool, SignedTransaction)>,
 }
 
 impl<'p> Player<'p> {
@@ -46,6 +51,7 @@ impl<'p> Player<'p> {
             lags: BTreeMap::new(),
             announced: BTreeMap::new(),
             parked: Default::default(),
+            planted: Vec::new(),
         }
     }
 
@@ -57,6 +63,13 @@ impl<'p> Player<'p> {
         }
         while let Some(due) = self.held.first_entry().filter(|due| due.key().0 <= now_ms(cluster)) {
             cluster.release(due.remove());
+        }
+        let now = now_ms(cluster);
+        for (_, (member, peer), as_client, signed) in self.planted.extract_if(.., |(at, ..)| *at <= now) {
+            match as_client {
+                true => _ = cluster.submit(peer, signed),
+                false => cluster.send_as(member, peer, &Message::Forward(vec![signed])),
+            }
         }
         let end = cluster.now() + 1_000 * STEP_MS;
         loop {
@@ -101,8 +114,11 @@ impl<'p> Player<'p> {
             match (one.tactic, &mut tapped.message) {
                 (Tactic::Omit(omitted), _) if traffic == Some(omitted) => return,
                 (Tactic::Delay { traffic: delayed, ms }, _) if traffic == Some(delayed) => delay += ms,
-                (Tactic::Park { slots }, Message::Forward(requests)) if tapped.is_incoming => {
-                    return self.park(cluster, (member, peer), slots, std::mem::take(requests));
+                (Tactic::Park { slots, orders }, Message::Forward(requests)) if tapped.is_incoming => {
+                    self.park(cluster, (member, peer), slots, requests.clone());
+                    if !orders {
+                        return;
+                    }
                 }
                 _ if tapped.is_incoming => {}
                 (Tactic::Lie(Lie::Pruned), Message::Block(_)) => {
@@ -141,12 +157,19 @@ impl<'p> Player<'p> {
                 // As a handover, it needs no credit.
                 Tactic::Filler(filler) if leads(&status) && is_due(filler.every_ms) => {
                     let peer = ReplicaId::new((member.get() + 1) % self.plan.members);
-                    let message = self.filler(cluster, member, filler);
+                    let message = Message::Forward(vec![self.filler(cluster, member, filler)]);
                     cluster.release(Tapped { member, peer, is_incoming: true, message });
                 }
                 Tactic::Plead(filler) if is_due(filler.every_ms) => {
-                    let message = self.filler(cluster, member, filler);
+                    let message = Message::Forward(vec![self.filler(cluster, member, filler)]);
                     peers.for_each(|peer| cluster.send_as(member, peer, &message));
+                }
+                Tactic::Plant { filler, slots, as_client } if leads(&status) && is_due(filler.every_ms) => {
+                    for peer in peers {
+                        let signed = self.filler(cluster, member, filler);
+                        self.park(cluster, (member, peer), slots, vec![signed.clone()]);
+                        self.planted.push((now_ms(cluster) + PLANT_MS, (member, peer), as_client, signed));
+                    }
                 }
                 Tactic::Reconnect { every_ms } if is_due(every_ms) => {
                     peers.for_each(|peer| cluster.reconnect(member, peer));
@@ -160,15 +183,16 @@ impl<'p> Player<'p> {
         cluster.set_clock(member, -lag.cast_signed());
     }
 
-    fn filler(&mut self, cluster: &mut Cluster, member: ReplicaId, filler: Filler) -> Message {
+    fn filler(&mut self, cluster: &mut Cluster, member: ReplicaId, filler: Filler) -> SignedTransaction {
         let mut operations = vec![Operation::Get { key: b"none".to_vec() }; filler.operations];
         operations.push(Operation::Put { key: b"filler".to_vec(), value: vec![0; filler.bytes] });
         self.count += 1;
         let (client, place) =
             (self.plan.clients.len() + member.index(), (self.count / 512, self.count % 512));
-        let signed = cluster.transaction(client, place, 600_000, &Operations(operations));
+        let signed =
+            cluster.transaction(client, place, filler.valid_ms.unwrap_or(600_000), &Operations(operations));
         cluster.checkers.submitted(&signed, Duration::from_micros(cluster.now()));
-        Message::Forward(vec![signed])
+        signed
     }
 
     fn park(

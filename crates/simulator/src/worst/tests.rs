@@ -5,17 +5,17 @@ use super::*;
 use quorate_pbft::Report;
 
 /// Floods every gateway with writes of `bytes`. Returns the second in which each later view began at member 3.
-fn view_changes(megabits: u64, bytes: usize, seconds: u64) -> Vec<u64> {
+fn view_changes(members: u16, megabits: u64, bytes: usize, seconds: u64) -> Vec<u64> {
     let flood = |gateway| Client { gateway, every_ms: STEP_MS, under_way: 16, valid_ms: 600_000, bytes };
     let plan = Plan {
-        members: 4,
+        members,
         faulty: Vec::new(),
         view_timeout_ms: 1_000,
         view_timeout_max_ms: 8_000,
         checkpoint_every: 128,
         megabits,
         delay_ms: 20,
-        clients: (0..4).map(flood).collect(),
+        clients: (0..members).map(flood).collect(),
         phases: Vec::new(),
     };
     let (mut cluster, mut clients, mut changes) = (start(&plan), Clients::new(&plan), Vec::new());
@@ -34,14 +34,14 @@ fn view_changes(megabits: u64, bytes: usize, seconds: u64) -> Vec<u64> {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v11_long_overload_of_the_slowest_allowed_links_changes_no_view() {
-    assert_eq!(view_changes(4, 250_000, 30), [0; 0]);
+    assert_eq!(view_changes(4, 4, 250_000, 30), [0; 0]);
 }
 
 /// If pleas pile up on the links, they hold up the next primary's proposals, and views end every two seconds.
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v14_overload_of_thin_links_changes_the_view_once_in_twenty_seconds() {
-    let changes = view_changes(1, 16_000, 56);
+    let changes = view_changes(4, 1, 16_000, 56);
     assert!(changes.len() == 2 && changes[0] >= 20 && changes[1] >= changes[0] + 20, "{changes:?}");
 }
 
@@ -49,6 +49,6 @@ fn v14_overload_of_thin_links_changes_the_view_once_in_twenty_seconds() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v14_a_view_that_ends_in_debt_is_followed_by_a_respite() {
-    let changes = view_changes(1, 250_000, 45);
+    let changes = view_changes(4, 1, 250_000, 45);
     assert!(changes.len() == 2 && changes[1] >= changes[0] + 20, "{changes:?}");
 }

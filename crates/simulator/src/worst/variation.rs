@@ -95,17 +95,20 @@ impl Plan {
             every_ms: self.draw_ms(random, 3),
             bytes: random.pick(&SIZES),
             operations: random.pick(&[0, 0, 0, 1_000]),
+            valid_ms: random.permille(300).then(|| self.draw_ms(random, 5)),
         };
-        match random.below(16) {
+        let slots = random.pick(&[2, 12, 40, 200]);
+        match random.below(19) {
             0..3 => Tactic::Omit(traffic),
             3..6 => Tactic::Delay { traffic, ms: self.draw_ms(random, 6) },
             6..8 => Tactic::Lie(random.pick(&LIES)),
             8 => Tactic::Announce { bytes: random.pick(&SIZES) },
             9..11 => Tactic::Filler(filler),
-            11 => Tactic::Plead(filler),
-            12 => Tactic::Backdate { ms: self.draw_ms(random, 9) },
-            13 => Tactic::Park { slots: random.pick(&[2, 12, 40, 200]) },
-            14 => Tactic::Reconnect { every_ms: self.draw_ms(random, 5) },
+            11..13 => Tactic::Plead(filler),
+            13 => Tactic::Backdate { ms: self.draw_ms(random, 9) },
+            14..16 => Tactic::Park { slots, orders: random.permille(500) },
+            16 => Tactic::Plant { filler, slots, as_client: random.permille(500) },
+            17 => Tactic::Reconnect { every_ms: self.draw_ms(random, 5) },
             _ => Tactic::Leave,
         }
     }
@@ -174,18 +177,21 @@ fn nudged_ms(ms: u64, random: &mut Random) -> u64 {
 /// `tactic` with another strength.
 fn nudged(mut tactic: Tactic, random: &mut Random) -> Tactic {
     match &mut tactic {
-        Tactic::Filler(filler) | Tactic::Plead(filler) if random.permille(500) => {
+        Tactic::Filler(filler) | Tactic::Plead(filler) | Tactic::Plant { filler, .. }
+            if random.permille(500) =>
+        {
             filler.every_ms = nudged_ms(filler.every_ms, random).max(200);
         }
         Tactic::Filler(Filler { bytes, .. })
         | Tactic::Plead(Filler { bytes, .. })
+        | Tactic::Plant { filler: Filler { bytes, .. }, .. }
         | Tactic::Announce { bytes } => {
             *bytes = random.pick(&SIZES);
         }
         Tactic::Delay { ms, .. } | Tactic::Backdate { ms } | Tactic::Reconnect { every_ms: ms } => {
             *ms = nudged_ms(*ms, random);
         }
-        Tactic::Park { slots } => *slots = random.between(2, 250),
+        Tactic::Park { slots, .. } => *slots = random.between(2, 250),
         Tactic::Omit(traffic) => return Tactic::Delay { traffic: *traffic, ms: random.between(1, 16) * 500 },
         Tactic::Lie(lie) => *lie = random.pick(&LIES),
         Tactic::Leave => {}

@@ -172,3 +172,47 @@ fn n1_a_large_request_does_not_starve_in_batches_of_one() {
     (0..9).for_each(|number| pool.insert_handed(request(2, number, 1), id(2), NOW).unwrap());
     assert_eq!(propose(&mut pool, FIRST, 1), [(1, 0)]);
 }
+
+const FAR: Seq = Seq::new(120);
+
+fn park(pool: &mut RequestPool, seq: Seq, request: HashedTransaction) {
+    pool.assign(seq, &Arc::new(HashedBatch::of(LedgerTime(1), vec![request])));
+}
+
+#[test]
+fn c6_credit_does_not_outlive_its_request_in_a_far_slot() {
+    let ends: [fn(&mut RequestPool); 2] = [
+        |pool| pool.release(FIRST, &[sized(1, 0, 1).transaction.nonce()]),
+        |pool| pool.remove_late_expired(Seq::ZERO, Duration::ZERO, LedgerTime(u64::MAX)),
+    ];
+    for end in ends {
+        let mut pool = RequestPool::default();
+        submit(&mut pool, request(1, 0, 100_000)).unwrap();
+        hand_over(&mut pool);
+        park(&mut pool, FAR, request(1, 0, 100_000));
+        submit(&mut pool, request(2, 0, 1)).unwrap();
+        assert_eq!(hand_over(&mut pool), []);
+        end(&mut pool);
+        assert_eq!(hand_over(&mut pool), [(2, 0)]);
+    }
+}
+
+#[test]
+fn v14_keys_take_turns_in_a_plea_even_from_the_waiting_room() {
+    let (mut pool, second) = (RequestPool::default(), Duration::from_secs(1));
+    submit(&mut pool, request(1, 0, 100_000)).unwrap();
+    hand_over(&mut pool);
+    for number in 0..9 {
+        park(&mut pool, FAR.plus(number), request(2, number, 40_000));
+        submit(&mut pool, request(2, number, 40_000)).unwrap();
+    }
+    submit(&mut pool, request(3, 0, 1)).unwrap();
+    let plea =
+        |pool: &RequestPool, long| Vec::from_iter(pool.plea(Seq::ZERO, second, long).into_iter().map(name));
+    assert_eq!(plea(&pool, second), [], "nothing is late");
+    pool.begin_input(NOW.plus(second));
+    assert_eq!(plea(&pool, 2 * second), [(3, 0), (2, 0), (2, 1)]);
+    pool.remove_senders(&[sized(2, 0, 1).transaction.sender]);
+    assert_eq!(plea(&pool, 2 * second), [(3, 0)]);
+    assert_eq!(plea(&pool, second), [(3, 0), (1, 0)]);
+}

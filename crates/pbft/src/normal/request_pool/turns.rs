@@ -97,6 +97,11 @@ impl<K: Copy + Ord> Turns<K> {
         }
     }
 
+    /// The owners, in the order of their turns.
+    pub(super) fn owners(&self) -> impl Iterator<Item = K> {
+        self.order.iter().map(|(_, owner)| *owner)
+    }
+
     /// The requests of `owner`, in order.
     pub(super) fn of(&self, owner: K) -> impl Iterator<Item = &TransactionId> {
         self.queues.get(&owner).into_iter().flat_map(|queue| queue.requests.values().map(|(id, _)| id))

@@ -1,0 +1,65 @@
+//! The own requests that wait for too long, and the plea that follows (V14).
+
+use super::turns::Turns;
+use super::{Request, RequestPool};
+use crate::normal::weight::Weight;
+use quorate_crypto::HashedTransaction;
+use quorate_types::{LedgerTime, Monotonic, Seq, TransactionId};
+use std::time::Duration;
+
+/// A plea looks at this many sources in the waiting room, and at as many requests of each.
+const IN_SIGHT: usize = 64;
+
+impl RequestPool {
+    pub(crate) fn has_timed(&self) -> bool {
+        !self.flow.timed.is_empty()
+    }
+
+    /// Since when the oldest request is timed. Stops timing those in the slots up to `done`.
+    pub(crate) fn oldest_timed(&mut self, done: Seq) -> Option<Monotonic> {
+        loop {
+            let (&(since, _), id) = self.flow.timed.first_key_value()?;
+            if self.proposed.get(id).is_none_or(|seq| *seq > done) {
+                return Some(since);
+            }
+            self.flow.stop_timing(self.requests.get_mut(id)?);
+        }
+    }
+
+    /// The requests that have been timed for `after`, and are in no slot up to `committed`. Oldest first.
+    fn late(&self, committed: Seq, after: Duration) -> impl Iterator<Item = &Request> {
+        let late =
+            self.flow.timed.iter().take_while(move |((since, _), _)| self.flow.now.since(*since) >= after);
+        let is_open = move |id: &&TransactionId| self.proposed.get(id).is_none_or(|seq| *seq > committed);
+        late.map(|(_, id)| id).filter(is_open).map(|id| &*self.requests[id])
+    }
+
+    /// Removes the late requests that expired before `time`, even from a slot. No other member would take them.
+    pub(crate) fn remove_late_expired(&mut self, committed: Seq, after: Duration, time: LedgerTime) {
+        let late = self.late(committed, after).map(|request| &request.transaction);
+        let expired = late.filter(|one| one.signed().transaction.valid_until < time);
+        for id in Vec::from_iter(expired.map(HashedTransaction::id)) {
+            self.drop_request(&id, Seq::ZERO);
+        }
+    }
+
+    /// While a request is late: a floor of the late ones, and of those that wait for their credit. Keys take turns,
+    /// so a primary cannot fill the plea with requests of its own. A large request must have been timed for `long`.
+    pub(crate) fn plea(&self, committed: Seq, after: Duration, long: Duration) -> Vec<&HashedTransaction> {
+        if self.late(committed, after).next().is_none() {
+            return Vec::new();
+        }
+        let is_small = |request: &&Request| request.weight.bytes < Weight::FLOOR.bytes;
+        let waiting =
+            self.room.owners().take(IN_SIGHT).flat_map(|source| self.room.of(source).take(IN_SIGHT));
+        let waiting = waiting.map(|id| &*self.requests[id]).filter(|request| request.timed.key.is_none());
+        let small = self.late(committed, after).chain(waiting).filter(is_small);
+        let large = self.late(committed, long).filter(|request| !is_small(request));
+        let mut turns = Turns::default();
+        for (ticket, Request { transaction, weight, .. }) in (0..).zip(small.chain(large)) {
+            turns.insert(transaction.signed().transaction.sender, ticket, transaction.id(), *weight);
+        }
+        let in_turn = std::iter::from_fn(|| turns.next(|_, _| true));
+        self.first_of(in_turn.map(|id| &self.requests[&id].transaction), Weight::FLOOR)
+    }
+}
