@@ -10,7 +10,7 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{Message, Monotonic, Now, ReplicaId, Seq, SignedTransaction, limits};
+use quorate_types::{Message, Monotonic, Now, PublicKey, ReplicaId, Seq, SignedTransaction, limits};
 use std::time::Duration;
 
 /// A request is under way for two and a half round trips. A credit of four fills a link.
@@ -31,6 +31,8 @@ pub(crate) struct Lane {
     pub(crate) uplink: Uplink,
     /// Whether this replica has pleaded since it began to doubt the primary.
     pleaded: bool,
+    /// The key that led the last plea of V14.
+    led: Option<PublicKey>,
 }
 
 crate::measured::alike!(Lane);
@@ -151,9 +153,11 @@ impl<S: Signer> Replica<S> {
             return;
         };
         self.pool.remove_late_expired(committed, after, past);
-        let (plea, spared) = (self.pool.plea(committed, after, long), [self.me(), self.primary()]);
+        let (plea, spared) =
+            (self.pool.plea(committed, [after, long], self.lane.led), [self.me(), self.primary()]);
         for peer in ReplicaId::all(self.n()).filter(|peer| !spared.contains(peer)) {
             if self.copies.allows(peer, &plea, now, out) {
+                self.lane.led = plea.first().map(|first| first.signed().transaction.sender);
                 self.forward(peer, plea.iter().map(|request| request.signed().clone()).collect(), out);
             }
         }

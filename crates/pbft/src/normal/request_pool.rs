@@ -28,8 +28,8 @@ use turns::Turns;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Source {
     Client(PublicKey),
-    /// A peer whose requests the primary does not order.
-    Plea(ReplicaId),
+    /// A key whose requests come from peers, because the primary does not order them.
+    Plea(PublicKey),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

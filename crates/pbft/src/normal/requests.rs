@@ -35,14 +35,14 @@ impl<S: Signer> Replica<S> {
         let mut verdict = Verdict::Accepted;
         for request in requests {
             let asked = &request.signed().transaction;
-            let client = Source::Client(asked.sender);
+            let source = if from.is_some() { Source::Plea } else { Source::Client }(asked.sender);
             let taken = match from {
                 // Backups would refuse its batch (N2).
                 _ if !asked.within_limits(self.config.parameters.max_transaction_bytes) => {
                     Err(Ignored::Invalid)
                 }
                 Some(member) if leads => self.pool.insert_handed(request, member, now),
-                _ => self.pool.insert(request, from.map_or(client, Source::Plea), now),
+                _ => self.pool.insert(request, source, now),
             };
             verdict = taken.map_or_else(Verdict::Ignored, |()| verdict);
         }

@@ -4,7 +4,7 @@ use super::turns::Turns;
 use super::{Request, RequestPool};
 use crate::normal::weight::Weight;
 use quorate_crypto::HashedTransaction;
-use quorate_types::{LedgerTime, Monotonic, Seq, TransactionId};
+use quorate_types::{LedgerTime, Monotonic, PublicKey, Seq, TransactionId};
 use std::time::Duration;
 
 /// A plea looks at this many sources in the waiting room, and at as many requests of each.
@@ -45,7 +45,14 @@ impl RequestPool {
 
     /// While a request is late: a floor of the late ones, and of those that wait for their credit. Keys take turns,
     /// so a primary cannot fill the plea with requests of its own. A large request must have been timed for `long`.
-    pub(crate) fn plea(&self, committed: Seq, after: Duration, long: Duration) -> Vec<&HashedTransaction> {
+    ///
+    /// Lighter requests could still crowd one out for ever. So the next key after `led` puts its first one in front.
+    pub(crate) fn plea(
+        &self,
+        committed: Seq,
+        [after, long]: [Duration; 2],
+        led: Option<PublicKey>,
+    ) -> Vec<&HashedTransaction> {
         if self.late(committed, after).next().is_none() {
             return Vec::new();
         }
@@ -55,11 +62,17 @@ impl RequestPool {
         let waiting = waiting.map(|id| &*self.requests[id]).filter(|request| request.timed.key.is_none());
         let small = self.late(committed, after).chain(waiting).filter(is_small);
         let large = self.late(committed, long).filter(|request| !is_small(request));
+        let all = Vec::from_iter(small.chain(large));
+        let key = |request: &Request| request.transaction.signed().transaction.sender;
+        let leader = all.iter().copied().min_by_key(|one| (Some(key(one)) <= led, key(one)));
+        let leader = leader.map(|request| &request.transaction);
         let mut turns = Turns::default();
-        for (ticket, Request { transaction, weight, .. }) in (0..).zip(small.chain(large)) {
-            turns.insert(transaction.signed().transaction.sender, ticket, transaction.id(), *weight);
+        for (ticket, request) in (0..).zip(all) {
+            turns.insert(key(request), ticket, request.transaction.id(), request.weight);
         }
         let in_turn = std::iter::from_fn(|| turns.next(|_, _| true));
-        self.first_of(in_turn.map(|id| &self.requests[&id].transaction), Weight::FLOOR)
+        let floor = self.first_of(in_turn.map(|id| &self.requests[&id].transaction), Weight::FLOOR);
+        let others = floor.into_iter().filter(|one| leader.is_none_or(|leader| leader.id() != one.id()));
+        leader.into_iter().chain(others).collect()
     }
 }

@@ -207,12 +207,13 @@ fn v14_keys_take_turns_in_a_plea_even_from_the_waiting_room() {
         submit(&mut pool, request(2, number, 40_000)).unwrap();
     }
     submit(&mut pool, request(3, 0, 1)).unwrap();
-    let plea =
-        |pool: &RequestPool, long| Vec::from_iter(pool.plea(Seq::ZERO, second, long).into_iter().map(name));
-    assert_eq!(plea(&pool, second), [], "nothing is late");
+    let plea = |pool: &RequestPool, long: u32, led: u8| {
+        let led = Some(sized(led, 0, 1).transaction.sender);
+        Vec::from_iter(pool.plea(Seq::ZERO, [second, long * second], led).into_iter().map(name))
+    };
+    assert_eq!(plea(&pool, 1, 2), [], "nothing is late");
     pool.begin_input(NOW.plus(second));
-    assert_eq!(plea(&pool, 2 * second), [(3, 0), (2, 0), (2, 1)]);
-    pool.remove_senders(&[sized(2, 0, 1).transaction.sender]);
-    assert_eq!(plea(&pool, 2 * second), [(3, 0)]);
-    assert_eq!(plea(&pool, second), [(3, 0), (1, 0)]);
+    assert_eq!(plea(&pool, 2, 2), [(3, 0), (2, 0), (2, 1)]);
+    assert_eq!(plea(&pool, 2, 3), [(2, 0), (3, 0), (2, 1)], "the large request is too young");
+    assert_eq!(plea(&pool, 1, 3), [(1, 0), (3, 0), (2, 0), (2, 1)]);
 }
