@@ -101,7 +101,7 @@ impl<S: Signer> Replica<S> {
         let share = |source: &Source| match source {
             Source::Client(key) if is_busy && senders.is_in_debt(key, now) => Weight::default(),
             Source::Client(key) => senders.share(Some(key)) + on_the_links,
-            Source::Plea(_) => senders.share(None) + on_the_links,
+            Source::Plea(..) => senders.share(None) + on_the_links,
         };
         let sends = self.view.is_active() && !self.is_primary();
         let (mut handed, stray) = (Vec::new(), self.stray_bytes());

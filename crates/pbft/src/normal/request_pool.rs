@@ -28,9 +28,16 @@ use turns::Turns;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Source {
     Client(PublicKey),
-    /// A key whose requests come from peers, because the primary does not order them.
-    Plea(PublicKey),
+    /// A peer that pleads because the primary does not order the requests of this key, or of any further keys.
+    Plea(ReplicaId, Option<PublicKey>),
 }
+
+/// This many keys of a peer's pleas get a turn each. The others share one, so a faulty peer counts as a few clients.
+const KEYS_PER_PEER: usize = 8;
+
+/// The waiting room gets half of the pool, and the members' queues the rest. Pleas may use this much more, so that
+/// clients who fill the room cannot keep them out.
+const PLEA_RESERVE: usize = 4 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Request {
@@ -122,10 +129,9 @@ pub(crate) struct RequestPool {
     pub(crate) flow: Flow,
 }
 
-/// Whether a queue of `held` requests and bytes may take `weight`. The waiting room and the members' queues
-/// each get half of the pool. A queue takes at most half of what is free there, so a newcomer finds room.
-fn fits(held: (usize, usize), weight: Weight, (most, most_bytes): (usize, usize), all: Weight) -> bool {
-    let free = (limits::POOL_BYTES / 2).saturating_sub(all.bytes);
+/// Whether a queue of `held` requests and bytes may take `weight`. It takes at most half of the `free` bytes, so a
+/// newcomer finds room.
+fn fits(held: (usize, usize), weight: Weight, (most, most_bytes): (usize, usize), free: usize) -> bool {
     let bytes = held.1 + weight.bytes;
     held.0 < most && (bytes <= most_bytes || held.0 == 0) && bytes <= free / 2
 }
@@ -144,24 +150,35 @@ impl RequestPool {
         self.place + Weight::of(transaction.signed()).above(self.place)
     }
 
-    /// Makes `transaction` this replica's own. Only one own request may have a nonce, since all others
-    /// would be void.
+    /// The queue for a request of `key` with which `peer` pleads.
+    fn plea_source(&self, peer: ReplicaId, key: PublicKey) -> Source {
+        let of = |key| Source::Plea(peer, Some(key));
+        let others = self.room.owners_in(of(PublicKey([0; 32]))..=of(PublicKey([u8::MAX; 32])));
+        let has_turn = others.filter(|other| *other != of(key)).count() < KEYS_PER_PEER;
+        Source::Plea(peer, has_turn.then_some(key))
+    }
+
+    /// Makes `transaction` this replica's own. It comes from a client, or in the plea of the peer `from`. Only one own
+    /// request may have a nonce, since all others would be void.
     pub(crate) fn insert(
         &mut self,
         transaction: HashedTransaction,
-        source: Source,
+        from: Option<ReplicaId>,
         now: Monotonic,
     ) -> Result<(), Ignored> {
         let (id, weight) = (transaction.id(), self.weigh(&transaction));
         if self.has_own(transaction.signed().transaction.nonce()) {
             return Err(Ignored::Duplicate);
         }
-        let quota = match source {
-            Source::Client(_) => (limits::POOL_REQUESTS_PER_SENDER, limits::POOL_BYTES_PER_SENDER),
-            Source::Plea(_) => (limits::POOL_REQUESTS_PER_SENDER, 2 * Weight::FLOOR.bytes),
+        let key = transaction.signed().transaction.sender;
+        let (source, most_bytes, reserve) = match from {
+            None => (Source::Client(key), limits::POOL_BYTES_PER_SENDER, 0),
+            Some(peer) => (self.plea_source(peer, key), 2 * Weight::FLOOR.bytes, PLEA_RESERVE),
         };
+        let quota = (limits::POOL_REQUESTS_PER_SENDER, most_bytes);
+        let free = (limits::POOL_BYTES / 2 + reserve).saturating_sub(self.room.weight().bytes);
         let waits = !self.proposed.contains_key(&id);
-        if waits && !fits(self.room.held_by(source), weight, quota, self.room.weight()) {
+        if waits && !fits(self.room.held_by(source), weight, quota, free) {
             return Err(Ignored::PoolFull);
         }
         let source =
@@ -201,7 +218,8 @@ impl RequestPool {
             }
         }
         let quota = (limits::POOL_REQUESTS_PER_PEER, 2 * Weight::CEILING.bytes);
-        if !fits(self.ready.held_by(owner), weight, quota, self.ready.weight()) {
+        let free = (limits::POOL_BYTES / 2 - PLEA_RESERVE).saturating_sub(self.ready.weight().bytes);
+        if !fits(self.ready.held_by(owner), weight, quota, free) {
             return Err(Ignored::PoolFull);
         }
         let ticket = self.ticket();

@@ -1,6 +1,5 @@
 //! How a replica takes in requests, and removes them from its pool (C2).
 
-use crate::normal::request_pool::Source;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{HashedTransaction, Signer};
@@ -35,14 +34,13 @@ impl<S: Signer> Replica<S> {
         let mut verdict = Verdict::Accepted;
         for request in requests {
             let asked = &request.signed().transaction;
-            let source = if from.is_some() { Source::Plea } else { Source::Client }(asked.sender);
             let taken = match from {
                 // Backups would refuse its batch (N2).
                 _ if !asked.within_limits(self.config.parameters.max_transaction_bytes) => {
                     Err(Ignored::Invalid)
                 }
                 Some(member) if leads => self.pool.insert_handed(request, member, now),
-                _ => self.pool.insert(request, source, now),
+                _ => self.pool.insert(request, from, now),
             };
             verdict = taken.map_or_else(Verdict::Ignored, |()| verdict);
         }

@@ -165,10 +165,13 @@ impl<S: Signer> Replica<S> {
             (is_past(overdue) || Some(at) < service.old_until).then_some(BadService::OldTime)
         };
         let falls_due = service.bad.map(|_| at.plus(patience.saturating_sub(service.debt)));
-        let changes = [late_request, overdue, Some(service.lost_until), service.old_until, falls_due];
+        // A primary could let one backup after another lack blocks. That pauses their debts, but not a request's age.
+        let too_late = late_request.filter(|_| !lacks_blocks).map(|late| late.plus(patience));
+        let changes =
+            [late_request, too_late, overdue, Some(service.lost_until), service.old_until, falls_due];
         service.deadline = changes.into_iter().flatten().filter(|change| *change > at).min();
 
-        let suspects = service.debt >= patience && !mutant(Mutant::TolerateBadService);
+        let suspects = (service.debt >= patience || is_past(too_late)) && !mutant(Mutant::TolerateBadService);
         if std::mem::replace(&mut service.suspects, suspects) != suspects && self.view.suspicion().is_none() {
             let view = self.view.number();
             out.report(match suspects {

@@ -10,8 +10,7 @@ fn request(client: u8, number: u64, bytes: usize) -> HashedTransaction {
 }
 
 fn submit(pool: &mut RequestPool, request: HashedTransaction) -> Result<(), Ignored> {
-    let source = Source::Client(request.signed().transaction.sender);
-    pool.insert(request, source, NOW)
+    pool.insert(request, None, NOW)
 }
 
 /// Submits requests until the pool refuses one, and returns how many it took.
@@ -99,10 +98,30 @@ fn c2_quotas_leave_room_for_a_newcomer_and_for_members() {
 fn c7_a_peer_pleads_for_two_floors_or_one_request() {
     for (bytes, count) in [(30_000, 4), (250_000, 1)] {
         let mut pool = RequestPool::default();
-        let taken = (0..)
-            .take_while(|number| pool.insert(request(1, *number, bytes), Source::Plea(id(1)), NOW).is_ok());
+        let taken =
+            (0..).take_while(|number| pool.insert(request(1, *number, bytes), Some(id(1)), NOW).is_ok());
         assert_eq!(taken.count(), count);
     }
+}
+
+#[test]
+fn c7_a_peer_that_pleads_under_many_keys_counts_as_nine_clients() {
+    let mut pool = RequestPool::default();
+    let taken = (1..=200).filter(|key| pool.insert(request(*key, 0, 50_000), Some(id(1)), NOW).is_ok());
+    assert_eq!(taken.count(), 10, "eight keys with a queue each, and two in the shared one");
+    pool.insert(request(1, 1, 50_000), Some(id(1)), NOW).unwrap();
+    pool.insert(request(201, 0, 1), Some(id(2)), NOW).unwrap();
+    assert_eq!(hand_over(&mut pool)[0], (201, 0));
+}
+
+#[test]
+fn c7_clients_that_fill_the_waiting_room_keep_no_plea_out() {
+    let mut pool = RequestPool::default();
+    for (key, bytes) in (1..=40).zip([250_000; 20].into_iter().chain([1_000; 20])) {
+        fill(&mut pool, key, bytes);
+    }
+    assert_eq!(submit(&mut pool, request(41, 0, 1_000)), Err(Ignored::PoolFull));
+    assert_eq!(pool.insert(request(41, 0, 1_000), Some(id(1)), NOW), Ok(()));
 }
 
 #[test]

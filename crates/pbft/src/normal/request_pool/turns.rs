@@ -6,6 +6,7 @@
 use crate::normal::weight::Weight;
 use quorate_types::TransactionId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Queue {
@@ -100,6 +101,10 @@ impl<K: Copy + Ord> Turns<K> {
     /// The owners, in the order of their turns.
     pub(super) fn owners(&self) -> impl Iterator<Item = K> {
         self.order.iter().map(|(_, owner)| *owner)
+    }
+
+    pub(super) fn owners_in(&self, range: RangeInclusive<K>) -> impl Iterator<Item = K> {
+        self.queues.range(range).map(|(owner, _)| *owner)
     }
 
     /// The requests of `owner`, in order.

@@ -114,17 +114,38 @@ fn v14_a_request_stays_timed_if_a_quorum_executes_another_batch_in_its_slot() {
     assert_eq!((cluster.status(1).proposed.get(), backup(&mut cluster).pool.has_timed()), (1, true));
 }
 
-#[test]
-fn v14_a_backup_that_lacks_blocks_gathers_no_debt() {
+/// Member 1 has a request, and has lacked blocks for `seconds`.
+fn lacking_blocks(seconds: u32) -> Cluster {
     let mut cluster = Cluster::new(4);
     for number in 0..12 {
         cluster.request(2, transaction(2, number));
         cluster.deliver_if(|_, to, _| to != id(1));
     }
     cluster.request(1, transaction(1, 0));
-    for _ in 0..100 {
-        cluster.deliver_if(|_, to, message| to != id(1) || matches!(message, Message::BlockCertificate(_)));
+    for _ in 0..10 * seconds {
+        cluster.deliver_if(|from, to, message| match message {
+            Message::Forward(_) => from != id(1),
+            Message::BlockCertificate(_) => true,
+            _ => to != id(1),
+        });
         cluster.advance(STEP);
     }
+    cluster
+}
+
+#[test]
+fn v14_a_backup_that_lacks_blocks_gathers_no_debt() {
+    let mut cluster = lacking_blocks(30);
     assert_eq!((cluster.status(1).phase, debt_s(&mut cluster)), (crate::Phase::CatchingUp, 0));
+    assert!(!backup(&mut cluster).service.suspects);
+}
+
+#[test]
+fn v14_a_request_ages_while_its_backup_lacks_blocks() {
+    let mut cluster = lacking_blocks(12);
+    for _ in 0..110 {
+        cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
+        cluster.advance(STEP);
+    }
+    assert!(debt_s(&mut cluster) < 12 && backup(&mut cluster).service.suspects);
 }
