@@ -65,6 +65,12 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
+    /// Whether f + 1 peers, or all that have sent a STATUS, say that they have the certified block `seq`.
+    pub(crate) fn peers_have_certified(&self, seq: Seq) -> bool {
+        let ahead = self.peers.status.values().filter(|status| status.certified >= seq).count();
+        ahead >= self.peers.status.len().clamp(1, self.quorums().weak())
+    }
+
     /// V9, R4: asks for the batch that slot `seq` lacks, at most once between two STATUSes.
     pub(crate) fn fetch_missing_batch(&mut self, seq: Seq, out: &mut Outbox) {
         let (view, strong) = (self.view.number(), self.quorums().strong());
@@ -78,8 +84,7 @@ impl<S: Signer> Replica<S> {
             return out.broadcast(fetch);
         }
         // A replica that is behind fetches the certified blocks from one peer (T1), and needs no second source.
-        let ahead = self.peers.status.values().filter(|status| status.certified >= seq).count();
-        if ahead >= self.peers.status.len().clamp(1, self.quorums().weak()) {
+        if self.peers_have_certified(seq) {
             self.peers.fetch.is_wanted = true;
             return;
         }

@@ -53,6 +53,10 @@ impl<S: Signer> Replica<S> {
         let done = self.done();
         let (horizon, executed, leads) = (self.horizon(), self.progress.executed(), self.is_primary());
         let flow = &mut self.pool.flow;
+        // A large request would make room for two, and each member's second would wait for all the others' twice.
+        if flow.last_wait > 2 * horizon {
+            flow.credit.cancel_through(done);
+        }
         flow.credit.finish(done, now, horizon);
         flow.pace.finish(done, now, horizon);
         // Some blocks are proven only by a later one (M8, K4), so they must not hold the credit for ever.

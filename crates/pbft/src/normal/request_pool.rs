@@ -22,6 +22,7 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use turns::Turns;
 
 /// Who takes turns in the waiting room.
@@ -77,6 +78,8 @@ pub(crate) struct Flow {
     pub(crate) dropped: Vec<HashedTransaction>,
     /// Since when the oldest of them was timed.
     pub(crate) lost: Option<Monotonic>,
+    /// How long the last executed request was under way.
+    pub(crate) last_wait: Duration,
     /// V14: the own requests that have left the waiting room, by a handover or a proposal, and are not done.
     timed: BTreeMap<(Monotonic, u64), TransactionId>,
     /// The time of the present input.
@@ -404,6 +407,9 @@ impl RequestPool {
     pub(crate) fn release(&mut self, seq: Seq, consumed: &[TransactionNonce]) {
         for nonce in consumed {
             for id in Vec::from_iter(self.with_nonce(*nonce).map(|request| request.transaction.id())) {
+                if let Some(request) = self.requests.get(&id).filter(|one| one.timed.slot.is_some()) {
+                    self.flow.last_wait = self.flow.now.since(request.since);
+                }
                 self.dequeue(&id, None);
                 self.forget(&id, seq);
             }

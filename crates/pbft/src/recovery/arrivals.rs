@@ -120,7 +120,11 @@ impl<S: Signer> Replica<S> {
         self.arrivals.awaited = awaits.then(|| self.arrivals.awaited.unwrap_or(now));
         // A lost packet costs over a round trip.
         let grace = self.config.tuning.stall + self.lane.round_trip * 2;
-        self.arrivals.is_late = self.arrival_due().is_some_and(|due| now >= due.plus(grace));
+        // V14: a primary that plays a thin link could keep one gateway far behind, unnoticed by the others.
+        let holds_up_clients =
+            self.service.is_bad() && self.peers_have_certified(self.progress.committed().next());
+        self.arrivals.is_late =
+            holds_up_clients || self.arrival_due().is_some_and(|due| now >= due.plus(grace));
         self.arrivals.looks.retain(|seq, _| *seq > self.progress.committed());
     }
 }

@@ -54,6 +54,10 @@ impl Service {
         *self = Self { respite: self.respite, ..Self::default() };
     }
 
+    pub(crate) fn is_bad(&self) -> bool {
+        self.bad.is_some()
+    }
+
     fn age(&self, now: Monotonic) -> Duration {
         self.began.map_or(Duration::ZERO, |began| now.since(began))
     }

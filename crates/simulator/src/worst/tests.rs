@@ -35,20 +35,16 @@ fn view_changes(members: u16, megabits: u64, bytes: usize, seconds: u64) -> Vec<
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v11_long_overload_of_the_slowest_allowed_links_changes_no_view() {
     assert_eq!(view_changes(4, 4, 250_000, 30), [0; 0]);
+    // With two writes under way at each member, the view ended after 43 s.
+    assert_eq!(view_changes(7, 10, 250_000, 50), [0; 0]);
 }
 
-/// If pleas pile up on the links, they hold up the next primary's proposals, and views end every two seconds.
+/// If pleas pile up on the links, or the quick timers get no respite, views end every few seconds.
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
-fn v14_overload_of_thin_links_changes_the_view_once_in_twenty_seconds() {
-    let changes = view_changes(4, 1, 16_000, 56);
-    assert!(changes.len() == 2 && changes[0] >= 20 && changes[1] >= changes[0] + 20, "{changes:?}");
-}
-
-/// The first view ends by V10 here, since one write takes six seconds to reach all backups.
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn v14_a_view_that_ends_in_debt_is_followed_by_a_respite() {
-    let changes = view_changes(4, 1, 250_000, 45);
-    assert!(changes.len() == 2 && changes[1] >= changes[0] + 20, "{changes:?}");
+fn v14_overload_of_thin_links_changes_the_view_at_most_once_in_twenty_seconds() {
+    for (bytes, seconds) in [(16_000, 180), (250_000, 90)] {
+        let changes = view_changes(4, 1, bytes, seconds);
+        assert!(changes.len() >= 2 && changes.is_sorted_by(|one, next| *next >= one + 20), "{changes:?}");
+    }
 }

@@ -200,15 +200,18 @@ fn park(pool: &mut RequestPool, seq: Seq, request: HashedTransaction) {
 
 #[test]
 fn c6_credit_does_not_outlive_its_request_in_a_far_slot() {
+    let mut parked = sized(1, 0, 100_000);
+    parked.transaction.valid_until = LedgerTime(5);
+    let parked = HashedTransaction::new(parked);
     let ends: [fn(&mut RequestPool); 2] = [
         |pool| pool.release(FIRST, &[sized(1, 0, 1).transaction.nonce()]),
-        |pool| pool.remove_late_expired(Seq::ZERO, Duration::ZERO, LedgerTime(u64::MAX)),
+        |pool| pool.remove_late_expired(Seq::ZERO, Duration::ZERO, LedgerTime(6)),
     ];
     for end in ends {
         let mut pool = RequestPool::default();
-        submit(&mut pool, request(1, 0, 100_000)).unwrap();
+        submit(&mut pool, parked.clone()).unwrap();
         hand_over(&mut pool);
-        park(&mut pool, FAR, request(1, 0, 100_000));
+        park(&mut pool, FAR, parked.clone());
         submit(&mut pool, request(2, 0, 1)).unwrap();
         assert_eq!(hand_over(&mut pool), []);
         end(&mut pool);
