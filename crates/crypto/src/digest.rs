@@ -2,7 +2,7 @@
 
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    Batch, CheckpointProof, Digest, Genesis, Header, LedgerId, Members, PreparedCertificate, Seq,
+    Batch, CheckpointProof, Digest, Genesis, Header, LedgerId, Members, PreparedCertificate, Seq, Signature,
     Transaction, TransactionId, ViewChange, layout::Writer,
 };
 use sha2::block_api::compress256;
@@ -101,6 +101,14 @@ fn short_by_sha2(parts: &[&[u8]]) -> Digest {
 /// The id of a transaction: the hash of its signed bytes (M6).
 pub fn transaction_id(transaction: &Transaction) -> TransactionId {
     TransactionId(sha256(&transaction.signed_bytes()).0)
+}
+
+/// A leaf of the transaction tree: id ‖ signature (M6).
+pub fn transaction_leaf(id: &TransactionId, signature: &Signature) -> [u8; 96] {
+    let mut leaf = [0; 96];
+    leaf[..32].copy_from_slice(&id.0);
+    leaf[32..].copy_from_slice(&signature.0);
+    leaf
 }
 
 /// The hash of a header (M7).

@@ -30,7 +30,7 @@ pub use claim::{Claim, Rule, Verifier};
 pub use digest::{
     checkpoint_proof_digest, genesis_ledger_id, header_hash, lacks_sha_instructions, last_linked,
     members_hash, null_batch_digest, prepared_set_digest, sha256, sha256_of, transaction_id,
-    view_change_digest,
+    transaction_leaf, view_change_digest,
 };
 pub use ed25519::{Ed25519Verifier, MemberVerifier};
 pub use hashed::{HashedBatch, HashedTransaction};

@@ -103,14 +103,6 @@ impl Deref for ExecutedBlock {
     }
 }
 
-/// A leaf of the transaction tree: id ‖ signature (M6).
-pub(crate) fn transaction_leaf(id: &TransactionId, signed: &SignedTransaction) -> [u8; 96] {
-    let mut leaf = [0; 96];
-    leaf[..32].copy_from_slice(&id.0);
-    leaf[32..].copy_from_slice(&signed.signature.0);
-    leaf
-}
-
 impl SealedBlock {
     /// Returns the header and the batch as a [`Block`], the form in which replicas store and send
     /// blocks.

@@ -4,7 +4,7 @@ pub use crate::apps::{add_applications, applications, built_in_applications};
 pub use crate::error::LedgerError;
 
 use crate::admission::own_changes;
-use crate::block::{ExecutedBlock, OversizedLeaf, SealedBlock, transaction_leaf};
+use crate::block::{ExecutedBlock, OversizedLeaf, SealedBlock};
 use crate::config::LedgerConfig;
 use crate::error::UnknownRules;
 use crate::execution::{BlockEffects, BlockExecution};
@@ -18,7 +18,7 @@ use crate::state::{SharedState, State};
 use crate::trace::Trace;
 use crate::versions::Versions;
 use quorate_crypto::sparse::key_hash;
-use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest};
+use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest, transaction_leaf};
 use quorate_state::store::StoredState;
 use quorate_state::tree::{Changes, Tree};
 use quorate_types::mutants::{Mutant, mutant};
@@ -280,7 +280,7 @@ impl Machine {
         } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
-            MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, signed)));
+            MerkleTree::new(transactions().map(|(id, signed)| transaction_leaf(&id, &signed.signature)));
         let hash_results = |results: &[TransactionResult]| {
             MerkleTree::new(transactions().zip(results).map(|((id, _), result)| result.leaf_bytes(&id)))
         };

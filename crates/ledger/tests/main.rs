@@ -2,3 +2,4 @@
 
 mod contract_vectors;
 mod coord_vectors;
+mod effect_vectors;

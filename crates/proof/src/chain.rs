@@ -7,6 +7,7 @@
 use crate::trust::{CertificateError, TrustRoot};
 use quorate_crypto::{
     Ed25519Verifier, HashedBatch, Verifier, add_claims_of, header_hash, merkle_root, null_batch_digest,
+    transaction_leaf,
 };
 use quorate_types::{
     Batch, Block, BlockCertificate, Digest, Epoch, Header, LedgerTime, ReplicaId, Seq, TransactionId,
@@ -218,7 +219,7 @@ fn mismatch(header: &Header, batch: Option<&HashedBatch>, results: &[Transaction
         });
     }
     let transactions = batch.iter().flat_map(|batch| batch.transactions());
-    let leaves = transactions.map(|(id, signed)| [&id.0[..], &signed.signature.0[..]].concat());
+    let leaves = transactions.map(|(id, signed)| transaction_leaf(&id, &signed.signature));
     if header.transactions_root != merkle_root(leaves) {
         return Some(Fault::TransactionsRoot);
     }

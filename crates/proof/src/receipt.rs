@@ -3,7 +3,9 @@
 //! (C3, C4, M8).
 
 use crate::trust::{CertificateError, HandoverError, TrustRoot};
-use quorate_crypto::{Claim, Ed25519Verifier, MerklePath, Rule, Verifier, last_linked, transaction_id};
+use quorate_crypto::{
+    Claim, Ed25519Verifier, MerklePath, Rule, Verifier, last_linked, transaction_id, transaction_leaf,
+};
 use quorate_types::{
     BlockCertificate, Handover, Header, LedgerId, LedgerTime, ReplicaId, Seq, SignedTransaction,
     TransactionId, TransactionResult,
@@ -191,7 +193,7 @@ impl Receipt {
     fn verify_contents(&self) -> Result<VerifiedReceipt, ReceiptError> {
         let transaction = &self.transaction.transaction;
         let id = transaction_id(transaction);
-        let leaf = [&id.0[..], &self.transaction.signature.0[..]].concat();
+        let leaf = transaction_leaf(&id, &self.transaction.signature);
         let count = self.header.transaction_count;
         let in_block = self.transaction_path.count == count
             && self.transaction_path.verify(&leaf, &self.header.transactions_root);

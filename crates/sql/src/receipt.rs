@@ -5,13 +5,13 @@ use crate::error::{Error, Result, wrong};
 use crate::follower::Included;
 use crate::layout::TRANSACTIONS;
 use crate::rows;
-use quorate_crypto::MerkleTree;
+use quorate_crypto::{MerkleTree, transaction_leaf};
 use quorate_proof::{Receipt, TrustRoot};
 use quorate_types::Seq;
 
 /// The trees of a block's transactions and of their results (M6).
 pub(crate) fn trees(transactions: &[Included]) -> (MerkleTree, MerkleTree) {
-    let signed = transactions.iter().map(|(id, signed, _)| [&id.0[..], &signed.signature.0[..]].concat());
+    let signed = transactions.iter().map(|(id, signed, _)| transaction_leaf(id, &signed.signature));
     (
         MerkleTree::new(signed),
         MerkleTree::new(transactions.iter().map(|(id, _, result)| result.leaf_bytes(id))),

@@ -4,12 +4,12 @@ use crate::cell::{self, Cell, Row, as_text};
 use crate::follower::Included;
 use quorate_crypto::public_key_to_text;
 use quorate_ledger::tree::Tree;
+use quorate_types::effects::Effect;
 use quorate_types::operation::StoredValue;
 use quorate_types::state::{KV_ENTRY, split_namespace};
 use quorate_types::{
-    BlockCertificate, ErrorCode, Genesis, Header, LedgerTime, Operation, OperationOutput, PublicKey,
-    Signature, SignedTransaction, StateKey, Transaction, TransactionResult, coord, governance, names,
-    operation,
+    BlockCertificate, ErrorCode, Genesis, Header, LedgerTime, PublicKey, Signature, SignedTransaction,
+    StateKey, Transaction, TransactionResult, coord, governance, names, operation,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -97,19 +97,8 @@ pub(crate) struct Entry {
 impl Entry {
     /// The entries that a transaction has appended.
     pub(crate) fn all_in((_, signed, result): &Included) -> Vec<Self> {
-        let (TransactionResult::Committed { output }, Some(operations)) =
-            (result, signed.transaction.operations())
-        else {
-            return Vec::new();
-        };
-        let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();
-        let entry = |pair| match pair {
-            (Operation::Append { topic, entry }, OperationOutput::Appended { index }) => {
-                Some(Self { topic, number: index, value: entry })
-            }
-            _ => None,
-        };
-        operations.0.into_iter().zip(outputs).filter_map(entry).collect()
+        let entries = signed.transaction.effects(result).into_iter().filter_map(Effect::into_entry);
+        entries.map(|(topic, number, value)| Self { topic, number, value }).collect()
     }
 
     /// `place` is `None` for an entry from before the base.

@@ -81,6 +81,7 @@ pub mod bytes;
 pub mod contracts;
 pub mod coord;
 pub mod decisions;
+pub mod effects;
 pub mod error_code;
 pub mod genesis;
 pub mod governance;

@@ -87,12 +87,12 @@ fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
         let error = net.fail(line, 6);
         assert!(error["why"].as_str().unwrap().contains(why), "{error}");
     };
-    let submit = |operation: &Value| {
+    let submit_all = |operations: &[Value]| {
         let _ = std::fs::remove_file(net.dir().join("proof.json"));
-        let operations = json!({ "operations": [{ "get": { "key": "k" } }, operation] });
-        write(&net, "tx.json", operations.to_string());
+        write(&net, "tx.json", json!({ "operations": operations }).to_string());
         net.run(&words("--timeout 60s tx submit --file tx.json --receipt proof.json"));
     };
+    let submit = |operation: &Value| submit_all(&[json!({ "get": { "key": "k" } }), operation.clone()]);
     for (operation, part) in [
         (json!({ "put": { "key": "k", "value": { "hex": hash } } }), Some("value")),
         (json!({ "append": { "topic": "t", "entry": format!("{hash}  deed\n") } }), Some("entry")),
@@ -118,6 +118,11 @@ fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
     refused(&words("receipt verify proof.json --file changed"), "holds the file's SHA-256");
     submit(&json!({ "put-if-absent": { "key": "k", "value": hash } }));
     refused(&verify, "not committed");
+    let put = |value: &str| json!({ "put": { "key": "doc", "value": value } });
+    for later in [put("other"), json!({ "delete": { "key": "doc" } })] {
+        submit_all(&[put(&hash), later]);
+        refused(&verify, "overwritten");
+    }
 
     let prove =
         |key: &str| net.run(&["kv", "get", key, "--consistency", "current", "--receipt", "proof.json"]);

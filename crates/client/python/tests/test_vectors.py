@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from quorate_client import Committed, Expiry, Failed, Genesis, GenesisError, Key, ProofError, Receipt, Trust
+from quorate_client.blocks import Block, _Expiries
 from quorate_client.keys import KeyFileError, public_key_from_text, public_key_to_text, verify_client, verify_strict
 from quorate_client.merkle import Path as MerklePath
 from quorate_client.merkle import root
@@ -64,6 +66,18 @@ def test_portable_files(kind: type[Receipt] | type[Expiry], one: str, many: str,
         assert holds(kind, trust, "\n".join(lines) + "\n") == change["valid"], change
         refused += not change["valid"]
     assert refused >= min_refused
+
+
+def test_effects() -> None:
+    expiries = _Expiries()
+    for vector in vectors("effects.json"):
+        transaction = SimpleNamespace(app="kv", payload=bytes.fromhex(vector["payload"]), sender=b"")
+        result = SimpleNamespace(kind="committed", output=bytes.fromhex(vector["output"]))
+        included = (b"", SimpleNamespace(transaction=transaction), result)
+        block = Block(SimpleNamespace(time_ms=vector["time_ms"], height=1), (included,), ())
+        assert [change.key.decode() for change in expiries.follow(block)] == vector["expired"]
+        assert [[one.key.decode(), one.value and one.value.decode()] for one in block.changes()] == vector["changes"]
+        assert [[one.topic.decode(), one.place, one.entry.decode()] for one in block.appended()] == vector["appended"]
 
 
 def test_genesis() -> None:

@@ -10,7 +10,8 @@ use crate::error::{ClientError, first_kept};
 use crate::read::{BlockReader, Guarantee, VerifiedBlock};
 use futures_util::future::try_join_all;
 use quorate_api::v1;
-use quorate_types::{LedgerTime, Operation, OperationOutput, PublicKey, StateKey, TransactionId};
+use quorate_types::effects::{EffectKind, Setter};
+use quorate_types::{LedgerTime, PublicKey, StateKey, TransactionId};
 use std::collections::VecDeque;
 
 /// The client scans blocks in chunks, and the first chunk has this many blocks. After a chunk
@@ -218,11 +219,16 @@ async fn steps_of(client: &Client, key: &[u8], begin: u64, end: u64) -> Result<V
 
 impl Steps {
     fn of(block: &VerifiedBlock, key: &[u8]) -> Self {
-        let steps = block.committed().filter_map(|(index, id, operations)| {
+        let steps = block.effects().filter_map(|(index, id, effects)| {
             let sender = block.transactions[index as usize].1.transaction.sender;
             let mut step = Step { index, id, sender, write: None, lasts_ms: None };
-            for (operation, output) in operations {
-                step.take(operation, &output, key);
+            for effect in effects.into_iter().filter(|effect| effect.stands && effect.name == key) {
+                match effect.kind {
+                    EffectKind::Set(setter, value) => step.write = Some((kind_of(setter), Some(value))),
+                    EffectKind::Deleted => step.write = Some((WriteKind::Delete, None)),
+                    EffectKind::GivenExpiry(lasts_ms) => step.lasts_ms = Some(lasts_ms),
+                    _ => {}
+                }
             }
             (step.write.is_some() || step.lasts_ms.is_some()).then_some(step)
         });
@@ -230,24 +236,11 @@ impl Steps {
     }
 }
 
-impl Step {
-    /// Records how `operation` affects the key given in the parameter `of`.
-    fn take(&mut self, operation: Operation, output: &OperationOutput, of: &[u8]) {
-        let existed = *output == (OperationOutput::Done { existed: true });
-        let (key, kind, value) = match operation {
-            Operation::Put { key, value } => (key, WriteKind::Put, Some(value)),
-            Operation::PutIfAbsent { key, value } => (key, WriteKind::PutIfAbsent, Some(value)),
-            Operation::Cas { key, value, .. } => (key, WriteKind::CompareAndSet, Some(value)),
-            Operation::Delete { key } if existed => (key, WriteKind::Delete, None),
-            Operation::Expire { key, lasts_ms } if existed && key == of => {
-                self.lasts_ms = Some(lasts_ms);
-                return;
-            }
-            _ => return,
-        };
-        if key == of {
-            (self.write, self.lasts_ms) = (Some((kind, value)), None);
-        }
+fn kind_of(setter: Setter) -> WriteKind {
+    match setter {
+        Setter::PutIfAbsent => WriteKind::PutIfAbsent,
+        Setter::Cas => WriteKind::CompareAndSet,
+        _ => WriteKind::Put,
     }
 }
 

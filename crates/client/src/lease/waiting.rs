@@ -4,7 +4,7 @@ use super::clock::Moment;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::read::{Blocks, Freshness, ProvenRead, VerifiedBlock};
-use quorate_types::{LedgerTime, Operation, StateKey, governance};
+use quorate_types::{LedgerTime, Operation, StateKey, TransactionResult, governance};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -93,8 +93,12 @@ async fn next_change(blocks: Option<&mut Blocks>, name: &[u8], known: u64) -> Re
 }
 
 fn may_change(block: &VerifiedBlock, lease: &[u8]) -> bool {
+    let committed = block
+        .transactions
+        .iter()
+        .filter(|(.., result)| matches!(result, TransactionResult::Committed { .. }));
     let mut operations =
-        block.committed().flat_map(|(_, _, applied)| applied.map(|(operation, _)| operation));
+        committed.flat_map(|(_, signed, _)| signed.transaction.operations().unwrap_or_default().0);
     // Operators can end a lease too.
     block.transactions.iter().any(|(_, signed, _)| signed.transaction.app == governance::APP)
         || operations.any(|operation| {

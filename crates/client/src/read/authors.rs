@@ -14,9 +14,8 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use quorate_api::v1;
-use quorate_types::{
-    Header, LedgerTime, Operation, OperationOutput, PublicKey, Transaction, TransactionId, TransactionResult,
-};
+use quorate_types::effects::Effect;
+use quorate_types::{Header, LedgerTime, PublicKey, Transaction, TransactionId, TransactionResult};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -223,16 +222,11 @@ fn appended(
     position: u32,
     (id, transaction, result): (TransactionId, &Transaction, &TransactionResult),
 ) -> Vec<Authored> {
-    let TransactionResult::Committed { output } = result else { return Vec::new() };
-    let outputs = OperationOutput::list_from_bytes(output).unwrap_or_default();
     let (height, sender) = (header.height.get(), transaction.sender);
-    let applied = transaction.operations().unwrap_or_default().0.into_iter().zip(outputs);
-    let entries = applied.filter_map(|applied| match applied {
-        (Operation::Append { topic: of, entry }, OperationOutput::Appended { index }) if of == topic => {
-            let entry = TopicEntry { index, entry, id, height, sender: Some(sender), unproven: &[] };
-            Some(Authored { entry, sender, position, time: header.time })
-        }
-        _ => None,
+    let entries = transaction.effects(result).into_iter().filter_map(Effect::into_entry);
+    let authored = entries.filter(|(of, ..)| of == topic).map(|(_, index, entry)| {
+        let entry = TopicEntry { index, entry, id, height, sender: Some(sender), unproven: &[] };
+        Authored { entry, sender, position, time: header.time }
     });
-    entries.collect()
+    authored.collect()
 }

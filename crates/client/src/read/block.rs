@@ -3,12 +3,11 @@
 
 use crate::gateways::Pool;
 use quorate_api::{certificate_from, header_from, transaction_from, v1};
-use quorate_crypto::{MerkleTree, header_hash, transaction_id};
+use quorate_crypto::{MerkleTree, header_hash, transaction_id, transaction_leaf};
+use quorate_types::effects::Effect;
 use quorate_types::{
-    BlockCertificate, Digest, Header, Operation, OperationOutput, ReplicaId, SignedTransaction,
-    TransactionId, TransactionResult,
+    BlockCertificate, Digest, Header, ReplicaId, SignedTransaction, TransactionId, TransactionResult,
 };
-use std::collections::HashSet;
 
 /// A block whose transactions and results match its header. A quorum has signed this header, or a later
 /// one that links to it.
@@ -75,7 +74,7 @@ impl VerifiedBlock {
             }
             transactions.push((id, signed, result));
         }
-        let ids = transactions.iter().map(|(id, signed, _)| [&id.0[..], &signed.signature.0[..]].concat());
+        let ids = transactions.iter().map(|(id, signed, _)| transaction_leaf(id, &signed.signature));
         let results = transactions.iter().map(|(id, _, result)| result.leaf_bytes(id));
         let roots = (MerkleTree::new(ids).root(), MerkleTree::new(results).root());
         if roots != (header.transactions_root, header.results_root) {
@@ -86,18 +85,10 @@ impl VerifiedBlock {
         Ok(Self { header, hash, transactions, certificate })
     }
 
-    /// Iterates over the committed transactions of the `kv` application. Yields each transaction's
-    /// position in the block, its id, and its operations paired with their outputs. Skips
-    /// transactions of other applications, even if their payloads look like operations.
-    pub(crate) fn committed(
-        &self,
-    ) -> impl Iterator<Item = (u32, TransactionId, impl Iterator<Item = (Operation, OperationOutput)>)> {
-        (0..).zip(&self.transactions).filter_map(|(index, (id, signed, result))| {
-            let TransactionResult::Committed { output } = result else { return None };
-            let operations = signed.transaction.operations()?.0;
-            let outputs = OperationOutput::list_from_bytes(output).ok()?;
-            Some((index, *id, operations.into_iter().zip(outputs)))
-        })
+    /// Each transaction's position in the block, its id and its effects.
+    pub(crate) fn effects(&self) -> impl Iterator<Item = (u32, TransactionId, Vec<Effect>)> {
+        let all = (0..).zip(&self.transactions);
+        all.map(|(index, (id, signed, result))| (index, *id, signed.transaction.effects(result)))
     }
 
     /// Lists the writes and deletions of keys by this block's transactions, in order. If a
@@ -105,43 +96,28 @@ impl VerifiedBlock {
     /// listed: a key's expiry time was set in an earlier block, so this block alone does not show
     /// which keys expired. Use [`crate::Kv::watch`] to see expiries too.
     pub fn changes(&self) -> Vec<Change> {
-        self.changes_under(&[])
-    }
-
-    /// Like [`VerifiedBlock::changes`], but only for the keys that start with `prefix`.
-    pub(super) fn changes_under(&self, prefix: &[u8]) -> Vec<Change> {
-        let mut changes = Vec::new();
-        for (index, id, operations) in self.committed() {
-            let writes = operations.filter_map(|(operation, output)| match operation {
-                Operation::Put { key, value }
-                | Operation::PutIfAbsent { key, value }
-                | Operation::Cas { key, value, .. } => Some((key, Some(value))),
-                Operation::Delete { key } if output == (OperationOutput::Done { existed: true }) => {
-                    Some((key, None))
-                }
-                _ => None,
-            });
-            let writes: Vec<_> = writes.filter(|(key, _)| key.starts_with(prefix)).collect();
-            // Going backwards, the first write of a key is the one that counts.
-            let (first, mut seen) = (changes.len(), HashSet::new());
-            let last = writes.into_iter().rev().filter(|(key, _)| seen.insert(key.clone()));
-            changes.extend(last.map(|(key, value)| Change { key, value, id, index }));
-            changes[first..].reverse();
-        }
-        changes
+        self.effects().flat_map(|(index, id, effects)| Change::all_of(index, id, effects)).collect()
     }
 
     /// The entries that this block appended to topics, in order.
     pub fn appended(&self) -> Vec<Appended> {
-        let committed =
-            self.committed().flat_map(|(_, id, operations)| operations.map(move |pair| (id, pair)));
-        let appended = committed.filter_map(|(id, pair)| match pair {
-            (Operation::Append { topic, entry }, OperationOutput::Appended { index: place }) => {
-                Some(Appended { topic, place, entry, id })
-            }
-            _ => None,
+        let appended = self.effects().flat_map(|(_, id, effects)| {
+            let entries = effects.into_iter().filter_map(Effect::into_entry);
+            entries.map(move |(topic, place, entry)| Appended { topic, place, entry, id })
         });
         appended.collect()
+    }
+}
+
+impl Change {
+    /// The changes among the `effects` of the transaction at `index`.
+    pub(super) fn all_of(index: u32, id: TransactionId, effects: Vec<Effect>) -> impl Iterator<Item = Self> {
+        effects.into_iter().filter_map(Effect::into_change).map(move |(key, value)| Self {
+            key,
+            value,
+            id,
+            index,
+        })
     }
 }
 

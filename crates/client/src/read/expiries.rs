@@ -3,8 +3,7 @@
 //! expiry, and compares it with the time of each later block.
 
 use super::block::{Change, VerifiedBlock};
-use quorate_types::{LedgerTime, Operation, OperationOutput, TransactionId};
-use std::collections::{BTreeSet, HashMap};
+use quorate_types::{LedgerTime, TransactionId, effects};
 
 impl Change {
     /// The value of `index` that marks a change as an expiry. In every other change, `index` is the
@@ -27,8 +26,7 @@ impl Change {
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     prefix: Vec<u8>,
-    times: HashMap<Vec<u8>, LedgerTime>,
-    in_order: BTreeSet<(LedgerTime, Vec<u8>)>,
+    table: effects::Expiries,
 }
 
 impl Expiries {
@@ -38,44 +36,19 @@ impl Expiries {
 
     /// Sets the expiry time of `key`. `None` means that the key never expires.
     pub(super) fn set(&mut self, key: Vec<u8>, expires: Option<LedgerTime>) {
-        if let Some(before) = self.times.remove(&key) {
-            self.in_order.remove(&(before, key.clone()));
-        }
-        if let Some(expires) = expires {
-            self.times.insert(key.clone(), expires);
-            self.in_order.insert((expires, key));
-        }
+        self.table.set(key, expires);
     }
 
     /// The changes that `block` made to keys with the watched prefix. Expiries come first, because
     /// they take effect before the block's first transaction.
     pub(super) fn changes(&mut self, block: &VerifiedBlock) -> Vec<Change> {
         let time = block.header.time;
-        let mut changes = Vec::new();
-        while let Some((_, key)) = self.in_order.first().filter(|(expires, _)| *expires <= time).cloned() {
-            self.set(key.clone(), None);
-            changes.push(Change::expiry(key));
+        let mut changes = Vec::from_iter(self.table.take_expired(time).into_iter().map(Change::expiry));
+        for (index, id, mut effects) in block.effects() {
+            effects.retain(|effect| effect.name.starts_with(&self.prefix));
+            effects.iter().for_each(|effect| self.table.apply(time, effect));
+            changes.extend(Change::all_of(index, id, effects));
         }
-        for (_, _, operations) in block.committed() {
-            for (operation, output) in operations {
-                let (key, expires) = match operation {
-                    Operation::Put { key, .. }
-                    | Operation::PutIfAbsent { key, .. }
-                    | Operation::Cas { key, .. }
-                    | Operation::Delete { key } => (key, None),
-                    Operation::Expire { key, lasts_ms }
-                        if output == (OperationOutput::Done { existed: true }) =>
-                    {
-                        (key, Some(LedgerTime(time.0.saturating_add(lasts_ms))))
-                    }
-                    _ => continue,
-                };
-                if key.starts_with(&self.prefix) {
-                    self.set(key, expires);
-                }
-            }
-        }
-        changes.extend(block.changes_under(&self.prefix));
         changes
     }
 }

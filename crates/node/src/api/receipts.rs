@@ -4,7 +4,7 @@
 //! many receipts of the same blocks, so the node keeps these trees, and reads and hashes the results
 //! only once.
 
-use quorate_crypto::{MerkleTree, transaction_id};
+use quorate_crypto::{MerkleTree, transaction_id, transaction_leaf};
 use quorate_proof::Receipt;
 use quorate_storage::blocks::ProvenHeader;
 use quorate_types::{Batch, Block, Header, Seq, TransactionResult};
@@ -45,7 +45,7 @@ impl Trees {
     fn of((block, results): &WithResults) -> Self {
         let all = block.batch.as_ref().map_or(&[][..], |batch| &batch.transactions);
         let ids: Vec<_> = all.iter().map(|signed| transaction_id(&signed.transaction)).collect();
-        let leaves = ids.iter().zip(all).map(|(id, signed)| [&id.0[..], &signed.signature.0[..]].concat());
+        let leaves = ids.iter().zip(all).map(|(id, signed)| transaction_leaf(id, &signed.signature));
         let (mut small_results, mut bytes) = (Vec::new(), OVERHEAD_BYTES * (1 + ids.len()));
         let results = MerkleTree::new(ids.iter().zip(results).map(|(id, result)| {
             let leaf = result.leaf_bytes(id);

@@ -5,9 +5,8 @@ use crate::portable::{from_text, hex_bytes, malformed, to_text};
 use crate::receipt::{Receipt, ReceiptError, VerifiedReceipt};
 use crate::receipt_file;
 use crate::trust::TrustRoot;
-use quorate_types::{
-    Digest, ErrorCode, LedgerId, Operation, OperationOutput, Operations, PublicKey, TransactionResult,
-};
+use quorate_types::effects::{Effect, EffectKind};
+use quorate_types::{Digest, ErrorCode, LedgerId, PublicKey, TransactionResult, operation};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -88,42 +87,29 @@ pub fn stored_in(
     receipt: &Receipt,
     operation: Option<u32>,
 ) -> Result<(u32, Name, Vec<u8>, bool), DisclosureError> {
-    let (Some(Operations(operations)), TransactionResult::Committed { output }) =
-        (receipt.transaction.transaction.operations(), &receipt.result)
-    else {
+    let transaction = &receipt.transaction.transaction;
+    if transaction.app != operation::APP || !matches!(receipt.result, TransactionResult::Committed { .. }) {
         return Err(DisclosureError::NotCommitted);
-    };
-    let outputs = OperationOutput::list_from_bytes(output).map_err(|_| DisclosureError::NotCommitted)?;
-    let values = (0..).zip(operations.iter().zip(&outputs)).filter_map(|(at, pair)| {
-        let (name, stored, is_read) = match pair {
-            (Operation::Get { key }, OperationOutput::Value(found)) => {
-                (Name::key(&key[..]), &found.as_ref()?.value, true)
-            }
-            (
-                Operation::Put { key, value }
-                | Operation::PutIfAbsent { key, value }
-                | Operation::Cas { key, value, .. },
-                _,
-            ) => (Name::key(&key[..]), value, false),
-            (Operation::Append { topic, entry }, _) => (Name::topic(&topic[..]), entry, false),
+    }
+    let effects = transaction.effects(&receipt.result);
+    let values = effects.iter().filter_map(|effect| {
+        let (name, stored, is_read) = match &effect.kind {
+            EffectKind::Read(found) => (Name::key(&effect.name[..]), &found.as_ref()?.value, true),
+            EffectKind::Set(_, value) => (Name::key(&effect.name[..]), value, false),
+            EffectKind::Appended { entry, .. } => (Name::topic(&effect.name[..]), entry, false),
             _ => return None,
         };
-        let is_chosen = operation.is_none_or(|chosen| chosen == at) && super::is_sealed(stored);
-        is_chosen.then(|| (at, name, stored.clone(), is_read))
+        let is_chosen = operation.is_none_or(|chosen| chosen == effect.operation) && super::is_sealed(stored);
+        is_chosen.then(|| (effect.operation, name, stored.clone(), is_read))
     });
     let [found] = <[_; 1]>::try_from(Vec::from_iter(values))
         .map_err(|all| operation.map_or(DisclosureError::Ambiguous(all.len()), DisclosureError::NoValue))?;
-    let changes_it = |(at, other): (u32, &Operation)| match (other, &found.1) {
-        (
-            Operation::Put { key, .. }
-            | Operation::PutIfAbsent { key, .. }
-            | Operation::Cas { key, .. }
-            | Operation::Delete { key },
-            Name::Key(name),
-        ) => at != found.0 && key == name,
-        _ => false,
+    let changes_it = |other: &Effect| {
+        other.is_write()
+            && other.operation != found.0
+            && matches!(&found.1, Name::Key(key) if *key == other.name)
     };
-    if (0..).zip(&operations).any(changes_it) { Err(DisclosureError::Overwritten) } else { Ok(found) }
+    if effects.iter().any(changes_it) { Err(DisclosureError::Overwritten) } else { Ok(found) }
 }
 
 #[derive(Serialize, Deserialize)]

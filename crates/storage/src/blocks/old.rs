@@ -4,7 +4,7 @@
 use super::{BlockStore, StoredBlock, is_unreadable};
 use crate::disk::Disk;
 use bincode::{Decode, Encode};
-use quorate_crypto::{HashedBatch, header_hash, merkle_root, null_batch_digest};
+use quorate_crypto::{HashedBatch, header_hash, merkle_root, null_batch_digest, transaction_leaf};
 use quorate_types::{Block, BlockCertificate, Digest, Header, Seq};
 use std::collections::BTreeMap;
 use std::io;
@@ -81,7 +81,7 @@ pub(super) fn matches_header(StoredBlock { block, results }: &StoredBlock) -> bo
     header.batch_digest == batch.as_ref().map_or_else(null_batch_digest, HashedBatch::digest)
         && results.len() == ids.len()
         && header.transactions_root
-            == merkle_root(signed.map(|(id, signed)| [&id.0[..], &signed.signature.0[..]].concat()))
+            == merkle_root(signed.map(|(id, signed)| transaction_leaf(&id, &signed.signature)))
         && header.results_root
             == merkle_root(ids.iter().zip(results).map(|(id, result)| result.leaf_bytes(id)))
 }

@@ -3,8 +3,7 @@
 use crate::blocks::StoredBlock;
 use quorate_crypto::transaction_id;
 use quorate_types::{
-    Number, Operation, OperationOutput, PublicKey, Seq, SessionId, SignedTransaction, TransactionId,
-    TransactionResult,
+    Number, OperationOutput, PublicKey, Seq, SessionId, SignedTransaction, TransactionId, TransactionResult,
 };
 
 /// The index entry of an executed transaction, whether it committed or failed. A transaction that a
@@ -58,16 +57,11 @@ fn appended(signed: &SignedTransaction, result: &TransactionResult) -> Vec<(Vec<
     if !outputs.iter().any(|output| matches!(output, OperationOutput::Appended { .. })) {
         return Vec::new();
     }
-    let Some(operations) = signed.transaction.operations() else { return Vec::new() };
-    (0u32..)
-        .zip(operations.0.into_iter().zip(outputs))
-        .filter_map(|(number, pair)| match pair {
-            (Operation::Append { topic, .. }, OperationOutput::Appended { index }) => {
-                Some((topic, index, number))
-            }
-            _ => None,
-        })
-        .collect()
+    let entries = signed.transaction.effects(result).into_iter().filter_map(|effect| {
+        let operation = effect.operation;
+        effect.into_entry().map(|(topic, index, _)| (topic, index, operation))
+    });
+    entries.collect()
 }
 
 /// The index entries of a stored block.

@@ -1,6 +1,7 @@
 // What the committed transactions of a block did to keys and topics.
 
 import { LayoutError } from "../errors.js";
+import { hex } from "../format/bytes.js";
 import { readOperations } from "../format/operations.js";
 import { readOutputs } from "../format/results.js";
 
@@ -47,4 +48,21 @@ export function keyEffects(committed) {
       return kind === "expire" ? [{ how: kind, key: operation.key, lastsMs: operation.lastsMs }] : [];
     },
   );
+}
+
+/**
+ * The last write of each key, in the order of those writes.
+ * @param {KeyEffect[]} effects
+ */
+export function lastWrites(effects) {
+  /** @type {Map<string, {key: Uint8Array, value: Uint8Array | null}>} */
+  const found = new Map();
+  for (const effect of effects) {
+    if (effect.how === "expire") continue;
+    const id = hex(effect.key);
+    found.delete(id);
+    // Copies, since a view would keep the whole block in memory.
+    found.set(id, { key: effect.key.slice(), value: effect.value?.slice() ?? null });
+  }
+  return [...found.values()];
 }

@@ -6,6 +6,7 @@
 
 import { hex, startsWith } from "../format/bytes.js";
 import { Scope } from "../wire/waiting.js";
+import { lastWrites } from "./effects.js";
 import { Expiries } from "./expiries.js";
 import { LOOK_BACK, expiryTimes } from "./expiring.js";
 import { BlocksError } from "./feeds.js";
@@ -13,7 +14,6 @@ import { sharedBlocks } from "./shared.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
 /** @import { Core } from "../ledger/core.js" */
-/** @import { KeyEffect } from "./effects.js" */
 /** @import { ExpiryTimes, Report } from "./expiring.js" */
 /** @import { DecodedBlock } from "./shared.js" */
 /** @typedef {DecodedBlock & { changes: Change[] }} Followed */
@@ -174,21 +174,4 @@ export function wholeBlock({ block: { header, signers, transactions }, executed,
     ),
   );
   return { header, signers: [...signers], transactions: transactions.map((one) => ({ ...one })), changes, appended };
-}
-
-/**
- * The last write of each key, in the order of those writes.
- * @param {KeyEffect[]} effects
- */
-function lastWrites(effects) {
-  /** @type {Map<string, {key: Uint8Array, value: Uint8Array | null}>} */
-  const found = new Map();
-  for (const effect of effects) {
-    if (effect.how === "expire") continue;
-    const id = hex(effect.key);
-    found.delete(id);
-    // Copies, since a view would keep the whole block in memory.
-    found.set(id, { key: effect.key.slice(), value: effect.value?.slice() ?? null });
-  }
-  return [...found.values()];
 }

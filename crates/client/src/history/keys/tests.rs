@@ -1,7 +1,7 @@
 use super::*;
 use quorate_types::{
-    Digest, Epoch, Header, LedgerId, Number, Operations, Seq, SessionId, Signature, SignedTransaction,
-    Transaction, TransactionResult,
+    Digest, Epoch, Header, LedgerId, Number, Operation, OperationOutput, Operations, Seq, SessionId,
+    Signature, SignedTransaction, Transaction, TransactionResult,
 };
 
 const KEY: &[u8] = b"price";

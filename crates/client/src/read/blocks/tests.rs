@@ -186,7 +186,8 @@ fn changes_take_linear_time() {
         assert_eq!(work(), 50 * 1_024);
         now() - before
     };
-    let decoding = cost(&|| block.committed().map(|(_, _, operations)| operations.count()).sum());
+    let all = || block.transactions.iter().map(|(_, signed, _)| &signed.transaction);
+    let decoding = cost(&|| all().map(|transaction| transaction.operations().unwrap().0.len()).sum());
     let listing = cost(&|| block.changes().len());
     assert!(listing < 50 * decoding, "{listing:?} against {decoding:?}");
 }

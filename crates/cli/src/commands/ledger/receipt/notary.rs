@@ -4,8 +4,9 @@ use crate::bundles;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
 use crate::output::bytes;
+use quorate_types::effects::{Effect, EffectKind, Setter};
 use quorate_types::state::split_namespace;
-use quorate_types::{ErrorCode, Operation, Transaction, TransactionResult, coord, governance, operation};
+use quorate_types::{ErrorCode, Transaction, TransactionResult, coord, governance, operation};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::fs::File;
@@ -51,8 +52,13 @@ impl Claim {
         }
         let found = match transaction.app.as_str() {
             operation::APP => {
-                let operations = transaction.operations().map(|all| all.0).unwrap_or_default();
-                operations.iter().enumerate().find_map(|(at, operation)| self.in_operation(at, operation))
+                let (standing, overridden): (Vec<_>, Vec<_>) =
+                    transaction.effects(result).into_iter().partition(|effect| effect.stands);
+                let find = |effects: &[Effect]| effects.iter().find_map(|effect| self.in_effect(effect));
+                match (find(&standing), find(&overridden)) {
+                    (None, Some(lost)) => return Err(self.refused(&lost.overwritten())),
+                    (found, _) => found,
+                }
             }
             // A bundle also names what it compares, and what a branch would have written.
             coord::APP => {
@@ -81,15 +87,16 @@ impl Claim {
         self.in_write(None, "state", key, value).ok_or_else(|| self.absent("neither the key nor its value"))
     }
 
-    fn in_operation(&self, at: usize, operation: &Operation) -> Option<Found> {
-        match operation {
-            Operation::Put { key, value } => self.in_write(Some(at), "put", key, value),
-            Operation::PutIfAbsent { key, value } => self.in_write(Some(at), "put-if-absent", key, value),
-            Operation::Cas { key, value, .. } => self.in_write(Some(at), "cas", key, value),
-            Operation::Append { topic, entry } => {
+    fn in_effect(&self, Effect { operation, name, kind, .. }: &Effect) -> Option<Found> {
+        let at = Some(*operation as usize);
+        match kind {
+            EffectKind::Set(Setter::PutIfAbsent, value) => self.in_write(at, "put-if-absent", name, value),
+            EffectKind::Set(Setter::Cas, value) => self.in_write(at, "cas", name, value),
+            EffectKind::Set(_, value) => self.in_write(at, "put", name, value),
+            EffectKind::Appended { entry, .. } => {
                 let (part, _) =
-                    [("entry", entry), ("topic", topic)].into_iter().find(|(_, data)| self.is_in(data))?;
-                Some(self.found(Some(at), "append", topic, part))
+                    [("entry", entry), ("topic", name)].into_iter().find(|(_, data)| self.is_in(data))?;
+                Some(self.found(at, "append", name, part))
             }
             _ => None,
         }
@@ -134,6 +141,13 @@ impl Found {
             "sha256": hex::encode(self.hash), "operation": self.operation, "kind": self.kind,
             "name": bytes(&self.name), "part": self.part,
         })
+    }
+
+    fn overwritten(&self) -> String {
+        format!(
+            "the hash was overwritten: a later operation of the transaction sets or deletes {}, so no block has held it",
+            quoted(&self.name)
+        )
     }
 
     /// The lines that follow those about the proof.

@@ -4,11 +4,12 @@
 //! it, and the table remembers the expired keys for the others. All tables of a node have one limit
 //! in bytes. Applying a block holds a table's lock, so only slow reads may call into this module.
 
-use super::changes::{Expiries, KEY_OVERHEAD_BYTES};
+use super::changes::follow;
 use crate::api::errors::{Reason, refuse};
 use crate::pipeline::channel::lock;
 use quorate_api::v1;
 use quorate_types::LedgerTime;
+use quorate_types::effects::Expiries;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use tonic::Status;
@@ -129,8 +130,9 @@ impl Table {
     }
 
     fn apply(&mut self, block: &v1::Block) {
-        let size = |keys: &[Vec<u8>]| keys.iter().map(|key| key.len() + KEY_OVERHEAD_BYTES).sum::<usize>();
-        let expired = self.expiries.take(block);
+        let size =
+            |keys: &[Vec<u8>]| keys.iter().map(|key| key.len() + Expiries::KEY_OVERHEAD_BYTES).sum::<usize>();
+        let expired = follow(&mut self.expiries, block);
         if !expired.is_empty() && self.next >= self.known_from {
             self.history_bytes += size(&expired);
             self.history.insert(self.next, expired);

@@ -1,12 +1,13 @@
 //! The JSON types of requests and answers. Hashes and keys are in lower-case hex. Times are in
 //! milliseconds since 1970.
 
-use super::changes::{Appended, Change, changes, committed};
+use super::changes::{Appended, Change, changes};
 use super::outputs::{Decoded, Output, revision};
 use super::problem::Problem;
 use quorate_api::v1;
 use quorate_crypto::transaction_id;
 use quorate_proof::TrustRoot;
+use quorate_types::effects::effects;
 use quorate_types::operation::StoredValue;
 use quorate_types::{ErrorCode, LedgerTime, TransactionResult, operation};
 use serde::{Deserialize, Serialize};
@@ -301,7 +302,7 @@ impl Included {
     fn of(included: v1::BlockTransaction, time: LedgerTime) -> Option<Self> {
         let (id, result) = TransactionResult::from_leaf_bytes(&included.result).ok()?;
         let transaction = included.tx?;
-        let (changes, appended) = changes(committed(&transaction, &result), time);
+        let (changes, appended) = changes(effects(&transaction.app, &transaction.payload, &result), time);
         let Decoded { word, code, why, outputs, output, reason, operation } =
             Decoded::of(&transaction.app, &transaction.payload, &result);
         Some(Self {

@@ -1,5 +1,5 @@
 use super::*;
-use quorate_types::TransactionId;
+use quorate_types::{Operation, OperationOutput, Operations, TransactionId};
 
 const DONE: OperationOutput = OperationOutput::Done { existed: true };
 
@@ -31,6 +31,15 @@ fn block(time_ms: u64, app: &str, operations: Vec<(Operation, OperationOutput)>)
     }
 }
 
+fn effects_of(operations: Vec<(Operation, OperationOutput)>) -> Vec<Effect> {
+    let included = block(0, "kv", operations).txs.remove(0);
+    effects(
+        "kv",
+        &included.tx.unwrap().payload,
+        &TransactionResult::from_leaf_bytes(&included.result).unwrap().1,
+    )
+}
+
 #[test]
 fn the_last_change_of_a_key_counts() {
     let append = Operation::Append { topic: b"log".to_vec(), entry: b"\xff".to_vec() };
@@ -43,7 +52,7 @@ fn the_last_change_of_a_key_counts() {
         delete("none", false),
         (append, OperationOutput::Appended { index: 4 }),
     ];
-    let (changes, appended) = changes(operations, LedgerTime(1_000));
+    let (changes, appended) = changes(effects_of(operations), LedgerTime(1_000));
     let changes = serde_json::to_value(changes).unwrap();
     let expected = serde_json::json!([
         { "key": "a", "value": "2", "expires_ms": 1_500 },
@@ -60,35 +69,19 @@ fn a_key_expires_once_and_only_if_nobody_has_set_it_again() {
     expiries.set(b"old".to_vec(), Some(LedgerTime(1_200)));
     let keys = |expired: Vec<Vec<u8>>| expired.concat();
     let first = vec![put("a", "1"), expire("a", 500), put("b", "1"), expire("b", 500)];
-    assert_eq!(keys(expiries.take(&block(1_000, "kv", first))), b"");
-    assert_eq!(keys(expiries.take(&block(1_199, "kv", vec![put("b", "2")]))), b"");
-    assert_eq!(keys(expiries.take(&block(1_200, "kv", vec![]))), b"old");
+    assert_eq!(keys(follow(&mut expiries, &block(1_000, "kv", first))), b"");
+    assert_eq!(keys(follow(&mut expiries, &block(1_199, "kv", vec![put("b", "2")]))), b"");
+    assert_eq!(keys(follow(&mut expiries, &block(1_200, "kv", vec![]))), b"old");
     // Key `a` gets a new time-to-live, so it expires at 1,900 ms instead of 1,500 ms.
-    assert_eq!(keys(expiries.take(&block(1_400, "kv", vec![expire("a", 500)]))), b"");
-    assert_eq!(keys(expiries.take(&block(1_899, "kv", vec![]))), b"");
-    assert_eq!(keys(expiries.take(&block(1_900, "kv", vec![]))), b"a");
-    assert_eq!(keys(expiries.take(&block(9_000, "kv", vec![]))), b"");
+    assert_eq!(keys(follow(&mut expiries, &block(1_400, "kv", vec![expire("a", 500)]))), b"");
+    assert_eq!(keys(follow(&mut expiries, &block(1_899, "kv", vec![]))), b"");
+    assert_eq!(keys(follow(&mut expiries, &block(1_900, "kv", vec![]))), b"a");
+    assert_eq!(keys(follow(&mut expiries, &block(9_000, "kv", vec![]))), b"");
 }
 
 #[test]
 fn the_payload_of_another_application_is_no_list_of_operations() {
     let mut expiries = Expiries::default();
-    expiries.take(&block(1_000, "tokens", vec![put("a", "1"), expire("a", 1)]));
-    assert!(expiries.take(&block(2_000, "kv", vec![])).is_empty());
-}
-
-/// Compares the time for one long list with the time for the same operations in short lists. A
-/// search through all earlier changes makes that ratio several hundred. Other work on the machine
-/// can spoil an attempt, so one good attempt is enough.
-#[test]
-fn a_long_list_of_changes_costs_about_as_much_as_many_short_ones() {
-    let keys = (0..8_192).map(|number| format!("{number:05}"));
-    let operations: Vec<_> = keys.flat_map(|key| [put(&key, ""), expire(&key, 1)]).collect();
-    let time = |length| {
-        let begun = std::time::Instant::now();
-        let found = operations.chunks(length).map(|list| changes(list.to_vec(), LedgerTime(0)).0.len());
-        assert_eq!(found.sum::<usize>(), operations.len() / 2);
-        begun.elapsed()
-    };
-    assert!((0..10).any(|_| time(operations.len()) < 20 * time(16)));
+    follow(&mut expiries, &block(1_000, "tokens", vec![put("a", "1"), expire("a", 1)]));
+    assert!(follow(&mut expiries, &block(2_000, "kv", vec![])).is_empty());
 }
