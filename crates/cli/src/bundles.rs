@@ -59,20 +59,11 @@ impl Described {
     }
 
     /// The operations that the transaction proves to have run.
-    fn proven_ops(&self) -> Vec<&Op> {
+    pub(crate) fn proven_ops(&self) -> Vec<&Op> {
         match &self.request {
             Request::Txn(txn) if self.made == Some(true) => executed(txn, true).unwrap_or_default(),
             _ => Vec::new(),
         }
-    }
-
-    /// The keys that the transaction proves to be set, with their values as far as it shows them.
-    pub(crate) fn proven_puts(&self) -> Vec<(&[u8], &[u8])> {
-        let puts = self.proven_ops().into_iter().filter_map(|op| match op {
-            Op::Put(Put { key, value, .. }) => Some((&key[..], value.as_deref().unwrap_or_default())),
-            _ => None,
-        });
-        puts.collect()
     }
 
     /// `puts` has only those that the transaction proves.

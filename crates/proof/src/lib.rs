@@ -8,6 +8,7 @@
 
 mod access;
 mod agreement;
+mod any_file;
 pub mod chain;
 mod expiry;
 mod expiry_file;
@@ -25,12 +26,13 @@ mod trust_file;
 
 pub use access::{AccessError, AccessToken};
 pub use agreement::{Agreement, SignedAnswer};
+pub use any_file::{Facts, ProofFile, ProofFileError, VerifiedProof};
 pub use expiry::{Expiry, ExpiryError, VerifiedExpiry, never_commits};
 pub use key_file::{KeyProof, KeyRights};
 pub use read_index::{Nonce, ReadIndex, ReadMark};
 pub use receipt::{Receipt, ReceiptError, VerifiedReceipt, is_signed};
 pub use state::{ProvenLeaf, ProvenState, StateError};
-pub use state_file::StateProof;
+pub use state_file::{StateProof, Subject};
 pub use trust::{CertificateError, HandoverError, TrustError, TrustRoot};
 pub use trust_file::TrustFileError;
 

@@ -7,7 +7,9 @@ use crate::portable::{
 use crate::receipt::{ReceiptError, following};
 use crate::state::{ProvenLeaf, ProvenState, StateError};
 use crate::trust::TrustRoot;
-use quorate_types::{Handover, ReplicaId};
+use quorate_types::operation::{self, StoredValue};
+use quorate_types::state::{split_namespace, user_key};
+use quorate_types::{Handover, Lease, ReplicaId, StateKey, coord};
 use serde::{Deserialize, Serialize};
 
 /// A proof of one key's value as of one block. Anyone who has the genesis can verify it.
@@ -19,6 +21,26 @@ pub struct StateProof {
     pub state: ProvenState,
     /// The handovers from the first epoch to the block's epoch (G4).
     pub handovers: Vec<Handover>,
+}
+
+/// What the leaf of a [`StateProof`] means to users, at the time of its block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Subject<'p> {
+    /// A key that clients or an application set.
+    Key {
+        /// The application or contract.
+        app: &'p str,
+        /// The key.
+        key: &'p [u8],
+        /// `None` if the key is absent or has expired.
+        value: Option<Vec<u8>>,
+    },
+    /// The name of a lock, and its lease unless it is free.
+    Lease(&'p [u8], Option<Lease>),
+    /// Any other leaf. Neither its name nor its bytes are what a client has written, so its absence says nothing
+    /// about a key. That includes the leaves of `coord`, where one value can take several.
+    Record,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -41,6 +63,26 @@ impl StateProof {
     /// The value of the key, in the application's encoding; `None` if the key was absent.
     pub fn value(&self) -> Option<&[u8]> {
         self.state.leaves.first()?.value.as_deref()
+    }
+
+    /// What the proof is about. `genesis_app` is the application of the genesis, which may have any name.
+    pub fn subject(&self, genesis_app: &str) -> Subject<'_> {
+        let (leaf, time) = (self.value(), self.state.header.time);
+        if let Some(name) = self.key.strip_prefix(&StateKey::Lease(b"").to_bytes()[..]) {
+            let lease = leaf.and_then(|leaf| Lease::from_bytes(leaf).ok());
+            return Subject::Lease(name, lease.filter(|lease| lease.holds_at(time)));
+        }
+        let own = split_namespace(&self.key).filter(|(app, _)| *app == coord::APP && *app == genesis_app);
+        let Some((app, key)) = own.or(user_key(&self.key).filter(|(app, _)| *app != coord::APP)) else {
+            return Subject::Record;
+        };
+        let value = if app == operation::APP {
+            let stored = leaf.and_then(|leaf| StoredValue::from_bytes(leaf).ok());
+            stored.filter(|stored| stored.holds_at(time)).map(|stored| stored.value)
+        } else {
+            leaf.map(<[u8]>::to_vec)
+        };
+        Subject::Key { app, key, value }
     }
 
     /// Verifies the proof against the genesis, and returns the members that signed the block.

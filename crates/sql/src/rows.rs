@@ -6,7 +6,7 @@ use quorate_crypto::public_key_to_text;
 use quorate_ledger::tree::Tree;
 use quorate_types::effects::Effect;
 use quorate_types::operation::StoredValue;
-use quorate_types::state::{KV_ENTRY, split_namespace};
+use quorate_types::state::user_key;
 use quorate_types::{
     BlockCertificate, ErrorCode, Genesis, Header, LedgerTime, PublicKey, Signature, SignedTransaction,
     StateKey, Transaction, TransactionResult, coord, governance, names, operation,
@@ -34,13 +34,7 @@ pub(crate) struct Record<'a> {
 impl<'a> Record<'a> {
     /// The deletion of `leaf`. `None` for leaves that users do not see as keys, such as leases.
     pub(crate) fn deletion(leaf: &'a [u8]) -> Option<Self> {
-        let (app, key) = split_namespace(leaf)?;
-        let key = match app {
-            "" | governance::APP => return None,
-            operation::APP => key.strip_prefix(&[KV_ENTRY])?,
-            coord::APP => key.strip_prefix(&[coord::ENTRY])?,
-            _ => key,
-        };
+        let (app, key) = user_key(leaf)?;
         Some(Self { app, key, value: None, expires: None, revision: None })
     }
 

@@ -6,14 +6,16 @@
 mod bundle;
 mod leaves;
 mod outcome;
+mod pieces;
 mod request;
 
 pub use bundle::{BUNDLE, MAX_REQUESTS, UPGRADED_BUNDLE, decode_bundle, encode_bundle, encode_requests};
 pub use leaves::{
-    ATTACHED, ENTRY, Ending, Entry, HEAD_KEY, Head, LEASE, LeaseRecord, PART, PART_BYTES, PIECE,
-    attached_key, entry_key, lease_key, part_keys, piece_key, split_length,
+    ATTACHED, ENTRY, Ending, Entry, HEAD_KEY, Head, LEASE, LeaseRecord, NotALeaf, PART, PART_BYTES, PIECE,
+    attached_key, check_leaf, entry_key, lease_key, part_keys, piece_key, split_length,
 };
 pub use outcome::{Code, Outcome, Output};
+pub use pieces::{AROUND_PIECE, max_request_bytes, piece_bytes};
 pub use request::{Compare, LeaseGrant, Op, Put, Relation, Request, Staged, Target, Txn};
 
 use std::ops::RangeInclusive;

@@ -6,9 +6,8 @@
 use crate::bytes::{Digest, PublicKey, TransactionId};
 use crate::ids::{Epoch, Number, SessionId};
 use crate::layout::{LayoutError, Reader, Writer};
-use crate::limits;
-use crate::operation;
 use crate::time::LedgerTime;
+use crate::{coord, governance, limits, operation};
 use bincode::{Decode, Encode};
 
 /// The byte that marks a key-value entry in the `kv` namespace.
@@ -128,6 +127,19 @@ pub fn split_namespace(key: &[u8]) -> Option<(&str, &[u8])> {
     let (length, rest) = key.split_first()?;
     let (application, rest) = rest.split_at_checked(usize::from(*length))?;
     Some((str::from_utf8(application).ok()?, rest))
+}
+
+/// The application and the key that users know for the key of a `leaf`. `None` for a leaf that is no such key, such as
+/// a lease or a topic's length.
+pub fn user_key(leaf: &[u8]) -> Option<(&str, &[u8])> {
+    let (app, key) = split_namespace(leaf)?;
+    let key = match app {
+        "" | governance::APP => return None,
+        operation::APP => key.strip_prefix(&[KV_ENTRY])?,
+        coord::APP => key.strip_prefix(&[coord::ENTRY])?,
+        _ => key,
+    };
+    Some((app, key))
 }
 
 impl StateKey<'_> {

@@ -81,7 +81,7 @@ fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
     let content = "deed ".repeat(30_000);
     write(&net, "deed", &content);
     write(&net, "changed", content.clone() + ".");
-    let hash = hex::encode(Sha256::digest(content));
+    let hash = hex::encode(Sha256::digest(&content));
     let verify = words("receipt verify proof.json --file deed");
     let refused = |line: &[&str], why: &str| {
         let error = net.fail(line, 6);
@@ -95,6 +95,7 @@ fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
     let submit = |operation: &Value| submit_all(&[json!({ "get": { "key": "k" } }), operation.clone()]);
     for (operation, part) in [
         (json!({ "put": { "key": "k", "value": { "hex": hash } } }), Some("value")),
+        (json!({ "put": { "key": "whole", "value": content } }), Some("value")),
         (json!({ "append": { "topic": "t", "entry": format!("{hash}  deed\n") } }), Some("entry")),
         (json!({ "put-if-absent": { "key": format!("deed/{hash}"), "value": "" } }), Some("key")),
         (json!({ "delete": { "key": format!("deed/{hash}") } }), None),
@@ -118,6 +119,9 @@ fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
     refused(&words("receipt verify proof.json --file changed"), "holds the file's SHA-256");
     submit(&json!({ "put-if-absent": { "key": "k", "value": hash } }));
     refused(&verify, "not committed");
+    submit(&json!({ "put": { "key": hash, "value": "" } }));
+    write(&net, "empty", "");
+    refused(&words("receipt verify proof.json --file empty"), "holds the file's SHA-256");
     let put = |value: &str| json!({ "put": { "key": "doc", "value": value } });
     for later in [put("other"), json!({ "delete": { "key": "doc" } })] {
         submit_all(&[put(&hash), later]);
@@ -130,6 +134,6 @@ fn a_receipt_vouches_only_for_a_file_whose_hash_was_written() {
     let verified = net.json(&verify);
     check(&place, &verified);
     assert_eq!(verified["file"]["kind"], "state");
-    prove(&hash);
+    prove(&format!("none/{hash}"));
     refused(&verify, "absent");
 }

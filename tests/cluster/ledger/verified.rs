@@ -1,6 +1,7 @@
 //! Tests `quorate proxy --http` on real replicas. `tests/behaviour` puts it behind lying gateways, and
 //! `tests/compat/languages` uses it from Go, Java and C#.
 
+mod doors;
 mod refusals;
 mod sessions;
 mod watches;

@@ -30,7 +30,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("client", "system types crypto custody sealed codec proof api"),
     ("testnet", "system types crypto storage proof node client"),
     ("load", "types client"),
-    ("proxy", "types crypto ledger api client"),
+    ("proxy", "types crypto ledger proof api client"),
     ("sql", "types crypto codec ledger proof"),
     ("console", "types proof client testnet"),
     (

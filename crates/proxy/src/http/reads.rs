@@ -12,7 +12,7 @@ use quorate_client::v1::read_local_request::{KvScan, TopicRead};
 use quorate_client::{
     AgreedAnswer, ClientError, Error, ErrorCode, PublicKey, StateKey, StateProof, public_key_to_text, v1,
 };
-use quorate_types::{limits, operation};
+use quorate_types::{coord, limits, operation};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -60,6 +60,7 @@ pub(super) struct Reading {
 pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Json<Reading>, Problem> {
     let (client, GetRequest { key, key_hex, app, proof }) = (&service.0.client, body.parse()?);
     let (key, app, wants_proof) = (needed("key", key, key_hex)?, other_than_kv(app)?, proof == Some(true));
+    check_leaf(&service, app.as_deref().unwrap_or_default(), &key)?;
     if key.len() > usize::from(u16::MAX) {
         return Err(Problem::input(format!("no key has {} bytes", key.len())));
     }
@@ -86,6 +87,11 @@ pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Js
         StateProof { key: keys[0].to_bytes(), state: read.state, handovers }.to_json()
     });
     Ok(Json(Reading { found, value, value_hex, revision, expires_ms, height, proof, ..absent }))
+}
+
+fn check_leaf(service: &Service, app: &str, name: &[u8]) -> Result<(), Problem> {
+    coord::check_leaf(&service.0.client.trust().genesis().app, app, name)
+        .map_err(|why| Problem::input(why.to_string()))
 }
 
 /// Checks the field `app`. `None` stands for `kv`.
@@ -198,7 +204,9 @@ pub(super) async fn list(State(service): State<Service>, body: Text) -> Result<J
             What::Keys(KvScan { prefix: prefix.unwrap_or_default(), after, limit, without_values: false })
         }
         (None, prefix, Some(app)) => {
-            What::App(AppScan { app, prefix: prefix.unwrap_or_default(), after, limit })
+            let prefix = prefix.unwrap_or_default();
+            check_leaf(&service, &app, &prefix)?;
+            What::App(AppScan { app, prefix, after, limit })
         }
         (Some(topic), None, None) => {
             let next = |after: Vec<u8>| String::from_utf8(after).ok()?.parse::<u64>().ok()?.checked_add(1);

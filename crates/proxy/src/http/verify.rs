@@ -9,16 +9,19 @@ use super::writes::Outcome;
 use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_client::{
-    ErrorCode, Expiry, Header, KeyProof, Lease, ProvenOutcome, Receipt, StateKey, StateProof, StoredValue,
-    Transaction, TrustRoot, public_key_to_text,
+    ErrorCode, Header, LedgerId, ProvenOutcome, StateProof, Transaction, TrustRoot, public_key_to_text,
 };
+use quorate_proof::sealed::{Name, VerifiedDisclosure};
+use quorate_proof::{Facts, ProofFile, ProofFileError, Subject, VerifiedProof};
 use quorate_types::state::split_namespace;
+use quorate_types::{coord, operation};
 use serde::{Deserialize, Serialize};
-use std::fmt::Display;
 use utoipa::ToSchema;
 
 /// A proof grows with the transaction, its output, and the epochs of the ledger.
 const MAX_BYTES: usize = 16 << 20;
+/// Each costs the check of a signature.
+const MAX_SEALED_ON: usize = 64;
 const WHAT_TO_SEND: &str = "send the `receipt` of `submit` or the `proof` of `get` in the field `proof`; or save \
     it with `jq -r .receipt`, and send that file";
 
@@ -28,6 +31,9 @@ const WHAT_TO_SEND: &str = "send the `receipt` of `submit` or the `proof` of `ge
 pub(super) struct VerifyRequest {
     /// The text of a proof file, such as the `receipt` of `submit` or the `proof` of `get`.
     proof: String,
+    /// For a disclosure: the ids of ledgers from which this one was reopened, and on which the value may be sealed.
+    #[serde(default)]
+    sealed_on: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -38,7 +44,8 @@ struct Kind {
 /// What a valid proof shows. Check that it is what you expect: a failed transaction has a receipt too.
 #[derive(Default, Serialize, ToSchema)]
 pub(super) struct Proven {
-    /// `receipt` or `expiry` for a transaction, `state` for a key or a lease, or `rights` for a public key.
+    /// `receipt` or `expiry` for a transaction, `state` for a key or a lease, `rights` for a public key, or
+    /// `disclosure` for a sealed value.
     kind: &'static str,
     /// The block that the members have signed, and its ledger time.
     height: u64,
@@ -67,6 +74,20 @@ pub(super) struct Proven {
     name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     name_hex: Option<String>,
+    /// The topic of a disclosed entry, in place of `key`. The entry is in `value`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic_hex: Option<String>,
+    /// Who has sealed a disclosed value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    author: Option<String>,
+    /// Whether the transaction has only read the disclosed value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    read: Option<bool>,
+    /// True if `key` and `value` are those of an internal record, and not what a client has written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    internal: Option<bool>,
     /// Whether the key was set, or the lease held.
     #[serde(skip_serializing_if = "Option::is_none")]
     found: Option<bool>,
@@ -96,67 +117,50 @@ pub(super) async fn verify(
     let checked = tokio::task::spawn_blocking(move || {
         let _turn = turn;
         let wrong = |problem: Problem| problem.fix(WHAT_TO_SEND);
-        match body.parse::<Kind>().map_err(wrong)?.schema {
-            Some(_) => proven(&trust, &body.text),
-            None => proven(
-                &trust,
-                body.parse::<VerifyRequest>().map_err(wrong)?.proof.trim_start_matches('\u{feff}'),
-            ),
+        if body.parse::<Kind>().map_err(wrong)?.schema.is_some() {
+            return proven(&trust, &body.text, &[]);
         }
+        let VerifyRequest { proof, sealed_on } = body.parse().map_err(wrong)?;
+        let sealed_on =
+            sealed_on.iter().map(|id| id.parse()).take(MAX_SEALED_ON + 1).collect::<Result<Vec<_>, _>>();
+        let sealed_on = sealed_on.ok().filter(|ids| ids.len() <= MAX_SEALED_ON);
+        let bad = || Problem::input(format!("`sealed_on` takes up to {MAX_SEALED_ON} ledger ids, in hex"));
+        proven(&trust, &proof, &sealed_on.ok_or_else(bad)?)
     });
     checked.await.map_err(|_| Problem::busy("it is stopping"))?.map(Json)
 }
 
-fn refused(code: ErrorCode, why: impl Display) -> Problem {
-    Problem::new(
-        StatusCode::UNPROCESSABLE_ENTITY,
-        code,
-        why.to_string().chars().take(600).collect::<String>(),
-    )
-}
-
-fn unreadable(why: impl Display) -> Problem {
-    refused(ErrorCode::ProofUnreadable, why).fix(WHAT_TO_SEND)
-}
-
-fn invalid(why: impl Display) -> Problem {
-    refused(ErrorCode::ReceiptInvalid, why).titled("the proof is invalid").fix("do not trust it")
-}
-
-fn proven(trust: &TrustRoot, text: &str) -> Result<Proven, Problem> {
-    match serde_json::from_str::<Kind>(text).map_err(unreadable)?.schema.as_deref() {
-        Some(Receipt::SCHEMA) => {
-            let receipt = Receipt::from_json(text).map_err(unreadable)?;
-            let done = ProvenOutcome { verified: receipt.verify(trust).map_err(invalid)?, receipt };
-            let proven = Proven {
-                outcome: Some(Outcome::executed(&done)),
-                ..Proven::at("receipt", &done.receipt.header)
-            };
-            Ok(proven.with_content(done.receipt.transaction.transaction))
-        }
-        Some(Expiry::SCHEMA) => {
-            let expiry = Expiry::from_json(text).map_err(unreadable)?;
-            expiry.verify(trust).map_err(invalid)?;
-            let proven = Proven {
-                outcome: Some(Outcome::expired(&expiry)),
-                ..Proven::at("expiry", &expiry.state.header)
-            };
-            Ok(proven.with_content(expiry.transaction.transaction))
-        }
-        Some(StateProof::SCHEMA) => {
-            let proof = StateProof::from_json(text).map_err(unreadable)?;
-            proof.verify(trust).map_err(invalid)?;
-            Ok(Proven::of_state(&proof))
-        }
-        Some(KeyProof::SCHEMA) => {
-            let proof = KeyProof::from_json(text).map_err(unreadable)?;
-            let (rights, _) = proof.verify(trust).map_err(invalid)?;
-            let (may_send, may_read) = (Some(rights.may_send()), Some(rights.may_read()));
-            let sender = Some(public_key_to_text(&proof.key));
-            Ok(Proven { sender, may_send, may_read, ..Proven::at("rights", &proof.state.header) })
-        }
-        _ => Err(unreadable("its field `schema` names no kind of proof")),
+fn refused(error: ProofFileError) -> Problem {
+    let (code, why) = (error.code(), error.to_string().chars().take(600).collect::<String>());
+    let problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, why);
+    match code {
+        ErrorCode::ProofUnreadable => problem.fix(WHAT_TO_SEND),
+        _ => problem.titled("the proof is invalid").fix("do not trust it"),
     }
+}
+
+fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Proven, Problem> {
+    let VerifiedProof { facts, header, .. } =
+        ProofFile::from_json(text).and_then(|file| file.verify(trust, sealed_on)).map_err(refused)?;
+    Ok(match facts {
+        Facts::Receipt(receipt, verified) => {
+            let done = ProvenOutcome { receipt, verified };
+            let proven = Proven { outcome: Some(Outcome::executed(&done)), ..Proven::at("receipt", &header) };
+            proven.with_content(done.receipt.transaction.transaction)
+        }
+        Facts::Expiry(expiry, _) => {
+            let proven = Proven { outcome: Some(Outcome::expired(&expiry)), ..Proven::at("expiry", &header) };
+            proven.with_content(expiry.transaction.transaction)
+        }
+        Facts::State(proof) => Proven::at("state", &header).with_leaf(&proof, &trust.genesis().app),
+        Facts::Rights(rights) => {
+            let (may_send, may_read) = (Some(rights.may_send()), Some(rights.may_read()));
+            let sender = Some(public_key_to_text(&rights.key));
+            Proven { sender, may_send, may_read, ..Proven::at("rights", &header) }
+        }
+        Facts::Disclosure(value, verified) => Proven::at("disclosure", &header).with_sealed(value, verified),
+        _ => return Err(refused(ProofFileError::NoProof(String::new()))),
+    })
 }
 
 impl Proven {
@@ -172,35 +176,44 @@ impl Proven {
         Self { sender, app, operations, request, request_hex, ..self }
     }
 
-    fn of_state(proof: &StateProof) -> Self {
-        let (leaf, header) = (proof.value(), &proof.state.header);
-        let below = |kind: StateKey<'_>| proof.key.strip_prefix(&kind.to_bytes()[..]).map(<[u8]>::to_vec);
-        let (app, inner) = split_namespace(&proof.key).unwrap_or(("", &proof.key));
-        let proven = Self { app: Some(app.to_owned()), ..Self::at("state", header) };
-        if let Some(name) = below(StateKey::Lease(b"")) {
-            let lease =
-                leaf.and_then(|leaf| Lease::from_bytes(leaf).ok()).filter(|one| one.holds_at(header.time));
-            let (name, name_hex) = split(name);
-            return Self {
-                name,
-                name_hex,
-                found: Some(lease.is_some()),
-                lease: lease.map(Held::from),
-                ..proven
-            };
+    fn with_key(self, app: &str, key: &[u8], value: Option<Vec<u8>>) -> Self {
+        let (found, (key, key_hex), (value, value_hex)) =
+            (Some(value.is_some()), split(Vec::from(key)), split(value));
+        Self { app: Some(app.to_owned()), found, key, key_hex, value, value_hex, ..self }
+    }
+
+    fn with_leaf(self, proof: &StateProof, genesis_app: &str) -> Self {
+        match proof.subject(genesis_app) {
+            Subject::Key { app, key, value } => self.with_key(app, key, value),
+            Subject::Lease(name, lease) => {
+                let ((name, name_hex), app) = (split(Vec::from(name)), Some(operation::APP.to_owned()));
+                Self {
+                    app,
+                    name,
+                    name_hex,
+                    found: Some(lease.is_some()),
+                    lease: lease.map(Held::from),
+                    ..self
+                }
+            }
+            _ => {
+                // Programs that do not know `internal` must not take a record for a key of its application.
+                let is_distinct = |(app, key): &(&str, &[u8])| {
+                    *app != operation::APP && coord::check_leaf(genesis_app, app, key).is_ok()
+                };
+                let (app, key) = split_namespace(&proof.key).filter(is_distinct).unwrap_or(("", &proof.key));
+                Self { internal: Some(true), ..self.with_key(app, key, proof.value().map(<[u8]>::to_vec)) }
+            }
         }
-        let (proven, key, value) = match below(StateKey::Kv(b"")) {
-            Some(key) => {
-                let stored = leaf.and_then(|leaf| StoredValue::from_bytes(leaf).ok());
-                (proven, key, stored.filter(|stored| stored.holds_at(header.time)).map(|stored| stored.value))
-            }
-            // Other leaves of `kv`, such as a topic's, must not pass for its keys.
-            None if app == quorate_types::operation::APP => {
-                (Self { app: Some(String::new()), ..proven }, proof.key.clone(), leaf.map(<[u8]>::to_vec))
-            }
-            None => (proven, inner.to_vec(), leaf.map(<[u8]>::to_vec)),
-        };
-        let (found, (key, key_hex), (value, value_hex)) = (Some(value.is_some()), split(key), split(value));
-        Self { found, key, key_hex, value, value_hex, ..proven }
+    }
+
+    fn with_sealed(self, value: Vec<u8>, verified: VerifiedDisclosure) -> Self {
+        let [author, sender] = [verified.author, verified.sender].map(|key| Some(public_key_to_text(&key)));
+        let keyed = self.with_key(operation::APP, verified.name.bytes(), Some(value));
+        let proven = Self { author, sender, read: Some(verified.is_read), ..keyed };
+        match verified.name {
+            Name::Key(_) => proven,
+            _ => Self { key: None, key_hex: None, topic: proven.key, topic_hex: proven.key_hex, ..proven },
+        }
     }
 }

@@ -1,7 +1,6 @@
 //! What the store needs from a ledger. Everything that a [`Ledger`] returns is verified.
 
 use super::Error;
-use super::queue::OPENING;
 use super::standing::Verdict;
 use crate::mirror::Loading;
 use quorate_types::TransactionId;
@@ -24,7 +23,7 @@ pub(crate) struct Facts {
 impl Facts {
     /// The room for requests after the first byte and the opening of a bundle.
     pub(super) fn max_request_bytes(&self) -> usize {
-        self.max_payload.saturating_sub(1 + OPENING.len())
+        quorate_types::coord::max_request_bytes(self.max_payload)
     }
 
     /// The units of work of the longest bundle.

@@ -16,7 +16,7 @@ const MAX_WAITING_BYTES: usize = 64 << 20;
 
 /// The first request of every bundle: an empty txn. Its outcome names the revision before the bundle.
 /// Without that, a receipt could not show whether the comparisons of the next request held.
-pub(super) static OPENING: LazyLock<Vec<u8>> = LazyLock::new(|| Request::Txn(Txn::default()).to_bytes());
+static OPENING: LazyLock<Vec<u8>> = LazyLock::new(|| Request::Txn(Txn::default()).to_bytes());
 
 pub(super) type Reply = oneshot::Sender<Result<Written, Error>>;
 

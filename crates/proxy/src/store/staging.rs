@@ -9,7 +9,8 @@ use crate::Written;
 use futures_util::future::try_join_all;
 use quorate_crypto::sha256;
 use quorate_types::coord::{
-    Code, Ending, LeaseGrant, LeaseId, LeaseRecord, Op, Put, RULES, Request, Staged, Txn, WIDER_RULES,
+    AROUND_PIECE, Code, Ending, LeaseGrant, LeaseId, LeaseRecord, Op, Put, Request, Staged, Txn, WIDER_RULES,
+    piece_bytes,
 };
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -29,8 +30,6 @@ const STAGING_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_STAGINGS: usize = 8;
 /// How many bundles the pieces on their way may fill. Other writes wait behind no more than that.
 const BUNDLES_AHEAD: usize = 4;
-/// What a request adds to its piece.
-const AROUND_PIECE: usize = 13;
 
 /// Whether a proxy has granted `lease` to hold pieces.
 pub(crate) fn is_staging(lease: &LeaseRecord) -> bool {
@@ -48,14 +47,11 @@ pub(super) struct Stagings {
 
 impl Stagings {
     pub(super) fn new(facts: &Facts) -> Self {
-        // Pieces of this length leave no room in a bundle unused.
-        let room = facts.max_request_bytes();
-        let share = room / room.div_ceil(RULES.max_piece_bytes + AROUND_PIECE).max(1);
         Self {
             admitted: Semaphore::new(MAX_ADMITTED_BYTES),
             places: Arc::new(Semaphore::new(MAX_STAGINGS)),
-            window: Semaphore::new(BUNDLES_AHEAD * room),
-            piece_bytes: share.saturating_sub(AROUND_PIECE).max(1),
+            window: Semaphore::new(BUNDLES_AHEAD * facts.max_request_bytes()),
+            piece_bytes: piece_bytes(facts.max_tx_bytes),
         }
     }
 }

@@ -23,6 +23,28 @@ pub const PART: u8 = 5;
 /// The length of each part but the last.
 pub const PART_BYTES: usize = 64 << 10;
 
+/// A read has named something that no leaf of `coord` begins with. It probably means a key of etcd, so the answer
+/// "absent" would be false.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotALeaf;
+
+impl std::fmt::Display for NotALeaf {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("coord stores its keys under other names: read them at the proxy's etcd port, or with quorate sql query")
+    }
+}
+
+impl std::error::Error for NotALeaf {}
+
+/// Checks a key or a prefix that a read names for `app`. The application of the genesis may be another `coord`.
+///
+/// # Errors
+/// If `app` is the built-in `coord`, and none of its leaves can begin with `name`.
+pub fn check_leaf(genesis_app: &str, app: &str, name: &[u8]) -> Result<(), NotALeaf> {
+    let is_foreign = app == super::APP && app != genesis_app && name.first().is_some_and(|kind| *kind > PART);
+    if is_foreign { Err(NotALeaf) } else { Ok(()) }
+}
+
 /// The key of the leaf that holds the user's `key`.
 pub fn entry_key(key: &[u8]) -> Vec<u8> {
     [&[ENTRY], key].concat()

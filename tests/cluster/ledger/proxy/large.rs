@@ -46,6 +46,13 @@ fn a_running_proxy_takes_large_values_once_operators_have_upgraded_coord() {
     assert!(proxy.has("a", &large) && proxy.done("lease/leases", &json!({}))["leases"].is_null());
     let proven = proven_put(&net, &proxy.etcd, "2");
     assert!(proven["key"] == "a" && proven["pieces"].as_array().unwrap().len() == 25, "{proven}");
+    let verify = words("receipt verify receipt.json --file document");
+    std::fs::write(net.dir().join("document"), &large).unwrap();
+    assert_eq!(net.json(&verify)["file"]["part"], "value");
+    for other in [large.clone() + "x", large[1..].to_owned(), String::new()] {
+        std::fs::write(net.dir().join("document"), other).unwrap();
+        net.fail(&verify, 6);
+    }
     let of_consul = long_text('c', 512 << 10);
     assert_eq!(ask(&proxy.consul, "PUT /v1/kv/c", &of_consul).json(), true);
     assert!(ask(&proxy.consul, "GET /v1/kv/c?raw", "").body == of_consul);

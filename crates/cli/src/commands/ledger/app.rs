@@ -16,7 +16,7 @@ use crate::schema::{Document, LIST};
 use clap::Subcommand;
 use quorate_client::{Client, ErrorCode};
 use quorate_types::roles::LedgerChange;
-use quorate_types::{StateKey, operation};
+use quorate_types::{StateKey, coord, operation};
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -128,9 +128,13 @@ fn key_from(given: Vec<u8>, is_hex: bool, what: &str) -> Result<Vec<u8>> {
     })
 }
 
-/// The application whose state a command reads. `for_kv` is the command that does the same for `kv`.
-async fn other_than_kv(client: &Client, named: Option<String>, for_kv: &str) -> Result<String> {
+/// The application in whose state a command reads a key or prefix. `for_kv` is the command that does the same for `kv`.
+async fn other_than_kv(client: &Client, named: Option<String>, key: &[u8], for_kv: &str) -> Result<String> {
     let app = application(client, named).await?;
+    coord::check_leaf(&client.trust().genesis().app, &app, key).map_err(|why| {
+        Failure::input(format!("no record of coord begins with {}", shown(key)), why.to_string())
+            .fix("for example: etcdctl get KEY")
+    })?;
     if app != operation::APP {
         return Ok(app);
     }
@@ -150,7 +154,7 @@ async fn get(
 ) -> Result {
     let key = key_from(name.into_vec(), hex, "key")?;
     let client = context.client(None).await?;
-    let application = other_than_kv(&client, app, "quorate kv get KEY").await?;
+    let application = other_than_kv(&client, app, &key, "quorate kv get KEY").await?;
     let state_key = StateKey::Of(&application, &key);
     let read = client.read_current(&[state_key]).await?;
     if let Some(path) = &receipt {

@@ -19,18 +19,13 @@ use crate::text_files;
 use clap::Subcommand;
 use notary::{Claim, Found};
 use quorate_client::sealed::Disclosure;
-use quorate_client::{
-    Client, ErrorCode, Expiry, Lease, ProvenOutcome, ProvenRead, Receipt, TrustRoot, VerifiedReceipt,
+use quorate_client::{Client, ErrorCode, Expiry, ProvenOutcome, ProvenRead, TrustRoot, VerifiedReceipt};
+use quorate_proof::{
+    Facts, KeyProof, KeyRights, ProofFile, ProofFileError, StateProof, Subject, VerifiedProof,
 };
-use quorate_proof::{KeyProof, KeyRights, StateProof};
-use quorate_types::operation::StoredValue;
 use quorate_types::state::split_namespace;
 use quorate_types::text_file::TextFileError;
-use quorate_types::{
-    BlockCertificate, Handover, LedgerId, RegistryMode, ReplicaId, StateKey, Transaction, TransactionResult,
-};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use quorate_types::{LedgerId, RegistryMode, StateKey, operation};
 use serde_json::{Value, json};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -41,11 +36,12 @@ pub(crate) enum Command {
     Verify {
         /// The receipt; - for stdin
         file: PathBuf,
-        /// Succeed only if the proof also holds the SHA-256 of this file; - for stdin
+        /// Succeed only if the proof also holds this file or its SHA-256; - for stdin
         ///
         /// The hash must be in a key, value or entry that the transaction has written, or in the request
         /// of a committed call. In the proof of a key, it must be in that key or its value. It counts as
-        /// exactly 32 bytes, or as a word of 64 hex digits within any text.
+        /// exactly 32 bytes, or as a word of 64 hex digits within any text. A value or an entry may also
+        /// be the file itself.
         #[arg(long = "file", value_name = "DOCUMENT")]
         notarised: Option<PathBuf>,
         #[command(flatten)]
@@ -86,90 +82,35 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
     }
 }
 
-/// The contents of a proof file, with one variant for each kind of proof.
-enum Proof {
-    /// Proves the outcome of a transaction.
-    Receipt(Receipt),
-    /// Proves that a transaction expired without being executed.
-    Expiry(Expiry),
-    /// Proves the value of a key, or the holder of a lock, at a given height.
-    State(StateProof),
-    /// Proves the access rights of a client or operator key at a given height.
-    Key(KeyProof),
-    /// Proves the contents of a sealed value.
-    Disclosure(Disclosure),
-}
-
 /// The largest size of a proof file in bytes. The limit is high because a proof grows by up to 70
 /// KiB with each epoch of the ledger.
 const MAX_PROOF_BYTES: u64 = 128 * 1024 * 1024;
 
-/// The fields that distinguish the kinds of JSON proof files.
-#[derive(Default, Deserialize)]
-struct Kind {
-    #[serde(default)]
-    schema: String,
-    /// Present if the user saved a whole response of the HTTP API. Such a response holds the
-    /// receipt as text in this field.
-    receipt: Option<IgnoredAny>,
-}
-
-fn read(path: &Path) -> Result<Proof> {
+fn read(path: &Path) -> Result<ProofFile> {
     let text = text_files::read_at_most(path, MAX_PROOF_BYTES).map_err(|error| match error {
         TextFileError::Io(error) => Failure::io(path, &error),
         error => unreadable(path, &error.to_string()),
     })?;
-    let kind: Kind = serde_json::from_str(&text).unwrap_or_default();
-    if kind.schema == Disclosure::SCHEMA {
-        let read = Disclosure::from_json(&text).map(Proof::Disclosure);
-        return read.map_err(|error| unreadable(path, &error.to_string()).fix(disclosure::ASK_AGAIN));
-    }
-    if kind.receipt.is_some() {
-        let words = match path.as_os_str().as_bytes() {
-            b"-" => "ANSWER".to_owned(),
-            name => shell_word(name),
-        };
-        return Err(unreadable(
-            path,
-            "the file holds a node's whole response; the proof is only the field `receipt`",
-        )
-        .fix(format!("save this field alone: jq -r .receipt {words} > receipt.json")));
-    }
-    let proof = match kind.schema.as_str() {
-        Expiry::SCHEMA => Expiry::from_json(&text).map(Proof::Expiry),
-        StateProof::SCHEMA => StateProof::from_json(&text).map(Proof::State),
-        KeyProof::SCHEMA => KeyProof::from_json(&text).map(Proof::Key),
-        other if other.starts_with("quorate.") && other != Receipt::SCHEMA => {
-            return Err(unreadable(
+    ProofFile::from_json(&text).map_err(|error| {
+        let failure = unreadable(path, &error.to_string());
+        match error {
+            ProofFileError::Disclosure(_) => failure.fix(disclosure::ASK_AGAIN),
+            ProofFileError::WholeAnswer => {
+                let words = match path.as_os_str().as_bytes() {
+                    b"-" => "ANSWER".to_owned(),
+                    name => shell_word(name),
+                };
+                failure.fix(format!("save this field alone: jq -r .receipt {words} > receipt.json"))
+            }
+            ProofFileError::NoProof(schema) => unreadable(
                 path,
-                &format!("the file has the format {}, which contains no proof", word(other)),
+                &format!("the file has the format {}, which contains no proof", word(&schema)),
             )
-            .fix("to get a proof, run the original command with --receipt FILE"));
+            .fix("to get a proof, run the original command with --receipt FILE"),
+            _ if error.code() == ErrorCode::ReceiptInvalid => invalid(path, &error.to_string()),
+            _ => failure,
         }
-        _ => Receipt::from_json(&text).map(Proof::Receipt),
-    };
-    proof.map_err(|error| match has_other_result(&text) {
-        true => Failure::new(ErrorCode::ReceiptInvalid)
-            .what(format!("{} does not verify", path.display()))
-            .why("its result belongs to another transaction, so one of the two was altered"),
-        false => unreadable(path, &error.to_string()),
     })
-}
-
-/// Whether `text` has the transaction and the result of a receipt, and they do not belong together.
-fn has_other_result(text: &str) -> bool {
-    #[derive(Deserialize)]
-    struct Parts {
-        transaction: String,
-        result: String,
-    }
-    let ids = || {
-        let parts: Parts = serde_json::from_str(text).ok()?;
-        let transaction = Transaction::from_signed_bytes(&hex::decode(parts.transaction).ok()?).ok()?;
-        let (id, _) = TransactionResult::from_leaf_bytes(&hex::decode(parts.result).ok()?).ok()?;
-        Some((id, quorate_crypto::transaction_id(&transaction)))
-    };
-    ids().is_some_and(|(of_result, of_transaction)| of_result != of_transaction)
 }
 
 /// Writes the proof of `key`'s value to `path`. `key` must be the first key in `read`.
@@ -185,15 +126,22 @@ fn unreadable(path: &Path, why: &str) -> Failure {
         .why(why)
 }
 
+fn invalid(path: &Path, why: &str) -> Failure {
+    Failure::new(ErrorCode::ReceiptInvalid).what(format!("{} does not verify", path.display())).why(why)
+}
+
 fn refused(path: &Path, ledger: LedgerId, trust: &TrustRoot, why: &str) -> Failure {
-    let failure = Failure::new(ErrorCode::ReceiptInvalid);
-    if ledger != trust.ledger() {
-        return failure
-            .what(format!("{} is the proof of another ledger", path.display()))
-            .why(why)
-            .fix("name the genesis of that ledger: --genesis FILE");
+    if ledger == trust.ledger() {
+        return invalid(path, why);
     }
-    failure.what(format!("{} does not verify", path.display())).why(why)
+    Failure::new(ErrorCode::ReceiptInvalid)
+        .what(format!("{} is the proof of another ledger", path.display()))
+        .why(why)
+        .fix("name the genesis of that ledger: --genesis FILE")
+}
+
+fn unknown_kind(path: &Path) -> Failure {
+    unreadable(path, "this command does not know its kind")
 }
 
 fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &[LedgerId]) -> Result {
@@ -204,51 +152,77 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
             .fix("give the path of the other"));
     }
     let trust = context.trust()?;
-    let (proof, claim) = (read(path)?, notarised.map(Claim::of).transpose()?);
-    let receipt = match (proof, &claim) {
-        (Proof::Receipt(receipt), _) => receipt,
-        (Proof::State(state), _) => return verify_state(context, path, &trust, &state, claim.as_ref()),
-        (Proof::Disclosure(one), _) => {
-            return disclosure::verify(context, (path, &one), (&trust, sealed_on), claim.as_ref());
+    let (proof, claim) = (read(path)?, notarised.map(|file| Claim::of(file, &trust)).transpose()?);
+    let ledger = proof.ledger();
+    let VerifiedProof { facts, signed_by, needed, .. } =
+        proof.verify(&trust, sealed_on).map_err(|error| {
+            disclosure::advised(
+                refused(path, ledger, &trust, &error.to_string()),
+                &error,
+                ledger == trust.ledger(),
+            )
+        })?;
+    let signed = Signed { names: signed_by, needed, trust: &trust };
+    match (facts, claim) {
+        (Facts::Receipt(receipt, verified), claim) => {
+            let held =
+                claim.map(|claim| claim.in_transaction(&receipt.transaction.transaction, &verified.result));
+            print_receipt(context, &signed, &ProvenOutcome { receipt, verified }, held.transpose()?);
         }
-        (Proof::Expiry(expiry), None) => return verify_expiry(context, path, &trust, &expiry),
-        (Proof::Key(key), None) => return verify_key(context, path, &trust, &key),
-        (Proof::Expiry(_), Some(claim)) => {
+        (Facts::State(proof), claim) => {
+            let subject = proof.subject(&trust.genesis().app);
+            let held = claim.map(|claim| claim.in_state(&subject)).transpose()?;
+            let mut found = state_document("quorate.state.verify.v1", &proof, &subject);
+            let held = add_file(&mut found, held);
+            signed.print(context, found, &state_text(&proof, &subject), &held);
+        }
+        (Facts::Expiry(expiry, verified), None) => {
+            let text = format!(
+                "expired, never executed: its number was still unused at block {}  {}\n  tx       {}",
+                verified.height,
+                time(verified.time.0),
+                verified.id,
+            );
+            signed.print(context, expiry_document("quorate.expiry.verify.v1", &expiry), &text, "");
+        }
+        (Facts::Rights(rights), None) => {
+            signed.print(
+                context,
+                rights_document("quorate.rights.verify.v1", &rights),
+                &rights_text(&rights),
+                "",
+            );
+        }
+        (Facts::Disclosure(value, proven), None) => disclosure::print(context, &signed, &value, &proven),
+        (Facts::Expiry(..), Some(claim)) => {
             return Err(claim.refused("it is about a transaction that never ran"));
         }
-        (Proof::Key(_), Some(claim)) => return Err(claim.refused("it is about the rights of a client")),
-    };
-    let verified = receipt
-        .verify(&trust)
-        .map_err(|error| refused(path, receipt.header.ledger, &trust, &error.to_string()))?;
-    let signed = Signed::new(&trust, &receipt.handovers, &receipt.certificate, &verified.signers);
-    let held = claim
-        .map(|claim| claim.in_transaction(&receipt.transaction.transaction, &verified.result))
-        .transpose()?;
-    let done = ProvenOutcome { receipt, verified };
-    let mut found = document("quorate.receipt.verify.v1", &done);
-    found["valid"] = json!(true);
-    found["signed_by"] = json!(signed.names);
-    found["ledger"] = json!(trust.ledger().to_string());
+        (Facts::Rights(_), Some(claim)) => return Err(claim.refused("it is about the rights of a client")),
+        (Facts::Disclosure(..), Some(claim)) => {
+            return Err(claim.refused("it is a disclosure, whose value you can read without --file"));
+        }
+        _ => return Err(unknown_kind(path)),
+    }
+    Ok(())
+}
+
+fn print_receipt(context: &Context, signed: &Signed<'_>, done: &ProvenOutcome, held: Option<Found>) {
+    let mut found = document("quorate.receipt.verify.v1", done);
+    signed.add_to(&mut found);
     let sender = done.receipt.transaction.transaction.sender;
-    let names = KeyNames::in_genesis(&trust, [sender]);
+    let names = KeyNames::in_genesis(signed.trust, [sender]);
     names.add_sender(&mut found, &sender);
     let held = add_file(&mut found, held);
-    context.output.checks(&found, || {
-        let outcome = if done.failure().is_none() { "committed" } else { "failed" };
-        format!(
-            "valid  {outcome}  block {} index {}  {}\n  tx       {}\n  sender   {}\n  \
-             ledger   {} {}\n  signed   {signed}{held}",
-            done.verified.height,
-            done.verified.index,
-            time(done.verified.time.0),
-            done.verified.id,
-            names.beside(&sender),
-            word(&trust.genesis().name),
-            trust.ledger(),
-        )
-    });
-    Ok(())
+    let text = format!(
+        "{}  block {} index {}  {}\n  tx       {}\n  sender   {}",
+        if done.failure().is_none() { "committed" } else { "failed" },
+        done.verified.height,
+        done.verified.index,
+        time(done.verified.time.0),
+        done.verified.id,
+        names.beside(&sender),
+    );
+    signed.print(context, found, &text, &held);
 }
 
 /// Adds to `document` where the proof holds the hash of a file, and returns the same as text.
@@ -258,108 +232,35 @@ fn add_file(document: &mut Value, held: Option<Found>) -> String {
     held.text()
 }
 
-/// The members that signed the block of a verified proof.
-struct Signed {
+/// The members that signed the block of a verified proof, and their ledger.
+struct Signed<'t> {
     names: Vec<String>,
     /// How many members had to sign.
     needed: usize,
+    trust: &'t TrustRoot,
 }
 
-impl Signed {
-    fn new(
-        trust: &TrustRoot,
-        handovers: &[Handover],
-        certificate: &BlockCertificate,
-        signers: &[ReplicaId],
-    ) -> Self {
-        let mut trust = trust.clone();
-        for handover in handovers {
-            // Errors from `follow` can be ignored: verifying the proof has already checked these
-            // handovers.
-            let _ = trust.follow(handover);
-        }
-        let members = trust.members_of(certificate.epoch).unwrap_or_else(|| trust.members());
-        let signers = signers.iter().filter_map(|signer| members.get(*signer));
-        Self {
-            names: signers.map(|member| member.name.clone()).collect(),
-            needed: members.quorums().strong(),
-        }
+impl Signed<'_> {
+    fn add_to(&self, document: &mut Value) {
+        document["valid"] = json!(true);
+        document["signed_by"] = json!(self.names);
+        document["ledger"] = json!(self.trust.ledger().to_string());
+    }
+
+    /// Prints what is proven. `held` has the lines about a file.
+    fn print(&self, context: &Context, mut found: Value, text: &str, held: &str) {
+        self.add_to(&mut found);
+        let (name, ledger) = (word(&self.trust.genesis().name), self.trust.ledger());
+        context
+            .output
+            .checks(&found, || format!("valid  {text}\n  ledger   {name} {ledger}\n  signed   {self}{held}"));
     }
 }
 
-impl std::fmt::Display for Signed {
+impl std::fmt::Display for Signed<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} ({} needed)", words(self.names.iter().map(String::as_str)), self.needed)
     }
-}
-
-fn verify_expiry(context: &Context, path: &Path, trust: &TrustRoot, expiry: &Expiry) -> Result {
-    let verified = expiry
-        .verify(trust)
-        .map_err(|error| refused(path, expiry.state.header.ledger, trust, &error.to_string()))?;
-    let (handovers, certificate) = (&expiry.handovers, &expiry.state.certificate);
-    let signed = Signed::new(trust, handovers, certificate, &verified.signers);
-    let mut found = expiry_document("quorate.expiry.verify.v1", expiry);
-    found["valid"] = json!(true);
-    found["signed_by"] = json!(signed.names);
-    context.output.checks(&found, || {
-        format!(
-            "valid  expired, never executed: its number was still unused at block {}  {}\n  tx       {}\n  \
-             ledger   {} {}\n  signed   {signed}",
-            verified.height,
-            time(verified.time.0),
-            verified.id,
-            word(&trust.genesis().name),
-            trust.ledger(),
-        )
-    });
-    Ok(())
-}
-
-fn verify_state(
-    context: &Context,
-    path: &Path,
-    trust: &TrustRoot,
-    proof: &StateProof,
-    claim: Option<&Claim>,
-) -> Result {
-    let signers = proof
-        .verify(trust)
-        .map_err(|error| refused(path, proof.state.header.ledger, trust, &error.to_string()))?;
-    let signed = Signed::new(trust, &proof.handovers, &proof.state.certificate, &signers);
-    let held = claim.map(|claim| match subject(proof) {
-        Subject::Value(key, value) => claim.in_state(&proof.key, &key, value.as_deref()),
-        Subject::Lease(..) => Err(claim.refused("it is about a lock")),
-    });
-    let mut found = state_document("quorate.state.verify.v1", proof);
-    let held = add_file(&mut found, held.transpose()?);
-    found["valid"] = json!(true);
-    found["signed_by"] = json!(signed.names);
-    context.output.checks(&found, || {
-        format!(
-            "valid  {}\n  ledger   {} {}\n  signed   {signed}{held}",
-            state_text(proof),
-            word(&trust.genesis().name),
-            trust.ledger(),
-        )
-    });
-    Ok(())
-}
-
-fn verify_key(context: &Context, path: &Path, trust: &TrustRoot, proof: &KeyProof) -> Result {
-    let (rights, signers) = proof
-        .verify(trust)
-        .map_err(|error| refused(path, proof.state.header.ledger, trust, &error.to_string()))?;
-    let signed = Signed::new(trust, &proof.handovers, &proof.state.certificate, &signers);
-    let mut found = rights_document("quorate.rights.verify.v1", &rights);
-    found["valid"] = json!(true);
-    found["signed_by"] = json!(signed.names);
-    found["ledger"] = json!(trust.ledger().to_string());
-    context.output.checks(&found, || {
-        let (text, name, ledger) = (rights_text(&rights), word(&trust.genesis().name), trust.ledger());
-        format!("valid  {text}\n  ledger   {name} {ledger}\n  signed   {signed}")
-    });
-    Ok(())
 }
 
 /// Prints the access rights that `proof` shows for a key. The rights depend on the ledger's
@@ -377,53 +278,32 @@ fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     Ok(())
 }
 
-/// What a state proof says: the value of a key, or the holder of a lock.
-enum Subject {
-    /// A key and its value. The value is `None` if the key is not set. For applications other than
-    /// `kv`, the key and the value are the raw bytes in the state.
-    Value(Vec<u8>, Option<Vec<u8>>),
-    /// The name of a lock, and its lease. The lease is `None` if the lock is free.
-    Lease(Vec<u8>, Option<Lease>),
-}
-
-fn subject(proof: &StateProof) -> Subject {
-    let (leaf, at) = (proof.value(), proof.state.header.time);
-    let below = |key: StateKey<'_>| proof.key.strip_prefix(&key.to_bytes()[..]).map(<[u8]>::to_vec);
-    if let Some(key) = below(StateKey::Kv(b"")) {
-        let stored = leaf.and_then(|leaf| StoredValue::from_bytes(leaf).ok());
-        Subject::Value(key, stored.filter(|stored| stored.holds_at(at)).map(|stored| stored.value))
-    } else if let Some(name) = below(StateKey::Lease(b"")) {
-        let lease = leaf.and_then(|leaf| Lease::from_bytes(leaf).ok());
-        Subject::Lease(name, lease.filter(|lease| lease.holds_at(at)))
-    } else {
-        Subject::Value(proof.key.clone(), leaf.map(<[u8]>::to_vec))
-    }
-}
-
 /// Describes `proof` in one line. Puts keys and values in quotes. Without quotes, a key whose name
 /// is `a = 1` would look like the key `a` with the value `1`.
-fn state_text(proof: &StateProof) -> String {
+fn state_text(proof: &StateProof, subject: &Subject<'_>) -> String {
     let quoted = |bytes: &[u8]| format!("{:?}", shown(bytes));
-    // Outside `kv`, a key begins with the name of its application. The ledger's own keys have none.
-    let named = |key: &[u8]| match split_namespace(key) {
-        Some((app, rest)) if key == proof.key && !app.is_empty() => {
-            format!("{} of {}", quoted(rest), quoted(app.as_bytes()))
+    let of = |app: &str, key: &[u8]| format!("{} of {}", quoted(key), quoted(app.as_bytes()));
+    let is = |value: Option<&[u8]>| value.map_or("absent".to_owned(), |value| format!("= {}", quoted(value)));
+    let held = match subject {
+        Subject::Key { app: operation::APP, key, value } => {
+            format!("key {} {}", quoted(key), is(value.as_deref()))
         }
-        _ => quoted(key),
-    };
-    let held = match subject(proof) {
-        Subject::Value(key, None) => format!("key {} absent", named(&key)),
-        Subject::Value(key, Some(value)) => format!("key {} = {}", named(&key), quoted(&value)),
-        Subject::Lease(name, None) => format!("lease {} not held", quoted(&name)),
+        Subject::Key { app, key, value } => format!("key {} {}", of(app, key), is(value.as_deref())),
+        Subject::Lease(name, None) => format!("lease {} not held", quoted(name)),
         Subject::Lease(name, Some(lease)) => {
-            format!("lease {} fence {} held by {}", quoted(&name), lease.fence, quoted(&lease.about))
+            format!("lease {} fence {} held by {}", quoted(name), lease.fence, quoted(&lease.about))
+        }
+        _ => {
+            let named = split_namespace(&proof.key).filter(|(app, _)| !app.is_empty());
+            let name = named.map_or_else(|| quoted(&proof.key), |(app, key)| of(app, key));
+            format!("internal record {name} {}", is(proof.value()))
         }
     };
     let header = &proof.state.header;
     format!("{held}  at block {}  {}", header.height, time(header.time.0))
 }
 
-fn state_document(schema: &str, proof: &StateProof) -> Value {
+fn state_document(schema: &str, proof: &StateProof, subject: &Subject<'_>) -> Value {
     let header = &proof.state.header;
     let mut document = json!({
         "schema": schema,
@@ -432,15 +312,20 @@ fn state_document(schema: &str, proof: &StateProof) -> Value {
         "signers": proof.state.certificate.signatures.iter().map(|(signer, _)| signer.get()).collect::<Vec<_>>(),
         "ledger": header.ledger.to_string(),
     });
-    match subject(proof) {
-        Subject::Value(key, value) => {
-            document["key"] = bytes(&key);
-            document["value"] = json!(value.as_deref().map(bytes));
-        }
+    let (key, value) = match subject {
         Subject::Lease(name, lease) => {
-            document["name"] = bytes(&name);
+            document["name"] = bytes(name);
             document["lease"] = json!(lease.as_ref().map(lease_document));
+            return document;
         }
+        Subject::Key { app: operation::APP, key, value } => (*key, value.as_deref()),
+        // Outside `kv`, a key begins with the name of its application.
+        _ => (&proof.key[..], proof.value()),
+    };
+    document["key"] = bytes(key);
+    document["value"] = json!(value.map(bytes));
+    if *subject == Subject::Record {
+        document["internal"] = json!(true);
     }
     document
 }
@@ -477,18 +362,21 @@ fn show_expiry(context: &Context, expiry: &Expiry) {
 fn show(context: &Context, path: &Path) -> Result {
     context.output.note("not verified; to check the file against the genesis: quorate receipt verify");
     let receipt = match read(path)? {
-        Proof::Receipt(receipt) | Proof::Disclosure(Disclosure { receipt, .. }) => receipt,
-        Proof::Expiry(expiry) => {
+        ProofFile::Receipt(receipt) | ProofFile::Disclosure(Disclosure { receipt, .. }) => receipt,
+        ProofFile::Expiry(expiry) => {
             show_expiry(context, &expiry);
             return Ok(());
         }
-        Proof::State(state) => {
-            let mut found = state_document("quorate.state.show.v1", &state);
+        ProofFile::State(state) => {
+            let subject =
+                state.subject(&context.trust().map(|trust| trust.genesis().app.clone()).unwrap_or_default());
+            let mut found = state_document("quorate.state.show.v1", &state, &subject);
             mark_unverified(&mut found);
-            context.output.data(&found, || state_text(&state));
+            context.output.data(&found, || state_text(&state, &subject));
             return Ok(());
         }
-        Proof::Key(key) => return show_key(context, path, &key),
+        ProofFile::Key(key) => return show_key(context, path, &key),
+        _ => return Err(unknown_kind(path)),
     };
     let transaction = &receipt.transaction.transaction;
     let claimed = VerifiedReceipt {
@@ -545,6 +433,7 @@ const EXPIRY: Fields = &[
 const STATE: Fields = &[
     ("key?", "bytes"),
     ("value?", "bytes|null"),
+    ("internal?", "boolean"),
     ("name?", "bytes"),
     ("lease?", "lease|null"),
     ("height", "integer"),

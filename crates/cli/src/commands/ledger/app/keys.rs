@@ -49,7 +49,7 @@ pub(super) async fn run(
     let prefix = key_from(prefix.into_vec(), hex, "prefix")?;
     let after = after.map(|after| key_from(after.into_vec(), hex, "key of --after")).transpose()?;
     let client = context.client(None).await?;
-    let app = other_than_kv(&client, app, "quorate kv list PREFIX").await?;
+    let app = other_than_kv(&client, app, &prefix, "quorate kv list PREFIX").await?;
     if consistency == "agreed" {
         return agreed(context, &client, AppScan { app, prefix, after, limit: 0 }, limit, hex).await;
     }

@@ -1,7 +1,6 @@
 //! `quorate receipt disclose`, and what `receipt verify` says about a disclosure.
 
-use super::notary::Claim;
-use super::{Proof, Signed, read, refused};
+use super::{Signed, read, refused};
 use crate::commands::ledger::sealing::{Open, does_not_open};
 use crate::context::Context;
 use crate::escape::{for_terminal, quoted};
@@ -10,8 +9,10 @@ use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::{bytes, time};
 use crate::schema::Document;
-use quorate_client::sealed::{Disclosure, DisclosureError, SealError};
-use quorate_client::{ErrorCode, LedgerId, TrustRoot, public_key_to_text};
+use quorate_client::sealed::{DisclosureError, SealError};
+use quorate_client::{ErrorCode, public_key_to_text};
+use quorate_proof::sealed::VerifiedDisclosure;
+use quorate_proof::{ProofFile, ProofFileError};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -28,7 +29,7 @@ pub(super) fn disclose(context: &Context, path: &Path, open: &Open, operation: O
             .what(format!("{} cannot be disclosed", path.display()))
             .why(why)
     };
-    let Proof::Receipt(receipt) = read(path)? else {
+    let ProofFile::Receipt(receipt) = read(path)? else {
         return Err(cannot("it is not the receipt of a transaction".to_owned()).only_fix(GET_ONE));
     };
     let (ledger, count) =
@@ -49,32 +50,24 @@ pub(super) fn disclose(context: &Context, path: &Path, open: &Open, operation: O
     Ok(())
 }
 
-pub(super) fn verify(
-    context: &Context,
-    (path, disclosure): (&Path, &Disclosure),
-    (trust, sealed_on): (&TrustRoot, &[LedgerId]),
-    claim: Option<&Claim>,
-) -> Result {
-    let receipt = &disclosure.receipt;
-    let proven = disclosure.verify(trust, sealed_on).map_err(|error| {
-        let failure = refused(path, receipt.header.ledger, trust, &error.to_string());
-        match error {
-            DisclosureError::Sealed(SealError::Signature) => failure.only_fix(ASK_AGAIN).fix(
-                "if you know that this ledger was reopened from another, name that: --sealed-on LEDGER_ID",
-            ),
-            _ if receipt.header.ledger == trust.ledger() => failure.only_fix(ASK_AGAIN),
-            _ => failure,
-        }
-    })?;
-    if let Some(claim) = claim {
-        return Err(claim.refused("it is a disclosure, whose value you can read without --file"));
+/// Gives `failure` the advice for a disclosure that does not verify, if `error` is about one.
+pub(super) fn advised(failure: Failure, error: &ProofFileError, is_of_this_ledger: bool) -> Failure {
+    match error {
+        ProofFileError::Disclosure(DisclosureError::Sealed(SealError::Signature)) => failure
+            .only_fix(ASK_AGAIN)
+            .fix("if you know that this ledger was reopened from another, name that: --sealed-on LEDGER_ID"),
+        ProofFileError::Disclosure(_) if is_of_this_ledger => failure.only_fix(ASK_AGAIN),
+        _ => failure,
     }
-    let signed = Signed::new(trust, &receipt.handovers, &receipt.certificate, &proven.receipt.signers);
+}
+
+pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven: &VerifiedDisclosure) {
+    let trust = signed.trust;
     let names = KeyNames::in_genesis(trust, [proven.author, proven.sender]);
     let (name, block) = (&proven.name, &proven.receipt);
     let mut found = json!({
         "schema": "quorate.disclosure.verify.v1", "valid": true, "kind": name.kind(), "name": bytes(name.bytes()),
-        "value": bytes(&disclosure.value), "author": public_key_to_text(&proven.author),
+        "value": bytes(value), "author": public_key_to_text(&proven.author),
         "author_name": names.get(&proven.author), "commitment": proven.commitment.to_string(),
         "read": proven.is_read, "txid": block.id.to_string(), "height": block.height.get(),
         "block_time": time(block.time.0), "signed_by": signed.names, "ledger": trust.ledger().to_string(),
@@ -87,7 +80,7 @@ pub(super) fn verify(
         let mut lines = vec![
             format!("valid  the {name} {verb} block {}  {time}", block.height),
             // Without the quotes and escapes, a value could imitate the lines below it.
-            format!("  value    {:?}", for_terminal(&disclosure.value)),
+            format!("  value    {:?}", for_terminal(value)),
             format!("  author   {}", names.beside(&proven.author)),
         ];
         if !proven.is_read && proven.sender != proven.author {
@@ -99,7 +92,6 @@ pub(super) fn verify(
         }
         format!("{}\n  signed   {signed}", lines.join("\n"))
     });
-    Ok(())
 }
 
 pub(super) const DOCUMENT: Document = (

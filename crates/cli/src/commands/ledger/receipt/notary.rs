@@ -1,24 +1,25 @@
-//! Finds the SHA-256 of a file in what a proof says is written, for `receipt verify --file`.
+//! Finds a file or its SHA-256 in what a proof says is written, for `receipt verify --file`.
 
 use crate::bundles;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
 use crate::output::bytes;
+use quorate_proof::{Subject, TrustRoot};
+use quorate_types::coord::{Op, Put, Staged};
 use quorate_types::effects::{Effect, EffectKind, Setter};
-use quorate_types::state::split_namespace;
 use quorate_types::{ErrorCode, Transaction, TransactionResult, coord, governance, operation};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::fs::File;
-use std::io::{ErrorKind, Read};
+use std::io::Read;
 use std::path::Path;
-
-const PIECE_BYTES: usize = 64 * 1024;
 
 /// A file that the ledger is said to vouch for.
 pub(super) struct Claim {
     name: String,
     hash: [u8; 32],
+    /// The hashes by which a proxy would name the file as a large value. Empty if no value is as large.
+    pieces: Vec<[u8; 32]>,
 }
 
 /// Where a proof holds the hash of a file.
@@ -34,12 +35,14 @@ pub(super) struct Found {
 
 impl Claim {
     /// Hashes the file at `path`, or standard input if the path is `-`.
-    pub(super) fn of(path: &Path) -> Result<Self> {
-        let (name, hash) = match path == Path::new("-") {
-            true => (Path::new("standard input"), sha256(std::io::stdin().lock())),
-            false => (path, File::open(path).and_then(sha256)),
+    pub(super) fn of(path: &Path, trust: &TrustRoot) -> Result<Self> {
+        let max_tx_bytes = trust.genesis().parameters.max_transaction_bytes;
+        let (name, hashes) = match path == Path::new("-") {
+            true => (Path::new("standard input"), hashes(&mut std::io::stdin().lock(), max_tx_bytes)),
+            false => (path, File::open(path).and_then(|mut file| hashes(&mut file, max_tx_bytes))),
         };
-        Ok(Self { name: name.display().to_string(), hash: hash.map_err(|error| Failure::io(name, &error))? })
+        let (hash, pieces) = hashes.map_err(|error| Failure::io(name, &error))?;
+        Ok(Self { name: name.display().to_string(), hash, pieces })
     }
 
     pub(super) fn in_transaction(
@@ -61,12 +64,10 @@ impl Claim {
                 }
             }
             // A bundle also names what it compares, and what a branch would have written.
-            coord::APP => {
-                bundles::requests(transaction, result).iter().enumerate().find_map(|(at, request)| {
-                    let puts = request.proven_puts();
-                    puts.into_iter().find_map(|(key, value)| self.in_write(Some(at), "put", key, value))
-                })
-            }
+            coord::APP => bundles::requests(transaction, result)
+                .iter()
+                .enumerate()
+                .find_map(|(at, request)| request.proven_ops().into_iter().find_map(|op| self.in_op(at, op))),
             governance::APP => None,
             app => {
                 self.is_in(&transaction.payload).then(|| self.found(None, "call", app.as_bytes(), "request"))
@@ -75,16 +76,28 @@ impl Claim {
         found.ok_or_else(|| self.absent("no write of its transaction"))
     }
 
-    /// `state_key` is the proven key with its application. `key` and `value` are what a user sees.
-    pub(super) fn in_state(&self, state_key: &[u8], key: &[u8], value: Option<&[u8]>) -> Result<Found> {
-        let value = value.ok_or_else(|| self.refused("it proves that a key is absent"))?;
-        // The ledger's own records, and those of `coord`, also tell of what is removed or only proposed.
-        let app = split_namespace(state_key).map_or("", |(app, _)| app);
-        if ["", governance::APP, coord::APP].contains(&app) {
-            return Err(self.refused("it proves an internal record, and no key that a client has set"));
+    pub(super) fn in_state(&self, subject: &Subject<'_>) -> Result<Found> {
+        match subject {
+            Subject::Key { key, value: Some(value), .. } => self
+                .in_write(None, "state", key, value)
+                .ok_or_else(|| self.absent("neither the key nor its value")),
+            Subject::Key { .. } => Err(self.refused("it proves that a key is absent")),
+            Subject::Lease(..) => Err(self.refused("it is about a lock")),
+            // Such records also tell of what is removed or only proposed.
+            _ => Err(self.refused("it proves an internal record, and no key that a client has set")),
         }
-        let key = if key == state_key { &key[1 + app.len()..] } else { key };
-        self.in_write(None, "state", key, value).ok_or_else(|| self.absent("neither the key nor its value"))
+    }
+
+    fn in_op(&self, at: usize, op: &Op) -> Option<Found> {
+        let (key, is_value) = match op {
+            Op::Put(Put { key, value, .. }) => {
+                (key, value.as_deref().is_some_and(|value| self.is_or_holds(value)))
+            }
+            Op::PutStaged(Staged { key, pieces, .. }) => (key, !pieces.is_empty() && *pieces == self.pieces),
+            _ => return None,
+        };
+        let part = if is_value { "value" } else { self.is_in(key).then_some("key")? };
+        Some(self.found(Some(at), "put", key, part))
     }
 
     fn in_effect(&self, Effect { operation, name, kind, .. }: &Effect) -> Option<Found> {
@@ -94,8 +107,8 @@ impl Claim {
             EffectKind::Set(Setter::Cas, value) => self.in_write(at, "cas", name, value),
             EffectKind::Set(_, value) => self.in_write(at, "put", name, value),
             EffectKind::Appended { entry, .. } => {
-                let (part, _) =
-                    [("entry", entry), ("topic", name)].into_iter().find(|(_, data)| self.is_in(data))?;
+                let part =
+                    if self.is_or_holds(entry) { "entry" } else { self.is_in(name).then_some("topic")? };
                 Some(self.found(at, "append", name, part))
             }
             _ => None,
@@ -103,8 +116,14 @@ impl Claim {
     }
 
     fn in_write(&self, at: Option<usize>, kind: &'static str, key: &[u8], value: &[u8]) -> Option<Found> {
-        let (part, _) = [("value", value), ("key", key)].into_iter().find(|(_, data)| self.is_in(data))?;
+        let part = if self.is_or_holds(value) { "value" } else { self.is_in(key).then_some("key")? };
         Some(self.found(at, kind, key, part))
+    }
+
+    /// Whether `data` is the file itself, or holds its hash. An empty value often stands beside a hash in its key, and
+    /// must not vouch for a file that has lost its content.
+    fn is_or_holds(&self, data: &[u8]) -> bool {
+        !data.is_empty() && (Sha256::digest(data)[..] == self.hash || self.is_in(data))
     }
 
     /// Whether `data` is the hash, or has its hex digits as a whole word, perhaps after `0x`.
@@ -159,14 +178,19 @@ impl Found {
     }
 }
 
-fn sha256(mut file: impl Read) -> std::io::Result<[u8; 32]> {
-    let (mut hash, mut piece) = (Sha256::new(), vec![0; PIECE_BYTES]);
-    loop {
-        match file.read(&mut piece) {
-            Ok(0) => return Ok(hash.finalize().into()),
-            Ok(count) => hash.update(&piece[..count]),
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
+/// The hash of `file`, and those of its pieces.
+fn hashes(file: &mut dyn Read, max_tx_bytes: u32) -> std::io::Result<([u8; 32], Vec<[u8; 32]>)> {
+    let (piece_bytes, most) =
+        (coord::piece_bytes(max_tx_bytes), coord::WIDER_RULES.max_value_bytes(max_tx_bytes));
+    let mut part = Vec::new();
+    let is_value = file.take(most as u64 + 1).read_to_end(&mut part)? <= most;
+    let pieces =
+        part.chunks(piece_bytes).filter(|_| is_value).map(|piece| Sha256::digest(piece).into()).collect();
+    let mut hash = Sha256::new();
+    while !part.is_empty() {
+        hash.update(&part);
+        part.clear();
+        file.take(most as u64).read_to_end(&mut part)?;
     }
+    Ok((hash.finalize().into(), pieces))
 }

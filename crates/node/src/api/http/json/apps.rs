@@ -15,7 +15,7 @@ use crate::api::service::Service;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use quorate_types::{StateKey, operation};
+use quorate_types::{StateKey, coord, operation};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
@@ -35,10 +35,12 @@ pub(super) fn check_known(service: &Service, named: Option<&str>) -> Result<(), 
     if named.is_none_or(is_known) { Ok(()) } else { Err(unknown()) }
 }
 
-/// The application that a request means. Call [`check_known`] only within the read, because a current
-/// one may first have to catch up with the deployment.
-fn meant(service: &Service, named: Option<&str>) -> Result<String, Problem> {
-    let app = named.map_or_else(|| service.shared.trust.genesis().app.clone(), str::to_owned);
+/// The application that a request for a key or prefix means. Call [`check_known`] only within the read, because a
+/// current one may first have to catch up with the deployment.
+fn meant(service: &Service, named: Option<&str>, key: &[u8]) -> Result<String, Problem> {
+    let genesis_app = service.shared.trust.genesis().app.clone();
+    let app = named.unwrap_or(&genesis_app).to_owned();
+    coord::check_leaf(&genesis_app, &app, key).map_err(|why| Problem::input(why.to_string()))?;
     if is_app_name(&app) { Ok(app) } else { Err(unknown()) }
 }
 
@@ -85,7 +87,8 @@ pub(super) async fn app_get(
     Path(key): Path<String>,
     Query(asked): Query<KeyOf>,
 ) -> Result<Response, Problem> {
-    let (key, app) = (asked.encoding.read(key)?, meant(&service, asked.app.as_deref())?);
+    let key = asked.encoding.read(key)?;
+    let app = meant(&service, asked.app.as_deref(), &key)?;
     access_log::reads(|| json!({ "app": app, "key": access_log::text(&key) }));
     reader.needs([Need::key(key_of(&app, &key))])?;
     let read = Freshness(asked.read, asked.wait_ms).slowly(&service, move |service, state| {
@@ -180,7 +183,8 @@ pub(super) async fn app_list(
     Query(asked): Query<KeysOf>,
 ) -> Result<Response, Problem> {
     let (prefix, after) = range(asked.encoding, &asked.prefix, &asked.after, asked.after_empty)?;
-    let (freshness, app) = (Freshness(asked.read, asked.wait_ms), meant(&service, asked.app.as_deref())?);
+    let (freshness, app) =
+        (Freshness(asked.read, asked.wait_ms), meant(&service, asked.app.as_deref(), &prefix)?);
     access_log::reads(|| json!({ "app": app, "keys": access_log::text(&prefix) }));
     reader.needs([Need::prefix(key_of(&app, &prefix))])?;
     let read = freshness.slowly(&service, move |service, state| {

@@ -1,0 +1,197 @@
+//! Reads and verifies a proof file of any kind. Every program that takes such files asks this module, so that all of
+//! them give the same verdict.
+
+use crate::receipt::following;
+use crate::sealed::{Disclosure, DisclosureError, VerifiedDisclosure};
+use crate::{
+    Expiry, ExpiryError, KeyProof, KeyRights, Receipt, ReceiptError, StateError, StateProof, TrustRoot,
+    VerifiedExpiry, VerifiedReceipt,
+};
+use quorate_types::{
+    BlockCertificate, ErrorCode, Handover, Header, LedgerId, Transaction, TransactionResult,
+};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+/// The contents of a proof file, not yet verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ProofFile {
+    /// Proves the outcome of a transaction.
+    Receipt(Receipt),
+    /// Proves that a transaction expired without being executed.
+    Expiry(Expiry),
+    /// Proves a leaf of the state. [`StateProof::subject`] says what that means.
+    State(StateProof),
+    /// Proves the rights of a public key.
+    Key(KeyProof),
+    /// Proves the contents of a sealed value.
+    Disclosure(Disclosure),
+}
+
+/// A [`ProofFile`] that has verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifiedProof {
+    /// What it proves.
+    pub facts: Facts,
+    /// The header of the block that this holds for.
+    pub header: Header,
+    /// The names of the members that have signed.
+    pub signed_by: Vec<String>,
+    /// How many had to.
+    pub needed: usize,
+}
+
+/// What each kind of [`ProofFile`] proves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Facts {
+    /// The transaction has committed or failed.
+    Receipt(Receipt, VerifiedReceipt),
+    /// The transaction never executes.
+    Expiry(Expiry, VerifiedExpiry),
+    /// The state has this leaf, or lacks it.
+    State(StateProof),
+    /// The key has these rights.
+    Rights(KeyRights),
+    /// The sealed value has these contents.
+    Disclosure(Vec<u8>, VerifiedDisclosure),
+}
+
+/// Why a file is no proof, or does not verify.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ProofFileError {
+    /// The file is an answer of a node or a proxy.
+    #[error("the file holds a node's whole response; the proof is only the field `receipt`")]
+    WholeAnswer,
+    /// The file is another document of Quorate, with this `schema`.
+    #[error("its field `schema` names no kind of proof")]
+    NoProof(String),
+    /// The transaction and the result of a receipt do not belong together.
+    #[error("its result belongs to another transaction, so one of the two was altered")]
+    OtherResult,
+    /// A receipt is invalid, or a file is malformed.
+    #[error("{0}")]
+    Receipt(#[from] ReceiptError),
+    /// A certificate of expiry is invalid.
+    #[error("{0}")]
+    Expiry(#[from] ExpiryError),
+    /// The proof of a leaf or of rights is invalid.
+    #[error("{0}")]
+    State(#[from] StateError),
+    /// A disclosure is malformed or invalid.
+    #[error("{0}")]
+    Disclosure(#[from] DisclosureError),
+}
+
+impl ProofFileError {
+    /// [`ErrorCode::ProofUnreadable`] or [`ErrorCode::ReceiptInvalid`].
+    pub const fn code(&self) -> ErrorCode {
+        match self {
+            Self::WholeAnswer | Self::NoProof(_) | Self::Receipt(ReceiptError::Malformed(_)) => {
+                ErrorCode::ProofUnreadable
+            }
+            Self::Disclosure(error) => error.code(),
+            _ => ErrorCode::ReceiptInvalid,
+        }
+    }
+}
+
+/// The fields that tell the kinds of file apart.
+#[derive(Default, Deserialize)]
+struct Kind {
+    #[serde(default)]
+    schema: String,
+    receipt: Option<IgnoredAny>,
+}
+
+impl ProofFile {
+    /// Reads a proof file. [`ProofFile::verify`] checks it.
+    ///
+    /// # Errors
+    /// If the text is no proof, or not exactly in the form of its kind.
+    pub fn from_json(text: &str) -> Result<Self, ProofFileError> {
+        let text = text.trim_start_matches('\u{feff}');
+        let Kind { schema, receipt } = serde_json::from_str(text).unwrap_or_default();
+        Ok(match schema.as_str() {
+            Disclosure::SCHEMA => Self::Disclosure(Disclosure::from_json(text)?),
+            _ if receipt.is_some() => return Err(ProofFileError::WholeAnswer),
+            Expiry::SCHEMA => Self::Expiry(Expiry::from_json(text)?),
+            StateProof::SCHEMA => Self::State(StateProof::from_json(text)?),
+            KeyProof::SCHEMA => Self::Key(KeyProof::from_json(text)?),
+            other if other.starts_with("quorate.") && other != Receipt::SCHEMA => {
+                return Err(ProofFileError::NoProof(schema));
+            }
+            _ => match Receipt::from_json(text) {
+                Err(_) if has_other_result(text) => return Err(ProofFileError::OtherResult),
+                receipt => Self::Receipt(receipt?),
+            },
+        })
+    }
+
+    /// The ledger that the file names.
+    pub fn ledger(&self) -> LedgerId {
+        self.block().0.ledger
+    }
+
+    fn block(&self) -> (&Header, &BlockCertificate, &[Handover]) {
+        match self {
+            Self::Receipt(receipt) | Self::Disclosure(Disclosure { receipt, .. }) => {
+                (&receipt.header, &receipt.certificate, &receipt.handovers)
+            }
+            Self::Expiry(Expiry { state, handovers, .. })
+            | Self::State(StateProof { state, handovers, .. })
+            | Self::Key(KeyProof { state, handovers, .. }) => (&state.header, &state.certificate, handovers),
+        }
+    }
+
+    /// Verifies the proof against the genesis. `sealed_on` is as for [`Disclosure::verify`].
+    ///
+    /// # Errors
+    /// Returns the error from the first check that fails.
+    pub fn verify(self, trust: &TrustRoot, sealed_on: &[LedgerId]) -> Result<VerifiedProof, ProofFileError> {
+        let (header, certificate, handovers) = self.block();
+        let (header, epoch, handovers) = (header.clone(), certificate.epoch, handovers.to_vec());
+        let (signers, facts) = match self {
+            Self::Receipt(receipt) => {
+                let verified = receipt.verify(trust)?;
+                (verified.signers.clone(), Facts::Receipt(receipt, verified))
+            }
+            Self::Expiry(expiry) => {
+                let verified = expiry.verify(trust)?;
+                (verified.signers.clone(), Facts::Expiry(expiry, verified))
+            }
+            Self::State(proof) => (proof.verify(trust)?, Facts::State(proof)),
+            Self::Key(proof) => {
+                proof.verify(trust).map(|(rights, signers)| (signers, Facts::Rights(rights)))?
+            }
+            Self::Disclosure(disclosure) => {
+                let verified = disclosure.verify(trust, sealed_on)?;
+                (verified.receipt.signers.clone(), Facts::Disclosure(disclosure.value, verified))
+            }
+        };
+        let followed = following(trust, &handovers)?;
+        let trust = followed.as_ref().unwrap_or(trust);
+        let members = trust.members_of(epoch).unwrap_or_else(|| trust.members());
+        let signed_by =
+            signers.iter().filter_map(|signer| Some(members.get(*signer)?.name.clone())).collect();
+        Ok(VerifiedProof { facts, header, signed_by, needed: members.quorums().strong() })
+    }
+}
+
+fn has_other_result(text: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Parts {
+        transaction: String,
+        result: String,
+    }
+    let ids = || {
+        let parts: Parts = serde_json::from_str(text).ok()?;
+        let transaction = Transaction::from_signed_bytes(&hex::decode(parts.transaction).ok()?).ok()?;
+        let (id, _) = TransactionResult::from_leaf_bytes(&hex::decode(parts.result).ok()?).ok()?;
+        Some((id, quorate_crypto::transaction_id(&transaction)))
+    };
+    ids().is_some_and(|(of_result, of_transaction)| of_result != of_transaction)
+}
