@@ -7,6 +7,8 @@ mod convert;
 mod endpoint;
 pub mod raises;
 pub mod roles;
+#[cfg(feature = "server")]
+pub mod server;
 mod tls_files;
 
 /// Generated from `proto/quorate/v1/ledger.proto`.

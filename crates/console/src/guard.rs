@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use std::net::{Ipv4Addr, Ipv6Addr};
+use quorate_api::server::Host;
 use std::sync::Arc;
 use subtle::ConstantTimeEq;
 
@@ -44,7 +44,7 @@ fn refusal(path: &str, headers: &HeaderMap, secret: &str) -> Option<&'static str
         [value] => value.to_str().ok(),
         _ => None,
     };
-    let Some(host) = only("host").filter(|host| is_loopback(host)) else {
+    let Some(host) = only("host").filter(|host| Host::of(host) == Host::ThisMachine) else {
         return Some("its Host is neither localhost nor a loopback address");
     };
     if headers.contains_key("origin") && only("origin") != Some(&format!("http://{host}")) {
@@ -53,33 +53,4 @@ fn refusal(path: &str, headers: &HeaderMap, secret: &str) -> Option<&'static str
     let has_secret = only("x-quorate-secret").unwrap_or_default().as_bytes().ct_eq(secret.as_bytes());
     (path.starts_with("/api") && !bool::from(has_secret))
         .then_some("its secret is missing or wrong; each start of the console has a new one")
-}
-
-/// Any port is accepted, because a tunnel may forward another one.
-fn is_loopback(host: &str) -> bool {
-    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
-    let name = name.map_or(host, |(name, _)| name);
-    match name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        Some(ip) => ip.parse().is_ok_and(|ip: Ipv6Addr| ip.is_loopback()),
-        None => {
-            name.eq_ignore_ascii_case("localhost") || name.parse().is_ok_and(|ip: Ipv4Addr| ip.is_loopback())
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_loopback;
-
-    #[test]
-    fn only_names_of_this_machine_are_hosts() {
-        for host in ["localhost", "LOCALHOST:80", "127.0.0.1:7000", "127.3.2.1", "[::1]", "[::1]:7000"] {
-            assert!(is_loopback(host), "{host}");
-        }
-        for host in
-            ["", "localhost.example", "127.0.0.1.example:80", "0.0.0.0", "a@localhost", "localhost:a", "[::]"]
-        {
-            assert!(!is_loopback(host), "{host}");
-        }
-    }
 }

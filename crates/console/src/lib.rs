@@ -27,15 +27,18 @@ mod verdict;
 pub use advisor::{Advisor, Members, Observation, Polled};
 use axum::Router;
 use axum::routing::{get, post};
-use axum::serve::ListenerExt;
 use cluster::Cluster;
 use controls::Controls;
+use quorate_api::server::{self, Limits};
 use quorate_client::ClientError;
 use quorate_client::relay::Relay;
 use quorate_testnet::Testnet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpListener;
+
+/// A browser opens six.
+const MAX_CONNECTIONS: usize = 256;
 
 /// Serves the ledger of `relay` on `listener`, a loopback port, until the runtime ends. The page is at
 /// `/#SECRET`. It can stop and start the replicas of `testnet`, which comes with its directory.
@@ -61,8 +64,7 @@ pub fn start(
     if let Some(controls) = cluster.controls.clone() {
         tokio::spawn(controls.keep_current(cluster.demand.clone()));
     }
-    let listener = listener.tap_io(|tcp| drop(tcp.set_nodelay(true)));
-    tokio::spawn(axum::serve(listener, routes(cluster, secret)).into_future());
+    tokio::spawn(server::listen(listener, routes(cluster, secret), Limits::MODEST, MAX_CONNECTIONS));
     Ok(())
 }
 

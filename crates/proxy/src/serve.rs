@@ -8,6 +8,7 @@ mod unsent;
 
 pub(crate) use connection::{Connection, Refusals};
 pub use health::Health;
+pub use quorate_api::server::Stream;
 
 use crate::Store;
 use axum::Router;
@@ -15,22 +16,18 @@ use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::http::{Method, StatusCode};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
-use hyper::service::{Service, service_fn};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use quorate_api::server::{self, Host, Limits};
+use std::future::pending;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use unsent::Unsent;
@@ -109,11 +106,6 @@ impl fmt::Debug for Listener {
         f.debug_struct("Listener").field("address", &self.address).finish_non_exhaustive()
     }
 }
-
-/// A connection. As a trait object, it lets all kinds share one copy of hyper's code.
-pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// Runs a server's side of TLS on a new connection, within a limited time. If it refuses the client, it
 /// gives the reason to its second argument.
@@ -238,26 +230,23 @@ async fn accept(mut listener: Listener, routes: Router, max_unsent: usize) {
 }
 
 async fn converse(stream: Box<dyn Stream>, connection: Connection, routes: Router, unsent: Arc<Unsent>) {
-    let (routes, (account, closed)) = (TowerToHyperService::new(routes), unsent.open());
-    let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
+    let (account, closed) = unsent.open();
+    let counted = from_fn(move |mut request: Request, next: Next| {
         let account = account.clone();
         request.extensions_mut().insert(connection.clone());
-        routes.call(request).map_ok(|response: Response| response.map(|body| account.count(body)))
+        async move { next.run(request).await.map(|body| account.count(body)) }
     });
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIME);
-    let mut http2 = builder.http2();
-    http2.timer(TokioTimer::new()).max_concurrent_streams(MAX_STREAMS);
-    // A client may cancel all its calls while the proxy is slow. By default, 20 end the connection. So do
-    // 1,024 late messages for calls that the proxy has ended.
-    http2.max_pending_accept_reset_streams(MAX_STREAMS as usize);
-    http2.max_local_error_reset_streams(MAX_STREAMS as usize);
-    http2.initial_connection_window_size(CONNECTION_WINDOW);
-    http2.keep_alive_interval(PING_EVERY).keep_alive_timeout(PING_EVERY);
+    let limits = Limits {
+        header_time: HEADER_TIME,
+        keep_alive: true,
+        calls: MAX_STREAMS,
+        windows: [1 << 20, CONNECTION_WINDOW],
+        ping: [PING_EVERY; 2],
+    };
+    // A layer on `routes` itself would copy each of them for each connection.
+    let routes = Router::new().fallback_service(routes).layer(counted);
     tokio::select! {
-        served = builder.serve_connection(TokioIo::new(authority::Mended::new(stream)), service) => if let Err(error) = served {
-            tracing::debug!(%error, "a client's connection failed");
-        },
+        () = server::serve(Box::new(authority::Mended::new(stream)), routes, limits, Box::pin(pending())) => {}
         _ = closed => {}
     }
 }
@@ -282,10 +271,7 @@ async fn guard(State(any_host): State<bool>, request: Request, next: Next) -> Re
 }
 
 fn is_this_machine(authority: &Authority) -> bool {
-    let host = authority.host();
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost")
-        || address.is_ok_and(|address| address.to_canonical().is_loopback())
+    Host::of(authority.host()) == Host::ThisMachine
 }
 
 #[cfg(test)]

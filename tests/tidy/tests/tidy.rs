@@ -32,10 +32,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("load", "types client"),
     ("proxy", "types crypto ledger proof api client"),
     ("sql", "types crypto codec ledger proof"),
-    ("console", "types proof client testnet"),
+    ("console", "types proof api client testnet"),
     (
         "cli",
-        "console testnet load proxy sql node client proof storage ledger sandbox types crypto custody system",
+        "console testnet load proxy sql node client api proof storage ledger sandbox types crypto custody system",
     ),
     ("examples", "crypto client"),
     ("test-signer", "types crypto"),

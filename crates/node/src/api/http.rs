@@ -18,8 +18,8 @@ use axum::http::{HeaderMap, Method, StatusCode, Version, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use json::problem::Problem;
+use quorate_api::server::Host;
 use quorate_pbft::ReplicaStatus;
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -58,16 +58,12 @@ async fn by_address(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).map(|host| host.to_str());
     let is_exempt = (request.version() == Version::HTTP_2 && is_grpc(request.headers()))
         || PROBES.contains(&request.uri().path().trim_end_matches('/'));
-    if is_exempt || host.is_none_or(|host| host.is_ok_and(is_address)) {
+    if is_exempt
+        || host.is_none_or(|host| host.is_ok_and(|host| host.is_empty() || Host::of(host) != Host::Name))
+    {
         return next.run(request).await;
     }
     Problem::forbidden("use the IP address of this replica, or localhost").into_response()
-}
-
-fn is_address(host: &str) -> bool {
-    let name =
-        host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
-    name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || name.is_empty() || name == "localhost"
 }
 
 /// Whether a request is gRPC. A gRPC request must be answered with a gRPC status, even when the

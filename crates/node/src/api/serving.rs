@@ -14,15 +14,12 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::serve::Listener;
 use axum::{Extension, Router};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
+use quorate_api::server::{self, Limits, Stream};
 use std::future::pending;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
 /// How often the node sends a ping over an idle HTTP/2 connection, and how long the answer may
@@ -39,9 +36,6 @@ const CALL_WINDOW: u32 = 1 << 20;
 /// How long the node keeps a spare connection open. Once clients have reached the connection limit,
 /// the node accepts a few spare connections, which only health probes may use.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
-/// How long a connection may take to finish its calls after the server has ended. A client that does
-/// not read would otherwise keep its answers in memory for ever.
-const FINISH_LIMIT: Duration = Duration::from_secs(30);
 /// The paths that health probes request.
 pub(crate) const PROBES: [&str; 4] = ["/livez", "/readyz", "/metrics", "/grpc.health.v1.Health/Check"];
 
@@ -79,11 +73,6 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     drop(stop);
 }
 
-/// A connection with or without TLS. As a trait object, it lets both share one copy of hyper's code.
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
 async fn serve_one(
     connection: Box<dyn Stream>,
     only_probes: bool,
@@ -99,34 +88,23 @@ async fn serve_one(
         Some(caller) => app.layer(middleware::from_fn_with_state(caller, access_log::record)),
         None => app,
     };
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(idle).keep_alive(!only_probes);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .max_concurrent_streams(CALLS_PER_CONNECTION)
-        // A client may cancel all its calls while the node is slow. By default, 20 end the connection.
-        .max_pending_accept_reset_streams(CALLS_PER_CONNECTION as usize)
-        .initial_stream_window_size(CALL_WINDOW)
-        .initial_connection_window_size(2 * CALL_WINDOW)
-        .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_LIMIT);
-    let serving = builder.serve_connection(TokioIo::new(connection), TowerToHyperService::new(app));
-    let mut serving = pin!(serving);
+    let limits = Limits {
+        header_time: idle,
+        keep_alive: !only_probes,
+        calls: CALLS_PER_CONNECTION,
+        windows: [CALL_WINDOW, 2 * CALL_WINDOW],
+        ping: [PING_INTERVAL, PING_LIMIT],
+    };
+    // Nothing is ever sent on `stopped`. The channel closes when `serve` ends.
+    let stop = Box::pin(async move { _ = stopped.changed().await });
     let over = async { if only_probes { tokio::time::sleep(PROBE_LIMIT).await } else { pending().await } };
     tokio::select! {
-        _ = serving.as_mut() => return,
-        () = over => return,
+        () = server::serve(connection, app, limits, stop) => {}
+        () = over => {}
         () = account.must_close() => {
             tracing::debug!(event = "api_reader_dropped", "closing a connection whose client does not read");
-            return;
         }
-        // Nothing is ever sent on `stopped`. This branch runs when the channel closes, which
-        // happens when `serve` ends.
-        _ = stopped.changed() => {}
     }
-    serving.as_mut().graceful_shutdown();
-    let _ = tokio::time::timeout(FINISH_LIMIT, serving).await;
 }
 
 /// Answers every request with an error, except health probes and requests for metrics. The node

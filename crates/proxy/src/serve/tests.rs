@@ -1,6 +1,6 @@
 use super::*;
 use axum::routing::get;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 async fn serve(address: &str, is_shared: bool) -> Address {
     let listener = Listener::bind(&address.parse().unwrap()).await.unwrap();

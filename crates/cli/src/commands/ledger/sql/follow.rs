@@ -11,6 +11,7 @@ use crate::progress::Steps;
 use crate::runtime;
 use crate::schema::Typed;
 use clap::Args;
+use quorate_api::server::{self, Limits};
 use quorate_client::Client;
 use quorate_sql::{Follower, LedgerCopy, Location};
 use quorate_types::Seq;
@@ -23,6 +24,8 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use utoipa::ToSchema;
 
+/// How many connections the port of --metrics takes. The database needs file descriptors too.
+const MAX_PROBES: usize = 64;
 /// How often a quorum is asked for the newest block.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(5);
 /// While it catches up, a follower commits only if it is full, or no block has come for this long.
@@ -107,7 +110,7 @@ async fn connect(context: &Context, asked: &Follow, health: &Health) -> Result<(
             .await
             .map_err(|error| Failure::listen("tcp", address, &error))?;
         served = listener.local_addr().ok();
-        tokio::spawn(axum::serve(listener, health.routes()).into_future());
+        tokio::spawn(server::listen(listener, health.routes(), Limits::MODEST, MAX_PROBES));
     }
     Ok((context.client(None).await?, served))
 }
