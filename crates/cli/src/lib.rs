@@ -25,6 +25,17 @@
 //!     quorate::main_with(vec![Arc::new(Counter)])
 //! }
 //! ```
+//!
+//! # Where to find
+//!
+//! - **Who audits a copy of the ledger?** `audit.rs`. `quorate verify` prints its report.
+//! - **Why does a watch with a cursor lose nothing?** `watch/feed.rs` stores its position only after a
+//!   delivery, and `guarded/turn.rs` makes a command wait for one that a killed watch has left.
+//! - **Where is a command?** In `commands`, in the group that `quorate --help` shows. For
+//!   example, `commands/ledger/kv.rs` holds the arguments, the code and the JSON schemas of
+//!   `quorate kv`, and `commands/ledger.rs` lists the command with its summary.
+//! - **How does a command write JSON, or a file?** A new document is a struct that derives its schema
+//!   (`schema/typed.rs`). Keys, certificates and proofs go through `safe_files.rs`.
 
 // `println!` and `eprintln!` panic if the line cannot be written. Use the module `output` instead
 // of these macros.

@@ -68,6 +68,22 @@
 //! [`Client::writer`] joins many writes into few transactions, [`Client::lock`] takes a lock,
 //! [`Client::blocks`] streams all blocks, and [`Client::with_timeout`] sets a timeout for a single
 //! call. The crate logs with `tracing`. The folder `examples` has complete programs.
+//!
+//! # Where to find
+//!
+//! - **How does a command know what it signs?** `client/access/lists.rs` collects a list
+//!   from several gateways, and proves its entries. `client/access/governance/recent.rs` decides how new the
+//!   proofs must be.
+//! - **How do joined writes keep their order?** `writer/queue.rs` holds a write back while
+//!   its key or topic is in flight. After an unknown or refused outcome, nothing leaves until
+//!   `writer/settle.rs` has proof that the transaction cannot execute later.
+//! - **Why can a slow gateway not hold a watch?** `read/blocks.rs` lets another gateway race
+//!   against it. `gateways/meter.rs` tells a slow link from a stalled answer.
+//! - **How do a client's watches share one subscription?** See `read/following.rs`.
+//! - **Who proves a single block, or the author of an entry?** `read/certified.rs` and
+//!   `read/authors.rs`.
+//! - **How does a client follow the members?** `gateways/follower.rs` asks for them and checks
+//!   the proof. `gateways/addresses.rs` decides which addresses to use.
 
 #![warn(missing_docs)]
 

@@ -25,6 +25,10 @@
 //! 6. [`machine`] applies the changes to the [`state`], and seals the [`block`].
 //!
 //! Labels such as (C1) in the comments refer to clauses of `docs/internals/protocol.md`.
+//!
+//! # Where to find
+//!
+//! - **How do clients and operators change?** `change_access` (`governance/access.rs`).
 
 pub mod admission;
 pub mod application;

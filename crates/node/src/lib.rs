@@ -13,6 +13,14 @@
 //! The folders form layers, from top to bottom: `api`, `startup`, `pipeline`, `diagnostics`. A
 //! layer imports only from the layers below it. The protocol itself is in `quorate-pbft`; the
 //! simulator runs the same code.
+//!
+//! # Where to find
+//!
+//! - **How does a read over HTTP become current?** `pipeline/marks.rs` collects the marks of a
+//!   quorum over the peer links, and `api/http/json/freshness.rs` picks a certified state.
+//! - **Who records votes and view changes for `GetActivity`?** `diagnostics/activity.rs`. The
+//!   core thread gives it the verified messages of peers, and `pipeline/dispatch.rs` the
+//!   replica's own as they leave.
 
 // `println!` and `eprintln!` panic if they cannot write, so this crate must not use them.
 #![deny(clippy::print_stderr, clippy::print_stdout)]

@@ -74,6 +74,14 @@
 //! - **Who admits a transaction:** the host in `quorate-engine`, which checks the transaction
 //!   against the executed state. [`RequestPool::insert`](normal::request_pool::RequestPool::insert)
 //!   only enforces quotas.
+//!
+//! # Where to find
+//!
+//! - **Who ends a view?** `start_view_change` (`view/view_change.rs`), usually called by
+//!   `consider_view_change`.
+//! - **What is durable before a COMMIT leaves?** The batch, the prepared certificate and the COMMIT:
+//!   see `advance_prepared` (`normal/agreement.rs`). `release` (`outbox.rs`) syncs
+//!   them.
 
 #![allow(rustdoc::private_intra_doc_links)]
 

@@ -3,6 +3,11 @@
 //!
 //! This crate uses no network and no clock, and reads no file but the genesis. A [`TrustRoot`] is a
 //! checked genesis, against which receipts, proofs and certificates are verified.
+//!
+//! # Where to find
+//!
+//! - **What does a receipt prove?** It proves that a block contains the transaction and its result, and
+//!   that a quorum signed this block or a descendant (`receipt.rs`).
 
 #![warn(missing_docs)]
 

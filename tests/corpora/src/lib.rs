@@ -1,6 +1,6 @@
 //! The fuzz targets. Each target is a function that takes arbitrary bytes and panics if a property
-//! is violated. `fuzz/` runs the targets with libFuzzer. The tests of this package run the targets
-//! without a fuzzer, on the files in `fuzz/corpus` and on mutations of those files.
+//! is violated. `tests/fuzz/` runs the targets with libFuzzer. The tests of this package run the targets
+//! without a fuzzer, on the files in `tests/fuzz/corpus` and on mutations of those files.
 //!
 //! | target | input | property |
 //! |---|---|---|

@@ -9,7 +9,7 @@ use quorate_types::{LedgerId, Operation, OperationOutput, Operations, Transactio
 use std::sync::LazyLock;
 
 /// A value for the reader [`SECRET`], by the author [`SECRET`], under the key `k` of [`LEDGER`].
-const VALID: &[u8] = include_bytes!("../../../fuzz/corpus/sealed/valid");
+const VALID: &[u8] = include_bytes!("../../fuzz/corpus/sealed/valid");
 const SECRET: [u8; 32] = [1; 32];
 const LEDGER: LedgerId = LedgerId([2; 32]);
 
@@ -47,8 +47,8 @@ pub fn sealed(bytes: &[u8]) {
 /// A disclosure has one text, and none verifies that shows another value than that of the corpus.
 pub fn disclosure(bytes: &[u8]) {
     static KNOWN: LazyLock<(Disclosure, TrustRoot)> = LazyLock::new(|| {
-        let genesis = genesis_file::parse(include_str!("../../../fuzz/corpus/disclosure/genesis.toml"));
-        let known = Disclosure::from_json(include_str!("../../../fuzz/corpus/disclosure/valid.json"));
+        let genesis = genesis_file::parse(include_str!("../../fuzz/corpus/disclosure/genesis.toml"));
+        let known = Disclosure::from_json(include_str!("../../fuzz/corpus/disclosure/valid.json"));
         let (known, trust) =
             (known.expect("a disclosure"), TrustRoot::from_genesis(genesis.expect("a genesis")));
         let trust = trust.expect("a valid genesis");

@@ -1,4 +1,4 @@
-//! Checks that ARCHITECTURE.md mentions only files that exist.
+//! Checks that ARCHITECTURE.md and the headers of crates mention only files that exist.
 
 use std::path::{Path, PathBuf};
 
@@ -19,6 +19,22 @@ fn every_file_that_the_architecture_names_exists() {
         let exists = root.join(file).exists() || root.join("crates").join(file).exists();
         assert!(exists, "{file} does not exist");
     }
+}
+
+#[test]
+fn every_file_that_a_header_points_to_exists() {
+    let mut count = 0;
+    for folder in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates")).unwrap() {
+        let folder = folder.unwrap().path().join("src");
+        let text = std::fs::read_to_string(folder.join("lib.rs")).unwrap_or_default();
+        let answers =
+            text.split_once("# Where to find").map_or("", |(_, rest)| rest.split("\n\n").next().unwrap());
+        for file in named_files(answers) {
+            assert!(folder.join(file).exists(), "{} lacks {file}", folder.display());
+            count += 1;
+        }
+    }
+    assert!(count > 15, "{count}");
 }
 
 /// The node's source folders, from the highest layer to the lowest. A folder must not import from

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 /// Frozen copies of released files, inputs of fuzzers, and this file, whose examples are broken on
 /// purpose.
 const UNCHECKED: [&str; 4] =
-    ["tests/cluster/promises/installed", "tests/ledgers", "fuzz/corpus", "tests/tidy/tests/links.rs"];
+    ["tests/cluster/promises/installed", "tests/ledgers", "tests/fuzz/corpus", "tests/tidy/tests/links.rs"];
 
 /// The text files of a source tree.
 struct Tree {

@@ -34,7 +34,7 @@ async function knownLedger() {
 }
 const known = await knownLedger();
 /** A sample's first byte is for the fuzzer. */
-const kept = async (name) => (await readFile(new URL(`fuzz/corpus/receipt/${name}`, REPOSITORY))).subarray(1);
+const kept = async (name) => (await readFile(new URL(`tests/fuzz/corpus/receipt/${name}`, REPOSITORY))).subarray(1);
 
 test("a receipt tells what it proves, and each step", async () => {
   const proven = await verifyProof(plain, file.genesis);

@@ -1,6 +1,8 @@
 //! `quorate tx bench`: measures throughput and latency, from signing to the *verified* receipt.
 
 mod floor;
+mod load;
+mod measured;
 mod report;
 
 use crate::checks::{application, has_keys};
@@ -9,9 +11,10 @@ use crate::failure::{Failure, Result};
 use crate::options::{duration, size};
 use crate::schema::Document;
 use clap::Args;
+use load::{Load, READ_KEYS, closed_loop, open_loop, read_key, writer_loop};
+use measured::Measured;
 use quorate_client::{Client, Operation, Operations, Session, v1};
 use quorate_crypto::Ed25519Signer;
-use quorate_load::{Load, Measured, READ_KEYS, closed_loop, open_loop, read_key, writer_loop};
 use quorate_types::{ErrorCode, RegistryMode};
 use report::Replicas;
 use std::ffi::OsString;

@@ -2,12 +2,12 @@
 
 use super::Bench;
 use super::floor::Floor;
+use super::measured::Measured;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::safe_files;
 use hdrhistogram::Histogram;
 use quorate_client::v1;
-use quorate_load::Measured;
 use quorate_types::{ErrorCode, Quorums};
 use serde_json::{Value, json};
 use std::path::Path;

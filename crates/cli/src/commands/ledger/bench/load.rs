@@ -1,10 +1,7 @@
 //! The load generator of `quorate tx bench`: clients that write or read in a closed or an open loop,
 //! and what they measure.
 
-mod measured;
-
-use measured::Done;
-pub use measured::Measured;
+use super::measured::{Done, Measured};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{Client, ClientError, Freshness, Operation, Operations, Outcome, Writer};
 use quorate_types::{ErrorCode, StateKey};
@@ -16,28 +13,28 @@ use tokio::task::{JoinHandle, JoinSet};
 /// process itself would become the bottleneck.
 const OPEN_LOOP_IN_FLIGHT: usize = 1_000;
 /// The number of keys that reading clients read.
-pub const READ_KEYS: u64 = 64;
+pub(super) const READ_KEYS: u64 = 64;
 
 /// One client of the benchmark. It writes only keys or topics whose names begin with its own
 /// prefix.
 #[derive(Debug)]
-pub struct Load {
-    pub client: Client,
-    pub prefix: String,
+pub(super) struct Load {
+    pub(super) client: Client,
+    pub(super) prefix: String,
     /// The size of each value, in bytes.
-    pub size: usize,
+    pub(super) size: usize,
     /// Appends this many values to a topic in each transaction, instead of putting one key.
-    pub appends: Option<usize>,
+    pub(super) appends: Option<usize>,
     /// Sends this payload, instead of operations of `kv`.
-    pub payload: Option<Vec<u8>>,
+    pub(super) payload: Option<Vec<u8>>,
     /// The application or contract that gets `payload`.
-    pub app: String,
+    pub(super) app: String,
     /// Reads at this consistency level (`current`, `proven` or `local`), instead of writing.
-    pub reads: Option<String>,
+    pub(super) reads: Option<String>,
 }
 
 /// The key of the read with this number. The caller must give each of these keys a value.
-pub fn read_key(number: u64) -> Vec<u8> {
+pub(super) fn read_key(number: u64) -> Vec<u8> {
     format!("bench/read/{}", number % READ_KEYS).into_bytes()
 }
 
@@ -95,13 +92,13 @@ impl Load {
 
 /// Starts a closed loop: each client sends its next transaction when its previous one has finished.
 /// The task ends when the last one has.
-pub fn closed_loop(loads: Vec<Load>, measured: Arc<Measured>) -> JoinHandle<()> {
+pub(super) fn closed_loop(loads: Vec<Load>, measured: Arc<Measured>) -> JoinHandle<()> {
     closed(loads, None, measured)
 }
 
 /// Starts a loop in which all clients put their keys through `writer`: an open loop if there is an
 /// `interval`, and otherwise a closed one. Of each load, only `prefix` and `size` count.
-pub fn writer_loop(
+pub(super) fn writer_loop(
     loads: Vec<Load>,
     writer: Writer,
     interval: Option<Duration>,
@@ -133,7 +130,7 @@ fn closed(loads: Vec<Load>, writer: Option<Writer>, measured: Arc<Measured>) -> 
 /// Starts an open loop, which sends a transaction every `interval`, without waiting for the outcomes
 /// of earlier ones. If too many transactions are in flight, the next one waits, and its latency
 /// includes that wait.
-pub fn open_loop(loads: Vec<Load>, interval: Duration, measured: Arc<Measured>) -> JoinHandle<()> {
+pub(super) fn open_loop(loads: Vec<Load>, interval: Duration, measured: Arc<Measured>) -> JoinHandle<()> {
     open(loads, None, interval, measured)
 }
 

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The place of a successful write in its transaction.
-pub(crate) enum Done {
+pub(super) enum Done {
     /// The first or only write of a transaction, or a read.
     First,
     Follower,
@@ -16,21 +16,21 @@ pub(crate) enum Done {
 
 /// The measurements of all clients together.
 #[derive(Debug)]
-pub struct Measured {
+pub(super) struct Measured {
     /// Latencies in microseconds. In an open-loop benchmark, which sends at a fixed rate, a latency
     /// is measured from the scheduled send time, even if the transaction was sent late.
-    pub latencies: Mutex<Histogram<u64>>,
-    pub committed: AtomicU64,
+    pub(super) latencies: Mutex<Histogram<u64>>,
+    pub(super) committed: AtomicU64,
     /// How many of the committed writes followed another write in their transaction.
     followers: AtomicU64,
     others: Mutex<BTreeMap<Option<ErrorCode>, u64>>,
-    pub from: Instant,
-    pub until: Instant,
+    pub(super) from: Instant,
+    pub(super) until: Instant,
 }
 
 impl Measured {
     /// Measures for `duration`, beginning after `warmup`.
-    pub fn new(warmup: Duration, duration: Duration) -> Self {
+    pub(super) fn new(warmup: Duration, duration: Duration) -> Self {
         let from = Instant::now() + warmup;
         Self {
             latencies: Mutex::new(
@@ -46,13 +46,13 @@ impl Measured {
     }
 
     /// Number of transactions that did not commit, by reason.
-    pub fn others(&self) -> MutexGuard<'_, BTreeMap<Option<ErrorCode>, u64>> {
+    pub(super) fn others(&self) -> MutexGuard<'_, BTreeMap<Option<ErrorCode>, u64>> {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Number of transactions that committed. With a writer, `committed` counts writes, of which
     /// several share a transaction.
-    pub fn transactions(&self) -> u64 {
+    pub(super) fn transactions(&self) -> u64 {
         let committed = self.committed.load(Ordering::Relaxed);
         // The first write of the only transaction may belong to the warm-up.
         committed.saturating_sub(self.followers.load(Ordering::Relaxed)).max(committed.min(1))
@@ -60,7 +60,7 @@ impl Measured {
 
     /// Records a transaction that was scheduled for `due` and has just finished. Counts only what
     /// finishes between `self.from` and `self.until`. Behind a long backlog, all of that was due earlier.
-    pub(crate) fn record(&self, due: Instant, done: Result<Done, Option<ErrorCode>>) {
+    pub(super) fn record(&self, due: Instant, done: Result<Done, Option<ErrorCode>>) {
         let now = Instant::now();
         if now < self.from || now > self.until {
             return;
