@@ -84,6 +84,8 @@ pub(super) struct Judge<'p> {
     patience: u64,
     /// How long a write may wait without being late.
     late: u64,
+    /// What that grows by in later views. A write may expire there before it is late, and its successor starts anew.
+    renewal: u64,
     began: u64,
     now: u64,
     term: Term,
@@ -98,9 +100,11 @@ impl<'p> Judge<'p> {
         let (unit, now) = (plan.unit_ms(), now_ms(cluster));
         // A plea can take a gateway's credit, and a write then waits for that one first.
         let has_pleas = plan.moves().any(|one| matches!(one.tactic, Tactic::Plead(_) | Tactic::Plant { .. }));
+        let expires = plan.clients.iter().any(|client| client.valid_ms < HORIZON * unit);
         Self {
             plan,
             late: unit * if has_pleas { 10 } else { 5 },
+            renewal: if expires { 2 * unit } else { 0 },
             correct: plan.correct().into_iter().map(ReplicaId::new).collect(),
             unit,
             patience: (20 * unit).max(plan.view_timeout_max_ms * 5 / 2),
@@ -128,7 +132,8 @@ impl<'p> Judge<'p> {
         self.now = now_ms(cluster);
         let wait = waits_since.map_or(0, |since| self.now - since);
         let each = self.patience + self.late + self.plan.view_timeout_max_ms;
-        self.measure(Harm::TotalWait, wait, self.plan.faulty.len() as u64 * each);
+        let faulty = self.plan.faulty.len() as u64;
+        self.measure(Harm::TotalWait, wait, faulty * each + faulty.saturating_sub(1) * self.renewal);
 
         if let Some(view) = self.running_view(cluster) {
             self.follow(cluster, view);
@@ -183,7 +188,8 @@ impl<'p> Judge<'p> {
         let time = self.correct.iter().filter_map(|member| cluster.ledger_time(*member)).max();
         let lag =
             (EPOCH_MS + self.now).saturating_sub(time.unwrap_or_default().0).min(self.now - self.term.began);
-        let (term, late) = (&mut self.term, self.late);
+        let late = self.late + if self.term.view > View::ZERO { self.renewal } else { 0 };
+        let term = &mut self.term;
         term.late_ms =
             if wait > late { term.late_ms + STEP_MS } else { term.late_ms.saturating_sub(STEP_MS / 10) };
         term.stale_ms = if lag > 8 * self.unit { term.stale_ms + STEP_MS } else { 0 };
