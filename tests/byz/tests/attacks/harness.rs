@@ -139,14 +139,6 @@ impl Net {
         self.honest.iter_mut().find(|(other, _)| *other == index).unwrap().1 = None;
     }
 
-    pub(crate) fn pause(&mut self, index: usize) {
-        signal(self.child(index), "-STOP");
-    }
-
-    pub(crate) fn resume(&mut self, index: usize) {
-        signal(self.child(index), "-CONT");
-    }
-
     /// Runs a Byzantine client that attacks one gateway, signing with a new key. One gateway is
     /// enough, because every member verifies all transactions anyway. Attacking all gateways would
     /// only overload the machine.
@@ -223,32 +215,30 @@ impl Net {
         }
     }
 
-    /// Tries to force a view change by pausing the primary. If the Byzantine member is primary,
-    /// pauses the next primary instead. The paused member resumes once another honest member has
-    /// reached a higher view, or after 4 seconds at the latest. The time limit is needed because
-    /// pausing the next primary may cause no view change: the Byzantine primary keeps running.
+    /// Pauses the primary until an honest member has reached a higher view. That may be the Byzantine member, which
+    /// could otherwise lead for ever, and never lie in another view change.
     pub(crate) fn force_view_change(&mut self, liar: usize) {
-        const PAUSE_LIMIT: Duration = Duration::from_secs(4);
+        // Longer than the longest view timeout.
+        const PAUSE_LIMIT: Duration = Duration::from_secs(10);
         let view = || self.endpoints().iter().filter_map(|one| position(one)).map(|status| status.view).max();
         let before = view().unwrap_or(0);
-        let members = self.honest.len() as u64 + 1;
-        let next = [before, before + 1].map(|view| usize::try_from(view % members).unwrap());
-        let victim = next.into_iter().find(|member| *member != liar).unwrap();
+        let primary = usize::try_from(before % (self.honest.len() as u64 + 1)).unwrap();
         let others: Vec<String> = self
             .honest
             .iter()
             .map(|(index, _)| *index)
             .zip(self.endpoints())
-            .filter(|(index, _)| *index != victim)
+            .filter(|(index, _)| *index != primary)
             .map(|(_, endpoint)| endpoint)
             .collect();
-        self.pause(victim);
+        let victim = if primary == liar { &mut self.liar.as_mut().unwrap().0 } else { self.child(primary) };
+        signal(victim, "-STOP");
         let start = Instant::now();
         let rose = |one: &String| position(one).is_some_and(|status| status.view > before);
         while start.elapsed() < PAUSE_LIMIT && !others.iter().any(rose) {
             std::thread::sleep(Duration::from_millis(20));
         }
-        self.resume(victim);
+        signal(victim, "-CONT");
     }
 
     /// Stops the Byzantine process, which must still be running.
