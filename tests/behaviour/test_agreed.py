@@ -280,7 +280,8 @@ def test_one_forging_stale_or_silent_gateway_stops_no_call(call, ledger, member,
             return in_parallel(lambda words: call(ledger, *words, via=gateways.addresses).value, expected)
 
     try:
-        found = in_parallel(attempt, (forge, be_stale, lambda _: ended.wait(10 * PATIENCE_S)))
+        # One fault at a time: with 21 proxies starting at once, no mock answered within the 2 s that a start allows.
+        found = [attempt(fault) for fault in (forge, be_stale, lambda _: ended.wait(10 * PATIENCE_S))]
     finally:
         ended.set()
-    assert list(found.values()) == [expected] * 3
+    assert found == [expected] * 3
