@@ -179,7 +179,13 @@ def test_a_gateway_cannot_change_a_role(sdk, ledger, holder, lie, request):
     with lying(ledger, LIES[lie]) as liars:
         # With only two gateways, the Rust client has to wait for the liar's list.
         via = [liars.addresses[0], *ledger.nodes[1 : 2 if sdk.name == "rust" else 4]]
-        assert rights(sdk, ledger, holder, via=via, key=holder)["roles"] == held and "GetAccess" in liars.requests
+
+        def asks_the_liar():
+            assert rights(sdk, ledger, holder, via=via, key=holder)["roles"] == held
+            return "GetAccess" in liars.requests
+
+        # A client that has found the liar slow asks the others first.
+        until(asks_the_liar)
         if sdk.name == "rust":
             assert sdk(ledger, "roles", via=via).value == roles
         with sdk.client(ledger, via=liars.addresses[: 4 if sdk.name == "javascript" else 1]) as alone:
