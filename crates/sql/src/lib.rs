@@ -35,3 +35,4 @@ pub use db::Location;
 pub use error::{Error, Result};
 pub use follower::{Block, Follower};
 pub use query::{At, Page};
+pub use scratch::Scratch;

@@ -26,19 +26,29 @@ struct Log {
     buffer: Vec<u8>,
 }
 
+/// A temporary place for the pages of a state.
 #[derive(Default)]
-pub(crate) struct Scratch(Mutex<Log>);
+pub struct Scratch(Mutex<Log>);
 
 impl Scratch {
-    /// Also returns an empty tree that keeps its pages there.
     pub(crate) fn new() -> (Arc<Self>, Tree) {
+        Self::with_sizes(TreeSizes { cache_bytes: CACHE_BYTES, ..TreeSizes::default() })
+    }
+
+    /// Also returns an empty tree that keeps its pages there.
+    pub fn with_sizes(sizes: TreeSizes) -> (Arc<Self>, Tree) {
         let scratch = Arc::new(Self::default());
-        let sizes = TreeSizes { cache_bytes: CACHE_BYTES, ..TreeSizes::default() };
         (scratch.clone(), Tree::empty_in(scratch, sizes))
     }
 
     fn log(&self) -> MutexGuard<'_, Log> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl std::fmt::Debug for Scratch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Scratch").finish_non_exhaustive()
     }
 }
 
