@@ -14,6 +14,7 @@ pub(crate) use event::{Event, Place};
 pub(crate) use feed::Feed;
 use quorate_client::{Client, PublicKey, VerifiedBlock};
 use quorate_types::ErrorCode;
+pub(crate) use source::Outage;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Args)]

@@ -86,10 +86,7 @@ impl LedgerCopy {
                 progress("history", seq, history);
             }
         } else if replay {
-            return Err(Error::Missing(format!(
-                "a replay needs all blocks, and the copy begins after block {}",
-                head.base
-            )));
+            return Err(Error::NoReplay(head.base.get()));
         }
         Ok(Report { head, header, keys, history, transactions, entries, incomplete_topics, first_incomplete })
     }

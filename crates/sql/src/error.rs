@@ -60,9 +60,20 @@ pub enum Error {
         /// What is wrong there.
         why: String,
     },
-    /// The copy lacks the block, the transaction or the time that was asked for.
+    /// The copy lacks the state at the block or the time that was asked for.
     #[error("{0}")]
     Missing(String),
+    /// The copy has no outcome at that place.
+    #[error("{why}")]
+    NoReceipt {
+        /// The block's height, and the position in it.
+        place: (u64, u32),
+        /// What the copy has instead.
+        why: String,
+    },
+    /// The copy begins after this block, so it cannot be replayed.
+    #[error("a replay needs all blocks, and the copy begins after block {0}")]
+    NoReplay(u64),
     /// The database does not accept the user's SQL.
     #[error("{0}")]
     Query(String),

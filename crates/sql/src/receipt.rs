@@ -25,9 +25,10 @@ impl LedgerCopy {
     /// If the database fails, the copy lacks the transaction or has it void, or the receipt would be wrong.
     pub fn receipt(mut self, trust: &TrustRoot, height: Seq, pos: u32) -> Result<Receipt> {
         let head = self.snapshot()?;
+        let missing = |why| Error::NoReceipt { place: (height.get(), pos), why };
         if height <= head.base || height > head.height {
             let first = head.base.next();
-            return Err(Error::Missing(format!(
+            return Err(missing(format!(
                 "the copy has the transactions of the blocks {first} to {}",
                 head.height
             )));
@@ -35,7 +36,7 @@ impl LedgerCopy {
         let (header, mut certificate) = self.block(height)?;
         if pos >= header.transaction_count {
             let count = header.transaction_count;
-            return Err(Error::Missing(format!("block {height} has {count} transactions, counted from 0")));
+            return Err(missing(format!("block {height} has {count} transactions, counted from 0")));
         }
         let (mut links, mut last) = (Vec::new(), header.clone());
         let certificate = loop {
@@ -57,7 +58,7 @@ impl LedgerCopy {
             signed.path(pos).zip(results.path(pos)).ok_or_else(malformed)?;
         let (_, transaction, result) = transactions.into_iter().nth(pos as usize).ok_or_else(malformed)?;
         if !result.is_outcome() {
-            return Err(Error::Missing(
+            return Err(missing(
                 "this copy of the transaction is void, so it has no outcome to prove".to_owned(),
             ));
         }

@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result, tls_fix};
+use crate::output::Output;
 use quorate_client::{Client, ClientError, Freshness, StateKey};
 use std::time::{Duration, Instant};
 
@@ -31,27 +32,38 @@ pub(super) async fn next_height(client: &Client) -> Result<u64> {
     Ok(newest.saturating_add(1))
 }
 
+/// When the user was last told that no gateway sends blocks, and with which advice.
+#[derive(Default)]
+pub(crate) struct Outage(Option<(Instant, Option<&'static str>)>);
+
+impl Outage {
+    /// Tells the user, unless that was just done. A problem with TLS does not pass by itself, so it is
+    /// reported even with `--quiet`. Returns the sentence.
+    pub(crate) fn note(&mut self, output: Output, why: &str) -> String {
+        let fix = tls_fix(why);
+        let text = format!("no gateway is sending blocks ({why}); trying again every second");
+        if self.0.is_none_or(|(at, known)| at.elapsed() >= REMINDER || (fix.is_some() && fix != known)) {
+            self.0 = Some((Instant::now(), fix));
+            match fix {
+                Some(fix) => output.loud().note(format!("{text}\n  fix: {fix}")),
+                None => output.note(&text),
+            }
+        }
+        text
+    }
+}
+
 /// Calls `next` and returns its result, retrying every second while no gateway is reachable.
-/// Nothing is lost: after the outage, the client's stream resumes where it stopped. A problem
-/// with TLS does not pass by itself, so it is reported even with `--quiet`.
+/// Nothing is lost: after the outage, the client's stream resumes where it stopped.
 pub(super) async fn after_outages<T>(
     context: &Context,
     mut next: impl AsyncFnMut() -> Result<T, ClientError>,
 ) -> Result<T> {
-    let mut noted: Option<(Instant, Option<&str>)> = None;
+    let mut outage = Outage::default();
     loop {
         match next().await {
             Err(ClientError::Unreachable(why)) => {
-                let fix = tls_fix(&why);
-                if noted.is_none_or(|(at, known)| at.elapsed() >= REMINDER || (fix.is_some() && fix != known))
-                {
-                    noted = Some((Instant::now(), fix));
-                    let text = format!("no gateway is sending blocks ({why}); trying again every second");
-                    match fix {
-                        Some(fix) => context.output.loud().note(format!("{text}\n  fix: {fix}")),
-                        None => context.output.note(text),
-                    }
-                }
+                outage.note(context.output, &why);
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             Err(error) if error.is_pruned() => {

@@ -110,12 +110,7 @@ pub(super) fn run(context: &Context, command: Sql) -> Result {
             let location = db.location(trust.ledger())?;
             let receipt = LedgerCopy::reader(&location, trust.ledger())
                 .and_then(|copy| copy.receipt(&trust, Seq::new(height), pos))
-                .map_err(|error| match failure(&location, error) {
-                    missing if missing.code == ErrorCode::NotFound => {
-                        missing.what(format!("the copy has no receipt for {height}.{pos}"))
-                    }
-                    other => other,
-                })?;
+                .map_err(|error| failure(&location, error))?;
             context
                 .output
                 .bytes_of(&Value::Null, (receipt.to_json().trim_end().to_owned() + "\n").as_bytes());

@@ -69,9 +69,6 @@ pub(super) fn run(context: &Context, asked: &Check) -> Result {
             Error::OtherLedger(_) | Error::Layout(_) => {
                 failure(&location, error).exiting(ErrorCode::LedgerInvalid.exit())
             }
-            Error::Missing(_) => failure(&location, error)
-                .what("the copy cannot be replayed")
-                .only_fix("leave out --replay; the other checks have passed"),
             other => failure(&location, other),
         })?;
     drop(steps);

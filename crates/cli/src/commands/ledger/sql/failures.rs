@@ -7,6 +7,7 @@ use quorate_sql::{Error, Location};
 use quorate_types::ErrorCode;
 
 const NEW_COPY: &str = "begin a new copy with another --db";
+const SEE_RANGE: &str = "see what it has: quorate sql query 'select base, height from head'";
 
 /// Why a follower has stopped.
 pub(super) enum Stop {
@@ -123,7 +124,17 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
         Error::Missing(_) => (
             ErrorCode::NotFound,
             "the copy does not reach that far".to_owned(),
-            "see what it has: quorate sql query 'select base, height from head'".to_owned(),
+            SEE_RANGE.to_owned(),
+        ),
+        Error::NoReceipt { place: (height, pos), .. } => (
+            ErrorCode::NotFound,
+            format!("the copy has no receipt for {height}.{pos}"),
+            SEE_RANGE.to_owned(),
+        ),
+        Error::NoReplay(_) => (
+            ErrorCode::NotFound,
+            "the copy cannot be replayed".to_owned(),
+            "leave out --replay; the other checks have passed".to_owned(),
         ),
         Error::Query(_) => (ErrorCode::BadInput, "the database refuses the SQL".to_owned(), "the views are state, changes, appends and activity, and a field is json->>'NAME': see quorate sql query --help".to_owned()),
         Error::NotAQuery => (

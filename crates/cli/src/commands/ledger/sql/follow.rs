@@ -10,6 +10,7 @@ use crate::failure::{Failure, Result};
 use crate::progress::Steps;
 use crate::runtime;
 use crate::schema::Typed;
+use crate::watch::Outage;
 use clap::Args;
 use quorate_api::server::{self, Limits};
 use quorate_client::Client;
@@ -174,7 +175,7 @@ impl Service<'_> {
         let Source { runtime, client, output } = self.source;
         let (first, mut blocks, mut steps) =
             (follower.height(), self.source.blocks(&follower), Steps::new(output));
-        let mut unconfirmed = VecDeque::new();
+        let (mut unconfirmed, mut outage) = (VecDeque::new(), Outage::default());
         while !IS_STOPPING.load(Ordering::Relaxed) {
             unconfirmed.extend(self.currents.try_iter());
             let wanted = unconfirmed.back().map_or(Seq::ZERO, |(height, _)| *height);
@@ -183,13 +184,11 @@ impl Service<'_> {
             let is_waiting = match next {
                 Some(Ok(block)) => {
                     follower.add(block, &client.trust())?;
-                    self.health.facts().obstacle = None;
+                    (self.health.facts().obstacle, outage) = (None, Outage::default());
                     follower.height() < wanted || !blocks.is_empty()
                 }
                 Some(Err(error)) if may_pass(&error) && !runtime.block_on(is_replaced(client)) => {
-                    self.hindered(format!(
-                        "no gateway is sending blocks ({error}); trying again every second"
-                    ));
+                    self.health.facts().obstacle = Some(outage.note(output, &error.to_string()));
                     false
                 }
                 Some(Err(error)) => {
