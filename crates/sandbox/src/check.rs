@@ -145,7 +145,7 @@ impl<'w> Module<'w> {
                 globals.try_for_each(|global| need_number(global?.ty.content_type))
             }
             Payload::ExportSection(section) => section.into_iter().try_for_each(|one| self.add_export(one?)),
-            Payload::StartSection { .. } => Err(Rejection::forbidden("a start function")),
+            Payload::StartSection { .. } => Err(Rejection::Start),
             Payload::ElementSection(section) => {
                 let mut segments = self.copy(SectionId::Element, "segments", section)?.into_iter();
                 segments.try_for_each(|segment| self.add_elements(segment?))

@@ -31,6 +31,9 @@ pub enum Rejection {
     /// A segment does not fit.
     #[error("a segment lies outside the module's initial {0}")]
     Segment(&'static str),
+    /// The module has a start function.
+    #[error("the module uses a start function, which contracts may not")]
+    Start,
 }
 
 impl Rejection {
@@ -39,7 +42,7 @@ impl Rejection {
         match self {
             Self::Invalid(_) => "pass a binary module, as a compiler for wasm32 writes it",
             Self::TooMany { .. } => "optimise for size, strip debug information, and reserve a smaller stack",
-            Self::Forbidden(what) if matches!(what.as_bytes(), b"a start function") => {
+            Self::Start => {
                 "export it as `_initialize` instead; for AssemblyScript, pass --exportStart _initialize"
             }
             Self::Forbidden(_) => {
