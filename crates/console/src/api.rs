@@ -14,10 +14,10 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use quorate_proof::genesis_file;
 use quorate_testnet::is_same_address;
+use quorate_types::time::millis;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::Duration;
 
 const MAX_CONTROL_BYTES: usize = 1_024;
 
@@ -98,10 +98,6 @@ fn report(heard: &Heard, after: u64) -> Value {
     report["waits"] = json!(heard.waits.as_ref().map(|(_, waits)| encoded(waits)));
     report["activity"] = json!(heard.events.after(after).as_ref().map(encoded));
     report
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn encoded(message: &impl Message) -> String {

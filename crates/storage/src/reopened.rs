@@ -11,14 +11,14 @@ use crate::directory::parent_of;
 use crate::state::folder::damaged;
 use crate::state_file::{StateError, caught};
 use bincode::{Decode, Encode};
+use quorate_crypto::keys::owner_only;
 use quorate_crypto::sha256_of;
 use quorate_types::layout::{LayoutError, Reader, Writer};
 use quorate_types::{LedgerId, PublicKey, Seq, TransactionId};
 use redb::{Database, ReadOnlyDatabase, ReadableDatabase, ReadableTableMetadata, TableDefinition};
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 pub use audit::TopicAudit;
@@ -209,13 +209,13 @@ impl Reopened {
 
     /// Reads the whole file. Checks that it has all its entries, and that a look-up finds each.
     pub fn check(&self) -> io::Result<()> {
-        self.summary(|_| Ok(())).map(drop)
+        self.has_all(self.pages().map(|page| Ok(page?.len() as u64)).sum::<io::Result<u64>>()?)
     }
 }
 
 /// Creates an empty file that only its owner may read, in place of any earlier one.
 fn create(path: &Path) -> io::Result<File> {
-    OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(path)
+    owner_only().read(true).create(true).truncate(true).open(path)
 }
 
 fn publish(draft: &Path) -> io::Result<()> {

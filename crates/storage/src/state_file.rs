@@ -11,10 +11,10 @@ mod replacing;
 use crate::directory::parent_of;
 use crate::disk::{Disk, RealDisk, write_again};
 use crate::index::IndexEntry;
+use quorate_crypto::keys::owner_only;
 use quorate_ledger::{StateProof, panics};
 use quorate_types::{BlockCertificate, Digest, Header, Seq};
 use redb::{Database, DatabaseError, ReadOnlyDatabase, ReadableDatabase, TableDefinition};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 pub(crate) use checking::check_unchanged;
@@ -116,8 +116,7 @@ impl StateFile {
     fn open_if_whole(path: &Path, checks: bool) -> Result<Self, StateError> {
         make_durable(path)?;
         // Make a new file readable only by its owner, even if other users may enter the directory.
-        let mut options = std::fs::OpenOptions::new();
-        options.write(true).create(true).truncate(false).mode(0o600).open(path).map_err(redb::Error::Io)?;
+        owner_only().create(true).truncate(false).open(path).map_err(redb::Error::Io)?;
         let mut database = Database::builder().set_cache_size(CACHE_BYTES).create(path)?;
         if checks {
             check_pages(&mut database)?;

@@ -1,7 +1,7 @@
 //! The system calls that differ between operating systems. `linux.rs` and `portable.rs` have the same
 //! functions. The portable ones work on every Unix, so the feature `portable` lets Linux test them.
 //!
-//! Windows has only [`suspended`], which is all that the client needs.
+//! Windows has only [`suspended`] and [`wall_ms`], which are all that the client needs.
 
 mod suspension;
 #[cfg(unix)]
@@ -22,3 +22,9 @@ pub use os::{
 pub use suspension::suspended;
 #[cfg(unix)]
 pub use unix::{cpu_time, host_name, raise_file_limit};
+
+/// Milliseconds since the Unix epoch, according to this machine's clock.
+pub fn wall_ms() -> u64 {
+    let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

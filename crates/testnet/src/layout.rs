@@ -1,10 +1,10 @@
 //! Creates the files of a testnet: keys, genesis, and the configuration of each replica.
 
-use crate::clock::wall_ms;
 use crate::error::{Error, Result};
 use crate::ports::reserve;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_proof::{TrustRoot, genesis_file};
+use quorate_system::wall_ms;
 use quorate_types::{Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, Quorums, RegistryMode};
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr};

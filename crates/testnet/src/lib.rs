@@ -29,7 +29,6 @@
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
 pub mod chaos;
-mod clock;
 pub mod control;
 mod error;
 mod gateways;

@@ -6,13 +6,13 @@
 //! restarts a replica only when a command asks for a restart. The supervisor never signals a child
 //! after reaping it, because another process may have reused the pid.
 
-use crate::clock::millis;
 use crate::control::{Lock, NodeState, Reply, Request};
 use crate::error::{Error, Result};
 use crate::layout::Testnet;
 use crate::links::Links;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use quorate_types::time::millis;
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};

@@ -15,7 +15,7 @@ pub use leaves::{
     attached_key, check_leaf, entry_key, lease_key, part_keys, piece_key, split_length,
 };
 pub use outcome::{Code, Outcome, Output};
-pub use pieces::{AROUND_PIECE, max_request_bytes, piece_bytes};
+pub use pieces::{AROUND_PIECE, max_payload, max_request_bytes, piece_bytes};
 pub use request::{Compare, LeaseGrant, Op, Put, Relation, Request, Staged, Target, Txn};
 
 use std::ops::RangeInclusive;

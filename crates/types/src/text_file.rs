@@ -173,5 +173,17 @@ pub fn escaped_json(json: &str) -> String {
     text
 }
 
+/// The line, counted from 1, in which a parser has found an error at `span` of `text`.
+pub fn line_at(text: &str, span: Option<std::ops::Range<usize>>) -> usize {
+    1 + text.bytes().take(span.map_or(0, |span| span.start)).filter(|byte| *byte == b'\n').count()
+}
+
+/// The file whose name is that of `path`, followed by `ending`.
+pub fn beside(path: &Path, ending: &str) -> std::path::PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(ending);
+    name.into()
+}
+
 #[cfg(test)]
 mod tests;

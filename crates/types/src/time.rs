@@ -54,3 +54,8 @@ impl LedgerTime {
         Self(self.0.saturating_sub(milliseconds))
     }
 }
+
+/// A duration in milliseconds, saturating at `u64::MAX`.
+pub fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -8,7 +8,7 @@ use crate::report::Report;
 use bytes::Bytes;
 use quorate_codec::encode_message;
 use quorate_network::{Network, Stream};
-use quorate_node::Outgoing;
+use quorate_node::{Outgoing, stream_of};
 use quorate_simulator::Random;
 use quorate_simulator::adversary::Adversary;
 use quorate_types::{Message, ReplicaId, Statement};
@@ -57,20 +57,6 @@ pub(crate) struct Liar {
     start: Instant,
     runtime: tokio::runtime::Handle,
     report: Arc<Report>,
-}
-
-fn stream_of(message: &Message) -> Stream {
-    match message {
-        Message::Proposal(_) | Message::Forward(_) => Stream::Proposals,
-        Message::ViewChange(_)
-        | Message::NewView(_)
-        | Message::Batch(_)
-        | Message::Block(_)
-        | Message::StateParts(_)
-        | Message::StateLeaves(_)
-        | Message::StateSlice(_) => Stream::Bulk,
-        _ => Stream::Votes,
-    }
 }
 
 impl Liar {

@@ -5,6 +5,7 @@ use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::guarded::open_lock;
 use crate::safe_files;
+use quorate_types::text_file::beside;
 use quorate_types::{ErrorCode, LedgerId};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, TryLockError};
@@ -169,10 +170,4 @@ fn decode(bytes: &[u8]) -> Result<(Stored, Position), String> {
     };
     let height = stored.block;
     Ok((stored, Position { height, after }))
-}
-
-fn beside(path: &Path, ending: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(ending);
-    name.into()
 }

@@ -78,8 +78,7 @@ impl Access<'_> {
     pub async fn rights(&self, key: PublicKey) -> Result<KeyRights, ClientError> {
         let proof = self.proof(key).await?;
         let genesis = self.client.trust().genesis().registry;
-        KeyRights::read(key, &proof.state, genesis)
-            .map_err(|error| ClientError::Unreachable(format!("the state cannot be read: {error}")))
+        KeyRights::read(key, &proof.state, genesis).map_err(super::readers::unreadable)
     }
 
     /// Like [`Access::rights`], but returns the proof. [`KeyProof::to_json`] serializes the proof.

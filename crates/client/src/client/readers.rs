@@ -185,7 +185,7 @@ fn record_in(read: &ProvenRead, at: usize, key: PublicKey) -> Result<KeyRecord, 
     read.leaf(at).map_or(Ok(KeyRecord::of_first(key)), KeyRecord::from_bytes).map_err(unreadable)
 }
 
-fn unreadable(error: impl std::fmt::Display) -> ClientError {
+pub(super) fn unreadable(error: impl std::fmt::Display) -> ClientError {
     ClientError::Unreachable(format!("the state cannot be read: {error}"))
 }
 

@@ -1,8 +1,8 @@
 //! Authentication for private ledgers. The client puts a signed token in the header of each request
 //! that needs one.
 
-use super::clock::wall_ms;
 use super::meter::Metered;
+use super::wall_ms;
 use crate::signing::QueuedKey;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};

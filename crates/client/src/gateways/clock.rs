@@ -1,21 +1,15 @@
 //! Tracks the ledger's time, and corrects the local clock using the gateways' clocks.
 
 use crate::error::ClientError;
+use quorate_system::wall_ms;
 use quorate_types::LedgerTime;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The largest clock offset that the client ignores. The offset is the difference between the local
 /// clock and the median of the gateways' clocks. The client corrects for larger offsets.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
 /// The client refuses to connect if its clock differs from the gateways' clocks by more than this.
 const CLOCK_LIMIT_MS: u64 = 600_000;
-
-/// The local Unix time in milliseconds.
-pub(crate) fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
 
 /// How this machine's clock compares with the gateways' clocks.
 #[derive(Debug, Default)]

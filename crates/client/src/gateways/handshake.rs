@@ -2,9 +2,10 @@
 //! its current time.
 
 use super::auth::Api;
-use super::clock::{CLOCK_TOLERANCE_MS, Clock, ledger_time, wall_ms};
+use super::clock::{CLOCK_TOLERANCE_MS, Clock, ledger_time};
 use super::gateway::Gateway;
 use super::hedging::straggler_wait;
+use super::wall_ms;
 use crate::error::ClientError;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;

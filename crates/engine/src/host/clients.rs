@@ -15,6 +15,9 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// When a client may try again that has found no room.
+const NO_ROOM_MS: u32 = 100;
+
 /// How many milliseconds a client should wait before it tries again to open a session.
 const NEXT_SESSION_MS: u32 = 1_000;
 /// The longest wait that a client without budget is told, in milliseconds. Operators may raise the
@@ -119,7 +122,7 @@ impl<S: Signer> Host<S> {
         }
         for (id, nonce) in offered {
             if !self.replica.has_nonce(nonce) {
-                self.answer(&id, &Answer::Refused(Refusal::new(ErrorCode::Busy, 100)), output);
+                self.answer(&id, &Answer::Refused(Refusal::new(ErrorCode::Busy, NO_ROOM_MS)), output);
             }
         }
     }
@@ -133,7 +136,7 @@ impl<S: Signer> Host<S> {
             let code = self.admission.check(asked, now.wall).error_code();
             for id in self.waiting.waiting_for_nonce(&asked.nonce()) {
                 let own = code.filter(|_| id == dropped.id());
-                refusals.push((id, own.map_or(Refusal::new(ErrorCode::Busy, 100), refusal_of)));
+                refusals.push((id, own.map_or(Refusal::new(ErrorCode::Busy, NO_ROOM_MS), refusal_of)));
             }
         }
         for (id, refusal) in refusals {
@@ -154,7 +157,7 @@ impl<S: Signer> Host<S> {
             return refused(ErrorCode::NotReady, 200);
         }
         if !self.waiting.has_room() {
-            return refused(ErrorCode::Busy, 100);
+            return refused(ErrorCode::Busy, NO_ROOM_MS);
         }
         let asked = &transaction.signed().transaction;
         let Some(code) = self.admission.check(asked, now.wall).error_code() else {
@@ -182,7 +185,7 @@ impl<S: Signer> Host<S> {
             }
             _ if self.waiting.has_room_to_spare() => self.waiting.wait(token, id, None),
             _ => {
-                let answer = Answer::Refused(Refusal::new(ErrorCode::Busy, 100));
+                let answer = Answer::Refused(Refusal::new(ErrorCode::Busy, NO_ROOM_MS));
                 output.actions.push(Action::Answer { token, answer });
             }
         }

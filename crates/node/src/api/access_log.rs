@@ -9,13 +9,13 @@ use crate::api::web::is_preflight;
 use crate::config::ApiSection;
 use crate::diagnostics::access_file::AccessFile;
 use crate::error::NodeError;
-use crate::pipeline::shared::wall_millis;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use quorate_crypto::public_key_to_text;
 use quorate_ledger::State as LedgerState;
 use quorate_proof::genesis_file::time_text;
+use quorate_system::wall_ms;
 use quorate_types::text_file::escaped_json;
 use quorate_types::{KeyRecord, LedgerTime, OperatorRecord, PublicKey, StateKey};
 use serde_json::{Value, json};
@@ -87,7 +87,7 @@ impl Caller {
     /// Makes one JSON object for the access log. The object has the fields `time`, `event` and
     /// `from`, followed by the non-null fields of the argument `line`.
     fn line(&self, event: &str, line: Value) -> String {
-        let time = time_text(LedgerTime(wall_millis()));
+        let time = time_text(LedgerTime(wall_ms()));
         let mut whole = json!({ "time": time, "event": event, "from": self.from.to_string() });
         if let (Value::Object(whole), Value::Object(line)) = (&mut whole, line) {
             whole.extend(line.into_iter().filter(|(_, value)| !value.is_null()));

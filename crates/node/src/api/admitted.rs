@@ -3,8 +3,8 @@
 
 use crate::api::chain::Chain;
 use crate::api::tls_setup::Served;
-use crate::pipeline::shared::wall_millis;
 use futures_util::future::BoxFuture;
+use quorate_system::wall_ms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::io;
 use std::pin::Pin;
@@ -27,12 +27,12 @@ pub(crate) async fn refused(
     let mut ends_ms =
         Chain::of(&presented).map_or(u64::MAX, |chain| chain.expires_ms().saturating_add(LAST_SECOND_MS));
     loop {
-        let left = Duration::from_millis(ends_ms.saturating_sub(wall_millis()));
+        let left = Duration::from_millis(ends_ms.saturating_sub(wall_ms()));
         let has_changed = tokio::select! {
             Ok(()) = served.changed() => true,
             () = tokio::time::sleep(left.min(CLOCK_CHECK)) => false,
         };
-        let has_ended = wall_millis() >= ends_ms;
+        let has_ended = wall_ms() >= ends_ms;
         if !has_changed && !has_ended {
             continue;
         }

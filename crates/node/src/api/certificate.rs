@@ -5,8 +5,9 @@ use crate::api::chain::{Chain, authorities_expiry_ms};
 use crate::api::tls_setup::{Served, Versions, read_certificates, read_own};
 use crate::config::{ApiSection, FileConfig};
 use crate::error::TlsError;
-use crate::pipeline::shared::{Shared, wall_millis};
+use crate::pipeline::shared::Shared;
 use quorate_proof::genesis_file::time_text;
+use quorate_system::wall_ms;
 use quorate_types::LedgerTime;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -281,7 +282,7 @@ async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String) {
         ticks.tick().await;
         let api = api();
         let checked = tokio::task::spawn_blocking(move || {
-            watcher.check(&api, wall_millis()).iter().for_each(|(file, note)| note.log(file, watcher.server));
+            watcher.check(&api, wall_ms()).iter().for_each(|(file, note)| note.log(file, watcher.server));
             watcher
         });
         let Ok(checked) = checked.await else { return };

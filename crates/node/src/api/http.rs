@@ -11,7 +11,7 @@ use crate::api::serving::PROBES;
 use crate::api::{auth, delivery, web};
 use crate::config::Origin;
 use crate::diagnostics::metrics::text::in_older_format;
-use crate::pipeline::shared::{Shared, wall_millis};
+use crate::pipeline::shared::Shared;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, Version, header};
@@ -20,6 +20,7 @@ use axum::response::{IntoResponse, Response};
 use json::problem::Problem;
 use quorate_api::server::Host;
 use quorate_pbft::ReplicaStatus;
+use quorate_system::wall_ms;
 use std::time::{Duration, Instant};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -111,7 +112,7 @@ async fn wrong_method(method: Method, request: Request) -> Problem {
 async fn metrics(State(service): State<Service>, headers: HeaderMap) -> impl IntoResponse {
     let shared = &service.shared;
     let expires_ms = service.tls.as_deref().and_then(RenewedTls::expires_ms);
-    shared.metrics.certificate_expires(expires_ms, wall_millis());
+    shared.metrics.certificate_expires(expires_ms, wall_ms());
     let published = shared.published();
     let members = shared.trust.members();
     let quorum = members.quorums().strong();

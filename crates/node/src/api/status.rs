@@ -13,6 +13,7 @@ use quorate_api::condition::{alarm, why};
 use quorate_api::v1;
 use quorate_network::Traffic;
 use quorate_pbft::{Phase, ReplicaStatus, SlotStep, WaitTimer, Waits};
+use quorate_types::time::millis;
 use quorate_types::{ErrorCode, RegistryMode, ReplicaId, Seq};
 use std::time::{Duration, Instant};
 use tonic::Status;
@@ -269,10 +270,6 @@ fn number(member: ReplicaId) -> u32 {
 
 fn numbers(members: &[ReplicaId]) -> Vec<u32> {
     members.iter().copied().map(number).collect()
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn step_name(step: SlotStep) -> &'static str {

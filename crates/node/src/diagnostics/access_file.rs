@@ -1,9 +1,10 @@
 //! Writes the access log to a file. A dedicated thread does the writing, so that a slow or full
 //! disk does not delay requests.
 
-use std::fs::{File, Metadata, OpenOptions};
+use quorate_crypto::keys::owner_only;
+use std::fs::{File, Metadata};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -158,7 +159,7 @@ struct Writer {
 
 /// Opens the file at `path` for appending. A new file is readable only by its owner.
 fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+    owner_only().append(true).create(true).open(path)
 }
 
 fn identity(found: io::Result<Metadata>) -> Option<(u64, u64)> {

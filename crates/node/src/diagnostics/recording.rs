@@ -11,6 +11,7 @@
 //! ignored.
 
 use quorate_codec::{Caps, DecodeError, decode, decode_message, encode, encode_message};
+use quorate_crypto::keys::owner_only;
 use quorate_crypto::{
     Cache, Claim, Ed25519Verifier, Rule, Signer, Verified, Verifier, sha256, verify_all, verify_one,
 };
@@ -26,7 +27,6 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::hash::{Hash, Hasher};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -139,7 +139,7 @@ impl FileRecorder {
         let path = directory.join(format!("{:016}-{}.recording", beginning.now.wall.0, beginning.config.me));
         // Only the owner may read the file: it contains all transactions, and the ledger may be
         // private.
-        let file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        let file = owner_only().create_new(true).open(&path)?;
         let mut recorder = Self { file: Some(file), path, made };
         let Recovered { records: _, executed, batches, certified, headers, pending_work, disputed } =
             beginning.recovered;

@@ -4,7 +4,7 @@
 //! back. So when they disagree about a leap, the earlier one counts.
 
 use crate::pipeline::channel::lock;
-use crate::pipeline::shared::wall_millis;
+use quorate_system::wall_ms;
 use quorate_types::LedgerTime;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ pub(crate) fn is_understood_by(version: &str) -> bool {
 
 /// The frame with which a standby tells its clock.
 pub(crate) fn frame() -> Vec<u8> {
-    [&TAG[..], &wall_millis().to_be_bytes()].concat()
+    [&TAG[..], &wall_ms().to_be_bytes()].concat()
 }
 
 fn decode(frame: &[u8]) -> Option<u64> {
@@ -45,7 +45,7 @@ struct Reading {
 
 impl Reading {
     fn own() -> Self {
-        Self { ms: wall_millis(), at: Instant::now() }
+        Self { ms: wall_ms(), at: Instant::now() }
     }
 
     fn carried_to(self, now: Instant) -> u64 {
@@ -134,13 +134,13 @@ impl ClockGuard {
     pub(crate) fn await_standby(&self) {
         let Some(evidence) = &self.evidence else { return };
         drop(self.answered.wait_timeout_while(lock(evidence), START_WAIT, |evidence| {
-            !evidence.has_answer && wall_millis() > evidence.ledger_ms.saturating_add(LEAP_MS)
+            !evidence.has_answer && wall_ms() > evidence.ledger_ms.saturating_add(LEAP_MS)
         }));
     }
 
     /// The time in milliseconds since 1970.
     pub(crate) fn now_ms(&self) -> u64 {
-        let Some(evidence) = &self.evidence else { return wall_millis() };
+        let Some(evidence) = &self.evidence else { return wall_ms() };
         let mut evidence = lock(evidence);
         let own = Reading::own();
         let time = evidence.judge(own);

@@ -8,11 +8,12 @@ use crate::pipeline::dispatch::Dispatcher;
 use crate::pipeline::inputs::{Checked, CoreInput, Explanation};
 use crate::pipeline::pair::{self, needed_in_touch};
 use crate::pipeline::quota::ClientQuota;
-use crate::pipeline::shared::{MAX_SILENCE_MS, Published, wall_millis};
+use crate::pipeline::shared::{MAX_SILENCE_MS, Published};
 use crate::pipeline::verify::CoreVerification;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Malformed, Signer, Verified};
 use quorate_engine::{Answer, Event, Host, Output, Refusal};
 use quorate_pbft::{Outbox, Phase};
+use quorate_system::wall_ms;
 use quorate_types::{ErrorCode, Monotonic, Now, ReplicaId, Wall};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
@@ -35,7 +36,7 @@ impl Clocks {
     }
 
     pub(crate) fn now(&self) -> Now {
-        self.with_wall(wall_millis())
+        self.with_wall(wall_ms())
     }
 
     fn with_wall(&self, wall_ms: u64) -> Now {

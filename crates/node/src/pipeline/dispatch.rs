@@ -61,7 +61,8 @@ pub(crate) struct Dispatcher {
     pub(crate) state_server: Sender<StateInput>,
 }
 
-fn stream_of(message: &Message) -> Stream {
+/// The stream that carries `message` to a peer.
+pub fn stream_of(message: &Message) -> Stream {
     match Class::of(message) {
         Class::Votes => Stream::Votes,
         Class::Proposals => Stream::Proposals,

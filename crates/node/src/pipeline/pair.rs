@@ -1,10 +1,11 @@
 //! What a member of a pair tells operators about the pair (P2 to P7).
 
 use crate::pipeline::channel::lock;
-use crate::pipeline::shared::{Shared, wall_millis};
+use crate::pipeline::shared::Shared;
 use quorate_api::condition::alarm;
 use quorate_api::v1;
 use quorate_pbft::{PairState, ReplicaStatus};
+use quorate_system::wall_ms;
 use quorate_types::{Members, ReplicaId, View};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -75,7 +76,7 @@ impl Shared {
     /// Either member's warning about the primary's clock. The core reports only the first of many blocks
     /// with a wrong time, so `ledger_time_ms` keeps the alarm on while they go on.
     pub(crate) fn clock_alarm(&self, ledger_time_ms: u64) -> Option<v1::Alarm> {
-        let (now, ahead_ms) = (Instant::now(), ledger_time_ms.saturating_sub(wall_millis()));
+        let (now, ahead_ms) = (Instant::now(), ledger_time_ms.saturating_sub(wall_ms()));
         if self.is_standby() && ahead_ms > self.trust.genesis().parameters.max_clock_skew_ms {
             self.primary_clock.raise(now, ahead_ms);
         }

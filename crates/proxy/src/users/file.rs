@@ -1,5 +1,6 @@
 //! The file of users: their names, the hashes of their passwords, and the secret behind their tokens.
 
+use quorate_types::text_file::line_at;
 use quorate_types::text_file::{self, TextFileError};
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
@@ -118,9 +119,7 @@ impl UsersFile {
     fn parse(text: &str) -> Result<Self, UsersError> {
         // The whole error would quote the line, which may be the secret.
         let written: Written = toml::from_str(text).map_err(|error| {
-            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-            let line = 1 + before.filter(|byte| *byte == b'\n').count();
-            UsersError::Malformed(format!("line {line}: {}", error.message()))
+            UsersError::Malformed(format!("line {}: {}", line_at(text, error.span()), error.message()))
         })?;
         let secret = from_hex(&written.secret)
             .ok_or_else(|| UsersError::Malformed("the secret must have 64 hex digits".to_owned()))?;

@@ -6,6 +6,8 @@ use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, RELATIONS, Table, definitions};
 use crate::query::Page;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use quorate_crypto::keys::owner_only;
+use quorate_types::text_file::beside;
 use rusqlite::config::DbConfig;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
@@ -14,7 +16,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, ToSql, params_from_iter};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -96,27 +98,15 @@ fn unusable(error: &io::Error) -> Error {
     }
 }
 
-/// Whoever reads a copy reads everything, so only its owner may.
-fn private() -> std::fs::OpenOptions {
-    let mut options = File::options();
-    options.write(true).mode(0o600);
-    options
-}
-
 fn identity(path: &Path) -> Option<(u64, u64)> {
     path.metadata().ok().map(|about| (about.dev(), about.ino()))
 }
 
-fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
-
 impl Sqlite {
     pub(super) fn open(path: &Path, access: Access) -> Result<Self> {
+        // Whoever reads a copy reads everything, so only its owner may.
         // Closing an existing file here would free the locks of this process's other connections.
-        match (access == Access::Write).then(|| private().create_new(true).open(path)) {
+        match (access == Access::Write).then(|| owner_only().create_new(true).open(path)) {
             Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => return Err(unusable(&error)),
             _ => {}
         }
@@ -188,7 +178,7 @@ impl Database for Sqlite {
 
     fn try_lock(&mut self) -> Result<bool> {
         let file =
-            private().create(true).open(beside(&self.path, "-lock")).map_err(|error| unusable(&error))?;
+            owner_only().create(true).open(beside(&self.path, "-lock")).map_err(|error| unusable(&error))?;
         match file.try_lock() {
             Ok(()) => self.lock = Some(file),
             Err(TryLockError::WouldBlock) => return Ok(false),

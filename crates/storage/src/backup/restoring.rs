@@ -11,10 +11,10 @@ use crate::migration::fill_state_file;
 use crate::reopened;
 use crate::state::{OpenedState, open_state};
 use crate::state_file::StateFile;
+use quorate_crypto::keys::owner_only;
 use quorate_ledger::StateProof;
 use quorate_types::{BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View};
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::File;
 use std::path::Path;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
@@ -143,6 +143,6 @@ fn copy_handovers(from: &Path, to: &Path, ledger: LedgerId) -> Result<(), Backup
 /// read it.
 fn copy_file(from: &Path, to: &Path) -> Result<(), BackupError> {
     let mut source = at(from, File::open(from))?;
-    let mut copy = at(to, OpenOptions::new().write(true).create_new(true).mode(0o600).open(to))?;
+    let mut copy = at(to, owner_only().create_new(true).open(to))?;
     at(to, std::io::copy(&mut source, &mut copy).and_then(|_| copy.sync_all()))
 }

@@ -101,11 +101,13 @@ impl Reopened {
             page.iter().for_each(|row| summary.add(row));
             pace(page.iter().map(Row::bytes).sum())?;
         }
-        match (summary.entries, self.entries) {
-            (intact, all) if intact == all => Ok(summary),
-            (intact, all) => {
-                Err(damaged(format!("{NAME} is damaged: {intact} of its {all} entries are intact")))
-            }
+        self.has_all(summary.entries).map(|()| summary)
+    }
+
+    pub(super) fn has_all(&self, intact: u64) -> io::Result<()> {
+        match self.entries {
+            all if intact == all => Ok(()),
+            all => Err(damaged(format!("{NAME} is damaged: {intact} of its {all} entries are intact"))),
         }
     }
 }

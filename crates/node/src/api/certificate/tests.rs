@@ -257,7 +257,7 @@ async fn a_connection_is_closed_once_its_certificate_would_be_refused() {
     let mut removed = connect(make("b", LONG, Some(&partner))).await.unwrap();
     // On a busy machine, the certificate can expire before the handshake.
     let mut expires = loop {
-        if let Some(ends) = connect(make_between("c", (0, wall_millis() + 1_000), Some(&own))).await {
+        if let Some(ends) = connect(make_between("c", (0, wall_ms() + 1_000), Some(&own))).await {
             break ends;
         }
     };

@@ -48,7 +48,7 @@ fn a_full_disk_loses_lines_and_nothing_else() {
     let place = tempfile::tempdir().unwrap();
     let path = place.path().join("access.jsonl");
     let mut writer = Writer::open(&path, 100).unwrap();
-    let full = OpenOptions::new().append(true).open("/dev/full").unwrap();
+    let full = std::fs::OpenOptions::new().append(true).open("/dev/full").unwrap();
     let disk = std::mem::replace(&mut writer.file, full);
     assert!(writer.append(b"never written\n").is_err());
     // Once the disk has space again, the writer must resume and log how many lines were lost.

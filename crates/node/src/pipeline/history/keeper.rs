@@ -12,7 +12,7 @@ use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Sender, lock};
 use crate::pipeline::disk_space::free_bytes;
 use crate::pipeline::inputs::CoreInput;
-use crate::pipeline::shared::{Shared, wall_millis};
+use crate::pipeline::shared::Shared;
 use quorate_crypto::header_hash;
 use quorate_network::Network;
 use quorate_pbft::Phase;
@@ -20,6 +20,7 @@ use quorate_storage::blocks::{self, Extended, Keeper, Mended, OldBlock, Wanted};
 use quorate_storage::index::stored_entries;
 use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, Handovers, RealDisk, StoredBlock};
+use quorate_system::wall_ms;
 use quorate_types::{BlockCertificate, ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -104,7 +105,7 @@ impl HistoryKeeper {
             all_lack: false,
             pace: (BYTES_PER_SECOND, now),
             turns: BTreeMap::new(),
-            last_id: wall_millis() << 16,
+            last_id: wall_ms() << 16,
             has_unstored_index: false,
         };
         keeper.work(BYTES_PER_SECOND, |_, keeper| keeper.look_at_own_blocks());
@@ -276,7 +277,7 @@ impl HistoryKeeper {
         self.restore_handovers();
         self.check_old_entries(CHECKED_BYTES_PER_SECOND);
         let mut files = self.with_store(|blocks| Ok(blocks.files())).unwrap_or_default();
-        let start = usize::try_from(wall_millis() % files.len().max(1) as u64).unwrap_or(0);
+        let start = usize::try_from(wall_ms() % files.len().max(1) as u64).unwrap_or(0);
         files.rotate_left(start);
         Pass { files, began }
     }

@@ -4,10 +4,11 @@
 //! addresses, by which the proxy finds the folder again.
 
 use crate::Address;
+use quorate_crypto::keys::owner_only;
 use quorate_types::LedgerId;
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -110,7 +111,7 @@ fn line(ledger: &str, address: &Address) -> String {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)
+    owner_only().create(true).truncate(false).open(path)
 }
 
 fn create(parent: &Path) -> io::Result<(PathBuf, File)> {

@@ -3,9 +3,9 @@
 //! Each checksum is the seed of the next. So a frame is valid only at its place, in a file that was
 //! opened with the same seed.
 
-use std::fs::{File, OpenOptions};
+use quorate_crypto::keys::owner_only;
+use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use twox_hash::XxHash3_64;
 
@@ -16,7 +16,7 @@ pub(super) struct FrameWriter {
 
 impl FrameWriter {
     pub(super) fn create(path: &Path, seed: u64) -> io::Result<Self> {
-        let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+        let file = owner_only().create(true).truncate(true).open(path)?;
         Ok(Self { file, seed })
     }
 

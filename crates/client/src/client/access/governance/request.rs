@@ -5,6 +5,7 @@ use quorate_crypto::{
     Claim, Ed25519Verifier, Rule, Signer, Verifier, public_key_from_text, public_key_to_text,
 };
 use quorate_types::layout::Writer;
+use quorate_types::text_file::line_at;
 use quorate_types::{Joiner, LedgerId, PublicKey, Signature, StoreId};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
@@ -139,9 +140,9 @@ impl Request {
         if text.len() as u64 > Self::MAX_BYTES {
             return Err(RequestError::TooLong);
         }
-        let file: File = toml::from_str(text).map_err(|error| {
-            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            RequestError::Syntax { line: before.split('\n').count(), message: error.message().to_owned() }
+        let file: File = toml::from_str(text).map_err(|error| RequestError::Syntax {
+            line: line_at(text, error.span()),
+            message: error.message().to_owned(),
         })?;
         if file.format != FORMAT {
             return Err(RequestError::Format(file.format));
