@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
-import { Testnet } from "../../crates/client/js/test/support/testnet.js";
+import { Testnet, until } from "../../crates/client/js/test/support/testnet.js";
 import { launch, profile } from "./support/browser.js";
 
 const REPOSITORY = new URL("../../", import.meta.url);
@@ -57,9 +57,15 @@ test("a page writes, watches and locks at nodes that list its origin, and only t
   assert.deepEqual(seen, ["ada", "bob", "bob"]);
 
   await page.goto(origin.replace("127.0.0.1", "localhost"));
-  const refused = page.evaluate(async ({ path, genesis, pem }) => {
-    const { connect, loadKey } = await import(path);
-    return (await connect({ genesis, key: await loadKey(pem), timeoutMs: 1000 })).value("seat/1");
-  }, given);
-  await assert.rejects(refused, /does not accept this origin/);
+  // On a busy machine, the time can be up before a node has refused.
+  await until(() => {
+    const refused = page.evaluate(async ({ path, genesis, pem }) => {
+      const { connect, loadKey } = await import(path);
+      return (await connect({ genesis, key: await loadKey(pem), timeoutMs: 1000 })).value("seat/1");
+    }, given);
+    return refused.then(
+      () => assert.fail("another origin can read"),
+      ({ message }) => /does not accept this origin/.test(message),
+    );
+  });
 });

@@ -28,7 +28,7 @@ test("JSON keeps large integers exact, in both directions", () => {
 });
 
 test("bad names and requests are refused before anything is sent", async () => {
-  const { ledger } = await world.connect();
+  const { ledger } = await world.connect({ followMembers: false });
   for (const name of ["", "Tokens", "1a", "a".repeat(33)]) assert.throws(() => ledger.contract(name), /1 to 32 of/);
   for (const name of ["kv", "members", "quorate-a"]) assert.throws(() => ledger.contract(name), /reserved/);
   assert.throws(() => ledger.contract(), /must be a string/);
@@ -43,7 +43,8 @@ test("bad names and requests are refused before anything is sent", async () => {
     for (const how of ["call", "query"])
       await assert.rejects(ledger.contract("a")[how](request), { name: "InputError", message });
   }
-  await assert.rejects((await world.connect({ key: undefined })).ledger.contract("a").query(""), /there is no key/);
+  const keyless = await world.connect({ key: undefined, followMembers: false });
+  await assert.rejects(keyless.ledger.contract("a").query(""), /there is no key/);
   assert.deepEqual(
     world.proxies.flatMap((proxy) => proxy.calls),
     [],

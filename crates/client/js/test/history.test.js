@@ -58,7 +58,7 @@ test("a loop reads at most maxBlocks, and the next goes on", async () => {
 test("a gateway cannot hide a write, not even with a block that lacks a certificate", async () => {
   const heights = await versions("hidden", 3);
   const other = await world.direct.put("elsewhere", "");
-  const forged = await world.direct.call(0, "GetBlock", { height: other.height });
+  const forged = await until(() => world.direct.call(0, "GetBlock", { height: other.height }).catch(() => null));
   const lie = (answer, { height }) => {
     if (height === heights[1]) Object.assign(answer, forged, { header: { ...forged.header, height } });
     answer.certificate = null;

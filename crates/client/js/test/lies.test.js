@@ -175,7 +175,7 @@ test("one gateway can neither hide new headers nor send empty pages for ever", a
 
 test("a silent gateway is passed over, and not called a liar", async () => {
   const lies = Object.fromEntries(
-    ["GetStatus", "GetMark", "ProveState", "SubmitAndWait"].map((name) => [name, silence]),
+    ["GetStatus", "GetMembers", "GetMark", "ProveState", "SubmitAndWait"].map((name) => [name, silence]),
   );
   const { ledger, named } = await deceived(1, lies);
   assert.ok((await value(ledger)) && (await fails(ledger)));

@@ -88,10 +88,10 @@ test("the body never runs under a backdated or undecided lease, which is release
 
 test("a holder that may not read its lease renews it without a guard, and notices a new fence", async () => {
   const forbidden = () => ({ kind: "failed", missingRight: 'read the lease "job"', operation: { kind: "guard" } });
-  const afresh = () => ({ ...granted(2_000)(), outputs: [{ ...granted(2_000)().outputs[0], fence: 8n }] });
-  const ledger = scripted(granted(2_000), forbidden, granted(2_000), afresh);
+  const afresh = () => ({ ...granted(6_000)(), outputs: [{ ...granted(6_000)().outputs[0], fence: 8n }] });
+  const ledger = scripted(granted(6_000), forbidden, granted(6_000), afresh);
   const body = (guard, signal) => sleep(60_000, null, { signal });
-  await assert.rejects(lock(ledger, "job", body, { lastsMs: 2_000 }), { name: "LeaseLostError", message: /has ended/ });
+  await assert.rejects(lock(ledger, "job", body, { lastsMs: 6_000 }), { name: "LeaseLostError", message: /has ended/ });
   assert.deepEqual(ledger.sent, ["acquire", "guard,acquire", "acquire", "acquire", "release"]);
 });
 

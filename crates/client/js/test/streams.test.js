@@ -104,7 +104,7 @@ test("blocks come without a gap past a forger, a gateway that skips, and a silen
 test("a block without a certificate is held back until a later one proves it", async () => {
   const [a, b] = [await world.direct.put("held", "a"), await world.direct.put("held", "b")];
   const other = await world.direct.put("held", "forged");
-  const forged = await world.direct.call(0, "GetBlock", { height: other.height });
+  const forged = await until(() => world.direct.call(0, "GetBlock", { height: other.height }).catch(() => null));
   everywhere((proxy) => {
     proxy.lies.Subscribe = (block) => {
       if (block.header.height !== b.height) return;
@@ -124,7 +124,7 @@ test("a block without a certificate is held back until a later one proves it", a
 
 test("a stream holds only a bounded number of invented blocks", async () => {
   const { height } = await world.direct.put("invented", "");
-  const template = await world.direct.call(0, "GetBlock", { height });
+  const template = await until(() => world.direct.call(0, "GetBlock", { height }).catch(() => null));
   let most = 0;
   async function* invent() {
     let header = { ...template.header, height: 1n };

@@ -143,6 +143,8 @@ def test_on_an_idle_ledger_an_empty_transaction_uses_the_number(net: Net) -> Non
     with connect(net, valid_for=0.5) as late:
         late.put("busy", "1")
         signed = late.sign([Put(b"late", b"2")])
+        # The empty transaction must not expire too.
+        late._client.valid_for = 60
         wait_for(signed.transaction.valid_until_ms)
         outcome = late.submit(signed)
         assert isinstance(outcome, Superseded)

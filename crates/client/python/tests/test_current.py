@@ -122,7 +122,9 @@ def test_a_claimed_height_that_does_not_exist_is_outvoted(net: Net) -> None:
         async def _mark(self, *_: Any) -> tuple[int, int]:
             self.marks += 1
             member = self.marks % 4
-            await asyncio.sleep(0.05 * member)
+            # Turns of the event loop order the answers, however slow the machine is.
+            for _turn in range(20 * member):
+                await asyncio.sleep(0)
             return member, 2**64 - 1 if member == 1 else 7
 
     async def run() -> None:

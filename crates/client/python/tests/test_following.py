@@ -4,24 +4,16 @@ import contextlib
 import json
 import socket
 import subprocess
-import time
 
 import pytest
 from conftest import HOST, ROOT, running_net
 from relay import Relay
-from test_lies import connect, gateways, lying
+from test_lies import connect, gateways, lying, until
 
 from quorate_client import Committed
 from quorate_client.addresses import Addresses
 
 CASES = json.loads((ROOT / "crates/client/src/gateways/addresses/addresses.json").read_text(encoding="utf-8"))
-
-
-def until(condition):
-    end = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.1)
 
 
 # This SDK never fetches a genesis.

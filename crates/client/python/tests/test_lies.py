@@ -36,6 +36,13 @@ from quorate_client.wire import SERVICE, message
 Change = Callable[[Any], object]
 
 
+def until(condition: Callable[[], object]) -> None:
+    end = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < end
+        time.sleep(0.05)
+
+
 def connect(net: Net, **options: Any) -> Client:
     return Client(net.directory / "genesis.toml", key=net.directory / "keys/client.pem", **options)
 
@@ -149,10 +156,17 @@ def check_caught(net: Net, method: str, change: Change, ask: Callable[[Client], 
     with lying(honest, method, change) as liar:
         with connect(net, endpoints=[liar.address]) as client, pytest.raises((ProofError, BlocksError), match=why):
             ask(client)
-        liar.asked.clear()
-        with connect(net, endpoints=[liar.address, *others]) as client:
-            assert ask(client) == ask(client)
-            assert liar.asked[method] == 1
+
+        def catches_the_liar() -> bool:
+            with connect(net, endpoints=[liar.address, *others]) as client:
+                first, gateway = ask(client), client._client.gateways[0]
+                asked, is_caught = liar.asked[method], gateway.invalid_answers > 0
+                assert ask(client) == first
+                assert not is_caught or (liar.asked[method], gateway.invalid_answers) == (asked, 1)
+                return is_caught
+
+        # An honest answer can overtake the lie, so new clients try until one meets it.
+        until(catches_the_liar)
 
 
 def _another_echo(answer: Any) -> None:
@@ -249,7 +263,7 @@ def test_lies_about_how_far_a_member_has_executed(net: Net) -> None:
         assert caught.value.code == "Q0602"
         # Delay the honest gateways, so that the client receives the lie before it has a quorum of
         # honest answers.
-        slow = [pose(address, lambda mark: time.sleep(0.5)).address for address in honest[1:]]
+        slow = [pose(one, lambda _: until(lambda: client._client.gateways[0].invalid_answers)).address for one in honest[1:]]
         with connect(net, endpoints=[liars[0].address, *slow]) as client:
             assert client.get_current("now").value == b"2"
             assert client.get_proven("now").value == b"2"

@@ -70,9 +70,14 @@ def test_an_expiry_is_a_change(net: Net) -> None:
     with connect(net) as client:
         # Set this key's time to live before `watch` starts. The stream must still report that the
         # key expires.
-        client.put_for("worker/1", "a", 1.5).committed()
-        live = client.watch("worker/")
-        client.put_for("worker/2", "b", 600).committed()
+        while True:
+            first = client.put_for("worker/1", "a", 1.5).committed().height
+            live = client.watch("worker/")
+            client.put_for("worker/2", "b", 600).committed()
+            # On a busy machine, the key may have expired already.
+            if client.value("worker/1") is not None:
+                break
+            live.close()
         assert [change.value for _, change in islice(live, 1)] == [b"b"]
         height, change = next(live)
         assert change == gone
@@ -80,7 +85,7 @@ def test_an_expiry_is_a_change(net: Net) -> None:
         live.close()
         assert next(live, None) is None
 
-        past = client.watch("worker/", start=1)
+        past = client.watch("worker/", start=first)
         assert [(change.key, change.value) for _, change in islice(past, 2)] == [(b"worker/1", b"a"), (b"worker/2", b"b")]
         assert next(past) == (height, gone)
         blocks = client.blocks()
