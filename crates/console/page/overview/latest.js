@@ -18,6 +18,8 @@ import { age, number } from "../ui/words.js";
 const [LOOK_MS, ADVANCE_MS] = [100, 1000];
 /** How often the votes of a block are asked for. A replica may have been too busy to answer. */
 const TRIES = 4;
+/** New rows wait for their summaries at most this long. */
+const SUMMARY_MS = 1500;
 
 export class Latest {
   /** @type {Row[]} */
@@ -58,7 +60,7 @@ export class Latest {
     const row = async (block) =>
       this.#rows.find((known) => known.block === block) ?? {
         block,
-        summary: await summaryOf(ledger, block, this.#signal),
+        summary: await summaryOf(ledger, block, { signal: this.#signal, timeoutMs: SUMMARY_MS }),
       };
     const block = isDue ? chain.recent[0] : (this.#pointed ?? this.#rows[0]?.block);
     const records = cluster.answering().length;

@@ -26,7 +26,7 @@ export function blocksPage({ live, query, signal }) {
     refusal = null;
     for (const block of blocks) {
       if (signal.aborted || refusal) return;
-      summaries.set(block.header.height, await summaryOf(ledger, block, signal, (error) => (refusal = error)));
+      summaries.set(block.header.height, await summaryOf(ledger, block, { signal }, (error) => (refusal = error)));
       redraw();
     }
   }

@@ -7,7 +7,6 @@ import { count } from "../ui/words.js";
 
 /** A full block takes about 10,000 hashes to verify, so a list reads only small ones. */
 const [MAX_TRANSACTIONS, MAX_BYTES] = [32, 32 * 1024];
-const TIMEOUT_MS = 1500;
 
 /** What the header alone says. @param {import("../live/chain.js").Certified} block */
 export function counted({ header: { transactionCount } }) {
@@ -15,15 +14,16 @@ export function counted({ header: { transactionCount } }) {
 }
 
 /**
- * Names the first operation of a small block. If that is not to be had soon, counts its transactions.
- * @param {import("../sdk/index.js").Ledger} ledger @param {import("../live/chain.js").Certified} block @param {AbortSignal} signal
+ * Names the first operation of a small block. If that is not to be had in time, counts its transactions.
+ * @param {import("../sdk/index.js").Ledger} ledger @param {import("../live/chain.js").Certified} block
+ * @param {{ signal: AbortSignal, timeoutMs?: number }} options
  * @param {(error: ReadDeniedError) => void} [onForbidden]
  */
-export async function summaryOf(ledger, block, signal, onForbidden) {
+export async function summaryOf(ledger, block, options, onForbidden) {
   const { height, transactionCount } = block.header;
   if (transactionCount === 0 || transactionCount > MAX_TRANSACTIONS || block.blockBytes > MAX_BYTES)
     return counted(block);
-  const whole = await ledger.block(height, { signal, timeoutMs: TIMEOUT_MS }).catch((error) => {
+  const whole = await ledger.block(height, options).catch((error) => {
     if (error instanceof ReadDeniedError) onForbidden?.(error);
   });
   if (!whole) return counted(block);
