@@ -1,6 +1,7 @@
 //! Tests writes, reads and watches, through the command line, gRPC and HTTP.
 
 pub(crate) mod contracts;
+mod every_door;
 mod feeds;
 mod grpc;
 mod guides;

@@ -9,5 +9,6 @@ pub(crate) mod released_clients;
 mod reopened;
 mod reopened_for_released_clients;
 mod roles_for_released_clients;
+mod same_output;
 mod stored_ledgers;
 pub(crate) mod upgrades;

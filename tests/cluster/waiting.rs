@@ -15,4 +15,5 @@ mod outage;
 mod pair_alerts;
 #[cfg(feature = "portable")]
 mod portable;
+mod ports;
 mod unseen;

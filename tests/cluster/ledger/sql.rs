@@ -159,21 +159,21 @@ impl Follower {
 }
 
 /// The same numbers in every run.
-struct Draws(u64);
+pub(super) struct Draws(pub(super) u64);
 
 impl Draws {
-    fn below(&mut self, end: u64) -> u64 {
+    pub(super) fn below(&mut self, end: u64) -> u64 {
         self.0 += 1;
         u64::from_be_bytes(*quorate_crypto::sha256(&self.0.to_be_bytes()).0.first_chunk().unwrap()) % end
     }
 }
 
 /// Reads bytes from a document, where they are text or `{"hex": ...}`.
-fn bytes_in(value: &Value) -> Option<Vec<u8>> {
+pub(super) fn bytes_in(value: &Value) -> Option<Vec<u8>> {
     value.as_str().map(Into::into).or_else(|| Some(hex::decode(value["hex"].as_str()?).unwrap()))
 }
 
 /// Reads a column of a row from itself or from its twin.
-fn column(row: &Value, name: &str) -> Vec<u8> {
+pub(super) fn column(row: &Value, name: &str) -> Vec<u8> {
     bytes_in(&row[name]).or_else(|| bytes_in(&row[format!("{name}_bytes")])).unwrap()
 }

@@ -87,7 +87,7 @@ impl Caller {
         answer.json()
     }
 
-    fn call(&mut self, route: &str, request: &Value) -> Value {
+    pub(super) fn call(&mut self, route: &str, request: &Value) -> Value {
         self.answers(200, route, request)
     }
 

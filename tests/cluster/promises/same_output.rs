@@ -1,0 +1,111 @@
+//! Tests that commands print for the stored ledgers what the last release prints.
+
+use super::upgrades::{OLD, old_rules, program};
+use serde_json::Value;
+use support::harness::{Net, Place, until, words};
+
+/// The last release knows this version of the rules. Earlier ones print fewer fields.
+const LAST_RULES: u32 = 7;
+
+const LEDGERS: [(&str, &str); 8] = [
+    ("format-1", "whole"),
+    ("format-1", "pruned"),
+    ("format-3", "paged"),
+    ("format-4", "paged"),
+    ("rules-4", "roles"),
+    ("rules-5", "coord"),
+    ("rules-6", "contracts"),
+    ("rules-7", "trades"),
+];
+
+const OFFLINE: &str = "genesis show genesis.toml; genesis hash genesis.toml; genesis check genesis.toml
+    verify node0; verify node0 --replay; backup verify saved; key show keys/client.pem; explain Q0417; schema";
+
+const ONLINE: &str = "kv list; kv list --limit 2; kv list --consistency agreed; topic list; lease list; app list
+    contract list; member list; client list; client show client; client show client --receipt proof.json
+    receipt verify proof.json; operator list; role list; role show default; proposal list; rules show; block show
+    sql query select(value)from(state)";
+
+struct Both<'p> {
+    net: Net<'p>,
+    differences: Vec<String>,
+}
+
+impl Both<'_> {
+    /// Runs `line` with both programs, for text and for JSON. Returns the JSON.
+    fn run(&mut self, line: &str) -> Value {
+        let mut printed = String::new();
+        for format in ["plain", "json"] {
+            let arguments = [&["-o", format], &words(line)[..]].concat();
+            let print = |mut command: std::process::Command| {
+                let output = command.current_dir(self.net.dir()).output().unwrap();
+                assert!(output.status.code() != Some(2), "{line}: {output:?}");
+                (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+            };
+            let both =
+                || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];
+            // Two calls may meet different blocks, or different certificates of one block.
+            let mut tries = std::iter::repeat_with(|| both().map(print)).enumerate();
+            let (_, [old, new]) = tries.find(|(tried, [old, new])| old == new || *tried == 9).unwrap();
+            if old != new {
+                self.differences.push(format!("{format}: {line}\nold: {old:?}\nnew: {new:?}"));
+            }
+            printed = new.1;
+        }
+        serde_json::from_str(&printed).unwrap_or_default()
+    }
+
+    fn run_all(&mut self, lines: &str) {
+        lines.split([';', '\n']).for_each(|line| drop(self.run(line)));
+    }
+
+    /// The names in the field `name` of the list that `line` prints, as far as they are plain words.
+    fn names(&mut self, line: &str, list: &str, name: &str) -> Vec<String> {
+        let found = self.run(line);
+        let names = found[list].as_array().into_iter().flatten().filter_map(|one| one[name].as_str());
+        names.filter(|name| words(name).len() == 1 && !name.contains('\0')).map(str::to_owned).collect()
+    }
+}
+
+#[test]
+#[ignore = "needs QUORATE_OLD"]
+fn commands_print_for_stored_ledgers_what_the_last_release_prints() {
+    if old_rules() < LAST_RULES {
+        return;
+    }
+    let mut differences = Vec::new();
+    for (format, name) in LEDGERS {
+        let place = Place::new();
+        let mut both = Both { net: place.unpacked(format, name), differences };
+        both.net.succeed(&words("backup create saved --dir node0"));
+        both.run_all(OFFLINE);
+        let nodes = if both.net.dir().join("node3").exists() { "0,1,2,3" } else { "0" };
+        both.net.succeed(&["testnet", "up", "--detach", "--only", nodes]);
+        until("all vote", || both.net.status().0);
+        both.run_all(ONLINE);
+        for key in both.names("kv list --limit 4", "entries", "key") {
+            both.run_all(&format!("kv get {key}; kv get {key} --consistency local; history {key}"));
+            both.run_all(&format!(
+                "kv get {key} --consistency current --receipt proof.json; receipt verify proof.json"
+            ));
+        }
+        for topic in both.names("topic list", "topics", "topic") {
+            both.run_all(&format!("topic read {topic} --limit 9; history --topic {topic}"));
+        }
+        for contract in both.names("contract list", "contracts", "name") {
+            both.run_all(&format!("contract show {contract}; app keys --app {contract}"));
+        }
+        let (newest, mut transactions) = (both.run("block show")["height"].as_u64().unwrap(), 0);
+        for height in newest.saturating_sub(50) + 1..=newest {
+            for id in both.names(&format!("block show {height}"), "transactions", "txid").iter().take(3) {
+                both.run_all(&format!(
+                    "tx show {id}; tx status {id} --receipt proof.json; receipt verify proof.json"
+                ));
+                transactions += 1;
+            }
+        }
+        assert!(transactions > 0, "{format}/{name}");
+        differences = both.differences;
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n\n"));
+}
