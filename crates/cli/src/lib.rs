@@ -29,6 +29,7 @@
 //! # Where to find
 //!
 //! - **Who audits a copy of the ledger?** `audit.rs`. `quorate verify` prints its report.
+//! - **Who backs a ledger up, or reopens it?** `backup.rs` and `reopen.rs`, which know no terminal either.
 //! - **Why does a watch with a cursor lose nothing?** `watch/feed.rs` stores its position only after a
 //!   delivery, and `guarded/turn.rs` makes a command wait for one that a killed watch has left.
 //! - **Where is a command?** In `commands`, in the group that `quorate --help` shows. For
@@ -44,6 +45,7 @@
 mod archive;
 mod args;
 pub mod audit;
+mod backup;
 mod budget;
 mod bundles;
 mod checks;
@@ -73,6 +75,7 @@ mod pages;
 mod panics;
 mod parent;
 mod progress;
+mod reopen;
 mod runtime;
 mod safe_files;
 mod schema;

@@ -1,43 +1,38 @@
 //! `quorate reopen`: starts a new ledger from the last state of an old one (O1 – O10).
 //!
-//! [`places`] finds the sources, [`derive`] computes the end and the opening from them, and [`report`]
-//! says what that means for users. [`signing`] gives a member its data directory, and [`whole`] does
-//! all steps for all members. [`rivals`] finds earlier reopenings, and [`undone`] lost decisions.
+//! [`crate::reopen`] does the work. [`places`] finds the sources, [`report`] says what their end means for
+//! users, and [`advice`] explains errors. [`whole`] does all steps for all members.
 
+mod advice;
+mod asking;
 mod choices;
-mod derive;
-pub(crate) mod files;
 mod members;
-mod notes;
+mod new_nodes;
 mod places;
 pub(crate) mod plan_file;
 mod report;
-mod rivals;
 mod settings;
-mod signing;
 mod steps;
 mod stopped;
-mod undone;
 mod whole;
 
+use crate::clock::wall_ms;
+use crate::commands::operate::genesis::refuse_slips;
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::names::{word, words};
 use crate::options::NodeFile;
 use crate::schema::{Document, Fields};
+use crate::reopen::files::{self, typed};
+use crate::reopen::{Ending, Old, Place, Stage, check_ledger, signing};
 pub(crate) use choices::Options;
 use clap::Subcommand;
-use derive::{Ending, Stage};
-use files::typed;
-use places::{CONFIG, Old, Place};
-use plan_file::Plan;
+pub(super) use new_nodes::check_may_begin_empty;
+use places::CONFIG;
 use quorate_node::{FileConfig, NodeError};
-use quorate_types::ErrorCode;
+use quorate_types::{ErrorCode, LedgerTime};
 use report::Report;
-use rivals::Rivals;
 use serde_json::json;
-use signing::NewNode;
-pub(super) use signing::check_may_begin_empty;
 use std::path::{Path, PathBuf};
 pub(crate) use whole::Whole;
 
@@ -134,6 +129,10 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
     }
 }
 
+fn now() -> LedgerTime {
+    LedgerTime(wall_ms())
+}
+
 fn seal(context: &Context, file: &NodeFile) -> Result {
     let configured = |config: FileConfig| (config.node.dir, Some(config.node.keys));
     let (data, keys) = match &file.config {
@@ -189,10 +188,10 @@ fn plan(context: &Context, sources: &[PathBuf], members: &[String], out: &Path, 
     let members =
         members.iter().map(|text| members::from_file(text, &old, &choices)).collect::<Result<Vec<_>>>()?;
     let scratch = std::env::temp_dir();
-    let ending = Ending::find(context, &old, &choices, (Stage::Sealed(None), &scratch))?;
+    let ending = Ending::find(&context.output, &old, &choices, (Stage::Sealed(None), &scratch))?;
     stopped::check_stopped(context, &ending)?;
-    let rivals = Rivals::find(context, &ending, (&members, None), options.again)?;
-    let successor = ending.first_successor(members, &rivals)?;
+    let rivals = asking::rivals(context, &ending, (&members, None), options.again)?;
+    let successor = ending.first_successor((members, now()), &rivals, refuse_slips)?;
     let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, options)?;
     successor.plan().write(out)?;
     let mut document = report.document();
@@ -224,31 +223,34 @@ fn sign(
         )
         .fix("save the plan in a file, and name that"));
     }
-    let (mut plan, choices) = (Plan::read(file)?, options.choices()?);
+    let (mut plan, choices) = (plan_file::read(file)?, options.choices()?);
     choices.check_repeats(&plan.choices)?;
     let old = Old::find(context, sources)?;
-    derive::check_ledger(&old, &plan)?;
-    let node = dir.map(|dir| NewNode::open(context, dir, &plan, &old)).transpose()?;
+    check_ledger(&old, &plan)?;
+    let node = dir
+        .map(|dir| new_nodes::open(context, (dir, new_nodes::config_in(dir)?), &plan, &old))
+        .transpose()?;
     if node.is_some() {
         old.check_outside(file)?;
     }
     let stage = Stage::Sealed(Some(plan.opening.ledger));
     let scratch = std::env::temp_dir();
-    let ending = Ending::find(context, &old, &choices, (stage, &scratch))?;
+    let ending = Ending::find(&context.output, &old, &choices, (stage, &scratch))?;
     stopped::check_stopped(context, &ending)?;
-    let rivals = Rivals::find(context, &ending, (&[], Some(plan.opening.ledger)), options.again)?;
-    let successor = ending.confirm(&plan, &rivals)?;
+    let rivals = asking::rivals(context, &ending, (&[], Some(plan.opening.ledger)), options.again)?;
+    let successor = ending.confirm((&plan, now()), &rivals, refuse_slips)?;
     let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, options)?;
     let mut signers = successor.signers(&plan)?;
     if let Some(node) = &node {
-        node.sign(context, &ending, &successor, &mut plan, None)?;
+        new_nodes::configure(context, node)?;
+        node.sign(&context.output, &ending, &successor, &mut plan, None)?;
         plan.write(&files::resolved(file))?;
         signers = successor.signers(&plan)?;
     }
     let needed = successor.trust.members().quorums().strong();
     let finished = node.as_ref().filter(|_| signers.len() >= needed);
     if let Some(node) = finished {
-        signing::name_successor(context, &old, &plan);
+        new_nodes::name_successor(context, &old, &plan);
         node.finish(&successor, &signers)?;
     }
     let names: Vec<&str> = signers.iter().map(|(id, _)| successor.name_of(*id)).collect();

@@ -22,7 +22,7 @@ pub(crate) async fn run(context: &Context, links: bool) -> Result<u8> {
         && diagnosis.document.to_string().contains(REOPEN_ALL)
     {
         let is_here = std::env::current_dir().is_ok_and(|here| here == dir);
-        let dir = if is_here { ".".to_owned() } else { super::reopen::files::typed(&dir) };
+        let dir = if is_here { ".".to_owned() } else { crate::reopen::files::typed(&dir) };
         context.output.note(format!("to reopen this testnet in place: quorate testnet reopen {dir}"));
     }
     Ok(diagnosis.exit)

@@ -4,6 +4,7 @@ use crate::commands::operate::genesis::named_keys;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::names::check_new;
+use crate::reopen::Choices;
 use clap::Args;
 use quorate_crypto::public_key_to_text;
 use quorate_types::NamedKey;
@@ -46,20 +47,6 @@ pub(crate) struct Options {
     /// Begin at this machine's time, although a wrong clock has moved the old ledger's time beyond it
     #[arg(long)]
     reset_time: bool,
-}
-
-/// The options that a plan records.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Choices {
-    /// Empty if the operators stay.
-    pub(super) operators: Vec<NamedKey>,
-    pub(super) standby: bool,
-    pub(super) faults: Option<u16>,
-    pub(super) allow_crash_only: bool,
-    pub(super) clone: Option<String>,
-    pub(super) end_at: Option<u64>,
-    pub(super) above: Option<u64>,
-    pub(super) reset_time: bool,
 }
 
 impl Options {

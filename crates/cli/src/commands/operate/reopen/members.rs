@@ -1,11 +1,9 @@
 //! Reads the members of the new ledger from the options, or takes those of the old one.
 
-use super::choices::Choices;
-use super::derive::Ending;
-use super::places::Old;
 use crate::commands::operate::genesis::read_member;
 use crate::failure::{Failure, Result};
 use crate::names::{check_new, word};
+use crate::reopen::{Choices, Ending, Old};
 use quorate_types::{GenesisMember, PublicKey};
 
 /// A member whose keys do not exist yet.

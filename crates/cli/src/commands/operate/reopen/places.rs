@@ -1,25 +1,15 @@
 //! Finds the files behind the sources that the user names, and the genesis of their ledger.
 
-use super::files::{at, resolved};
-use crate::context::{Context, read_genesis};
+use crate::context::{Context, read_genesis, state_dir};
 use crate::failure::{Failure, Result};
+use crate::reopen::files::{at, resolved};
+use crate::reopen::{Old, Place};
 use quorate_node::{FileConfig, NodeError, is_initialised, store_at};
 use quorate_proof::TrustRoot;
 use quorate_types::{ErrorCode, GenesisMember, LedgerId};
 use std::path::{Path, PathBuf};
 
 pub(super) const CONFIG: &str = "quorate.toml";
-
-/// Where a source is.
-#[derive(Clone, Debug)]
-pub(super) struct Place {
-    /// The directory that the user has named.
-    pub(super) named: PathBuf,
-    /// The data directory, or the backup.
-    pub(super) data: PathBuf,
-    /// The configuration, if the user has named a node's directory.
-    pub(super) config: Option<FileConfig>,
-}
 
 impl Place {
     /// Ignores the environment, whose settings describe one node and not each source.
@@ -73,29 +63,11 @@ impl Place {
     }
 }
 
-/// The old ledger, and what is left of it.
-pub(super) struct Old {
-    pub(super) trust: TrustRoot,
-    pub(super) genesis_file: PathBuf,
-    pub(super) places: Vec<Place>,
-}
-
 impl Old {
     pub(super) fn find(context: &Context, sources: &[PathBuf]) -> Result<Self> {
         let places = Place::find_all(sources)?;
         let (trust, genesis_file) = old_genesis(context, &places)?;
-        Ok(Self { trust, genesis_file, places })
-    }
-
-    /// Fails if writing at `target` would change one of the sources.
-    pub(super) fn check_outside(&self, target: &Path) -> Result {
-        let holds = |place: &&Place| resolved(target).starts_with(resolved(&place.data));
-        let Some(place) = self.places.iter().find(holds) else { return Ok(()) };
-        Err(Failure::input(
-            format!("{} lies inside the source {}", target.display(), place.data.display()),
-            "a reopening writes nothing into its sources but the seal",
-        )
-        .fix("choose a place outside it"))
+        Ok(Self { trust, genesis_file, places, state_dir: state_dir() })
     }
 
     /// The old node whose settings the new `member` takes over: its namesake, or else any. `last` are

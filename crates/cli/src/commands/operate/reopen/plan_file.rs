@@ -1,267 +1,33 @@
-//! The file in which the members of a new ledger agree on its opening (O6).
-//!
-//! A signer believes none of it: it computes the opening from its own sources, and compares. The file
-//! is no genesis, so that no node can start before a quorum has stored the state.
+//! Reads a plan as people pass it on.
 
-use super::choices::Choices;
-use super::files;
 use crate::commands::operate::member::request::as_written;
 use crate::failure::{Failure, Result};
-use crate::names::word;
+use crate::reopen::Plan;
 use crate::text_files;
-use quorate_crypto::{public_key_from_text, public_key_to_text};
-use quorate_proof::genesis_file::time_text;
-use quorate_types::{Digest, GenesisMember, LedgerId, LedgerTime, NamedKey, PublicKey, Seq, Signature};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::path::Path;
-use std::str::FromStr;
 
-const FORMAT: i64 = 1;
 /// Enough for the largest numbers of members and operators.
 const MAX_BYTES: u64 = 1 << 20;
-const HEAD: &str = "# A plan to reopen a ledger. To check it: quorate reopen sign FILE SOURCE...\n";
 
-/// A block of the old or the new ledger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Point {
-    pub(super) ledger: LedgerId,
-    pub(super) height: Seq,
-    pub(super) time: LedgerTime,
-    pub(super) state_root: Digest,
-    /// The hash of the block's header.
-    pub(super) header: Digest,
+pub(super) fn read(path: &Path) -> Result<Plan> {
+    let text =
+        text_files::read_at_most(path, MAX_BYTES).map_err(|error| text_files::refused(path, &error))?;
+    from_text(&text).map_err(|why| {
+        Failure::input(format!("{} is not a plan that this program can read", path.display()), why)
+            .fix("use the unchanged file that quorate reopen plan or quorate reopen sign has written")
+    })
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Plan {
-    pub(super) end: Point,
-    /// Its time is that of the new genesis.
-    pub(super) opening: Point,
-    pub(super) choices: Choices,
-    pub(super) members: Vec<GenesisMember>,
-    /// The CHECKPOINTs for the opening, by the signer's name. They are not verified yet.
-    pub(super) signatures: BTreeMap<String, Signature>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct File {
-    format: i64,
-    end: PointSection,
-    opening: PointSection,
-    #[serde(default)]
-    options: OptionsSection,
-    member: Vec<MemberSection>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    signature: Vec<SignatureSection>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-struct PointSection {
-    ledger: String,
-    height: u64,
-    time: String,
-    state_root: String,
-    header: String,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-struct OptionsSection {
-    standby: bool,
-    faults: Option<u16>,
-    allow_crash_only: bool,
-    clone: Option<String>,
-    end_at: Option<u64>,
-    above: Option<u64>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    reset_time: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    operator: Vec<OperatorSection>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct OperatorSection {
-    name: String,
-    key: String,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MemberSection {
-    name: String,
-    vote: String,
-    transport: String,
-    peer: String,
-    api: String,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SignatureSection {
-    member: String,
-    checkpoint: String,
-}
-
-fn parsed<T: FromStr<Err: Display>>(field: &str, text: &str) -> Result<T, String> {
-    text.parse().map_err(|error| format!("{field} cannot be read: {error}"))
-}
-
-fn key(text: &str) -> Result<PublicKey, String> {
-    public_key_from_text(text).map_err(|_| format!("{} is not a public key", word(text)))
-}
-
-impl Point {
-    pub(super) fn of(header: &quorate_types::Header) -> Self {
-        let (ledger, height, time, state_root) =
-            (header.ledger, header.height, header.time, header.state_root);
-        Self { ledger, height, time, state_root, header: quorate_crypto::header_hash(header) }
-    }
-
-    fn section(&self) -> PointSection {
-        PointSection {
-            ledger: self.ledger.to_string(),
-            height: self.height.get(),
-            time: time_text(self.time),
-            state_root: self.state_root.to_string(),
-            header: self.header.to_string(),
-        }
-    }
-
-    fn from_section(name: &str, section: &PointSection) -> Result<Self, String> {
-        let time: jiff::Timestamp = parsed(&format!("{name}.time"), &section.time)?;
-        let time = u64::try_from(time.as_millisecond()).map_err(|_| format!("{name}.time is before 1970"))?;
-        Ok(Self {
-            ledger: parsed(&format!("{name}.ledger"), &section.ledger)?,
-            height: Seq::new(section.height),
-            time: LedgerTime(time),
-            state_root: parsed(&format!("{name}.state-root"), &section.state_root)?,
-            header: parsed(&format!("{name}.header"), &section.header)?,
-        })
-    }
-}
-
-impl Plan {
-    pub(super) fn read(path: &Path) -> Result<Self> {
-        let text =
-            text_files::read_at_most(path, MAX_BYTES).map_err(|error| text_files::refused(path, &error))?;
-        Self::from_text(&text).map_err(|why| {
-            Failure::input(format!("{} is not a plan that this program can read", path.display()), why)
-                .fix("use the unchanged file that quorate reopen plan or quorate reopen sign has written")
-        })
-    }
-
-    pub(super) fn write(&self, path: &Path) -> Result {
-        files::write(path, &self.to_text()?)
-    }
-
-    fn to_text(&self) -> Result<String> {
-        let Choices { operators, standby, faults, allow_crash_only, clone, end_at, above, reset_time } =
-            self.choices.clone();
-        let operator =
-            |named: NamedKey| OperatorSection { name: named.name, key: public_key_to_text(&named.key) };
-        let member = |member: &GenesisMember| MemberSection {
-            name: member.name.clone(),
-            vote: public_key_to_text(&member.vote),
-            transport: public_key_to_text(&member.transport),
-            peer: member.peer.clone(),
-            api: member.api.clone(),
-        };
-        let signature = |(name, signature): (&String, &Signature)| SignatureSection {
-            member: name.clone(),
-            checkpoint: signature.to_string(),
-        };
-        let file = File {
-            format: FORMAT,
-            end: self.end.section(),
-            opening: self.opening.section(),
-            options: OptionsSection {
-                standby,
-                faults,
-                allow_crash_only,
-                clone,
-                end_at,
-                above,
-                reset_time,
-                operator: operators.into_iter().map(operator).collect(),
-            },
-            member: self.members.iter().map(member).collect(),
-            signature: self.signatures.iter().map(signature).collect(),
-        };
-        let text = toml::to_string(&file)
-            .map_err(|error| Failure::input("the plan cannot be written", error.to_string()))?;
-        Ok(format!("{HEAD}{text}"))
-    }
-
-    /// Also reads a plan that was pasted into a mail or a chat.
-    fn from_text(text: &str) -> Result<Self, String> {
-        Self::parse(text).or_else(|why| Self::parse(&as_written(text)).map_err(|_| why))
-    }
-
-    fn parse(text: &str) -> Result<Self, String> {
-        let located = |error: toml::de::Error| {
-            let before = error.span().and_then(|span| text.get(..span.start));
-            format!("line {}: {}", before.map_or(1, |before| before.split('\n').count()), error.message())
-        };
-        if text.contains("PRIVATE KEY") {
-            return Err("the file holds a private key, which must not leave its owner".to_owned());
-        }
-        // A later format may have other keys.
-        let table: toml::Table = text.parse().map_err(located)?;
-        match table.get("format").and_then(toml::Value::as_integer) {
-            _ if table.is_empty() => return Err("the file is empty".to_owned()),
-            _ if table.contains_key("ledger") => return Err("it is a genesis".to_owned()),
-            Some(format) if format != FORMAT => return Err(format!("it has format {format}, not {FORMAT}")),
-            _ => {}
-        }
-        let file: File = toml::from_str(text).map_err(located)?;
-        let member = |section: MemberSection| {
-            let MemberSection { name, vote, transport, peer, api } = section;
-            Ok(GenesisMember { peer, api, ..GenesisMember::new(name, key(&vote)?, key(&transport)?) })
-        };
-        let members = file.member.into_iter().map(member).collect::<Result<Vec<_>, String>>()?;
-        let mut signatures = BTreeMap::new();
-        for SignatureSection { member, checkpoint } in file.signature {
-            if members.iter().all(|known| known.name != member) {
-                return Err(format!("it has a signature of {}, who is none of its members", word(&member)));
-            }
-            let signature = parsed("signature.checkpoint", &checkpoint)?;
-            if signatures.insert(member.clone(), signature).is_some_and(|other| other != signature) {
-                return Err(format!("it has two different signatures of {}", word(&member)));
-            }
-        }
-        let OptionsSection { standby, faults, allow_crash_only, clone, end_at, above, reset_time, operator } =
-            file.options;
-        let named = |section: OperatorSection| Ok(NamedKey { key: key(&section.key)?, name: section.name });
-        let operators = operator.into_iter().map(named).collect::<Result<_, String>>()?;
-        Ok(Self {
-            end: Point::from_section("end", &file.end)?,
-            opening: Point::from_section("opening", &file.opening)?,
-            choices: Choices {
-                operators,
-                standby,
-                faults,
-                allow_crash_only,
-                clone,
-                end_at,
-                above,
-                reset_time,
-            },
-            members,
-            signatures,
-        })
-    }
+/// Also reads a plan that was pasted into a mail or a chat.
+fn from_text(text: &str) -> Result<Plan, String> {
+    Plan::parse(text).or_else(|why| Plan::parse(&as_written(text)).map_err(|_| why))
 }
 
 /// A member signs and writes the plan that it has read.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn fuzz(text: &str) {
-    let Ok(plan) = Plan::from_text(text) else { return };
-    assert_eq!(Plan::from_text(&plan.to_text().expect("a plan can be written")), Ok(plan));
+    let Ok(plan) = from_text(text) else { return };
+    assert_eq!(from_text(&plan.to_text().expect("a plan can be written")), Ok(plan));
 }
 
 #[cfg(test)]
@@ -272,14 +38,14 @@ mod tests {
 
     #[test]
     fn a_stored_plan_is_read_and_written_unchanged() {
-        let plan = Plan::from_text(SAMPLE).unwrap();
+        let plan = from_text(SAMPLE).unwrap();
         assert_eq!((plan.members.len(), plan.signatures.len(), plan.choices.operators.len()), (4, 1, 1));
         assert_eq!(plan.to_text().unwrap(), SAMPLE);
         let pasted = format!("```toml\n{}```", SAMPLE.replace(" = ", "\u{a0}= ").replace('\n', "\r> "));
-        assert_eq!(Plan::from_text(&pasted).unwrap(), plan);
+        assert_eq!(from_text(&pasted).unwrap(), plan);
         // Signers that work at the same time can paste their signatures into one file.
         let signature = &SAMPLE[SAMPLE.find("[[signature]]").unwrap()..];
-        assert_eq!(Plan::from_text(&format!("{SAMPLE}{signature}")).unwrap(), plan);
+        assert_eq!(from_text(&format!("{SAMPLE}{signature}")).unwrap(), plan);
     }
 
     #[test]
@@ -293,7 +59,7 @@ mod tests {
             (SAMPLE.replace("member = \"", "member = \"x"), "none of its members"),
             (SAMPLE.replace("vote = \"qpk1", "vote = \"qpk2"), "not a public key"),
         ] {
-            let refused = Plan::from_text(&text).unwrap_err();
+            let refused = from_text(&text).unwrap_err();
             assert!(refused.contains(why), "{why}: {refused}");
         }
     }

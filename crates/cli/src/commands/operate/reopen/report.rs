@@ -1,11 +1,6 @@
 //! Says where the old ledger ends, whether anything is lost (O3), and what its users must know.
 
 use super::choices::Options;
-use super::derive::{Ending, Successor, progress_text};
-use super::plan_file::Point;
-use super::rivals::Rivals;
-use super::steps::step;
-use super::undone;
 use crate::clock::wall_ms;
 use crate::commands::operate::genesis::{all_warnings, pair_line};
 use crate::context::Context;
@@ -15,6 +10,7 @@ use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::outcome::{fail_text, void_text};
 use crate::output::{bytes, time};
+use crate::reopen::{Ending, Point, Rivals, Successor, Watcher, undone};
 use quorate_crypto::{public_key_to_text, transaction_id};
 use quorate_ledger::reopen::INEXACT_TOKENS_FROM;
 use quorate_storage::opening::IncompleteTopics;
@@ -57,10 +53,8 @@ impl<'a> Report<'a> {
         successor: &'a Successor,
         rivals: &'a Rivals,
     ) -> Result<Self> {
-        let topics = step(context.output, "checking the topics", |tell| {
-            ending.with_opening(successor, |opening| {
-                opening.incomplete_topics(ending.scratch, |progress| tell(progress_text(progress)))
-            })
+        let topics = context.output.step("checking the topics", |tell| {
+            ending.with_opening(successor, |opening| opening.incomplete_topics(ending.scratch, tell))
         })?;
         let undone = undone::decisions(ending, successor.trust.genesis());
         Ok(Self { ending, successor, rivals, topics, undone })

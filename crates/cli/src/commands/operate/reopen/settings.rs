@@ -1,10 +1,10 @@
 //! Writes the quorate.toml of a new member. It takes over the settings of an old node, so that the new
 //! one keeps as many blocks, and protects its client API as well.
 
-use super::files::{self, typed};
 use super::places::{CONFIG, Model};
 use crate::failure::Result;
 use crate::names::word;
+use crate::reopen::files::{self, typed};
 use crate::text_files;
 use quorate_types::GenesisMember;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -77,7 +77,7 @@ impl Settings<'_> {
             api.insert("tls-cert".to_owned(), "tls.pem".into());
             api.insert("tls-key".to_owned(), "tls-key.pem".into());
         }
-        files::write(&dir.join(CONFIG), &table.to_string())
+        Ok(files::write(&dir.join(CONFIG), &table.to_string())?)
     }
 }
 
@@ -122,7 +122,7 @@ pub(super) fn missing_certificate(member: &GenesisMember, dir: &Path) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::operate::reopen::places::Place;
+    use crate::reopen::Place;
     use quorate_node::FileConfig;
     use quorate_types::PublicKey;
 

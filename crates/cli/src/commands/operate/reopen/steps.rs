@@ -2,7 +2,9 @@
 //! few seconds.
 
 use crate::output::Output;
+use crate::reopen::Watcher;
 use indicatif::{ProgressBar, ProgressStyle};
+use quorate_storage::reopen::Progress;
 use std::io::IsTerminal;
 use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -22,9 +24,19 @@ fn is_line_due() -> bool {
     is_due
 }
 
-/// Runs `work`, which is called `what`. It may report how far it has come. The display has a thread of
-/// its own, so that it goes on while `work` waits for a disk.
-pub(super) fn step<T>(output: Output, what: &str, work: impl FnOnce(&dyn Fn(String)) -> T) -> T {
+impl Watcher for Output {
+    fn step<T>(&self, what: &str, work: impl FnOnce(&dyn Fn(Progress)) -> T) -> T {
+        step(*self, what, |tell| work(&|progress| tell(progress_text(progress))))
+    }
+}
+
+fn progress_text(progress: Progress) -> String {
+    let percent = u128::from(progress.done) * 100 / u128::from(progress.total.max(1));
+    format!("{}, {} %", progress.step, percent.min(100))
+}
+
+/// The display has a thread of its own, so that it goes on while `work` waits for a disk.
+fn step<T>(output: Output, what: &str, work: impl FnOnce(&dyn Fn(String)) -> T) -> T {
     let spins = !output.quiet && !output.is_json() && std::io::stderr().is_terminal();
     let (detail, begun) = (Mutex::new(String::new()), Instant::now());
     let text = || {

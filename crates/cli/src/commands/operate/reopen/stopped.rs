@@ -1,6 +1,5 @@
 //! Asks the old members whether they still vote. A seal cannot show that, since it may be on a copy.
 
-use super::derive::Ending;
 use super::members;
 use crate::context::Context;
 use crate::diagnosis::quorum::Voters;
@@ -8,6 +7,7 @@ use crate::diagnosis::survey::Survey;
 use crate::failure::{Failure, Result};
 use crate::names::words;
 use crate::options::KeyUse;
+use crate::reopen::Ending;
 use crate::runtime::online;
 use quorate_types::{ErrorCode, GenesisMember};
 

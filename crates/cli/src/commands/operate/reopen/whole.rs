@@ -3,22 +3,22 @@
 //! Nothing is sealed before the user has seen the plan. From the moment that the plan is in the output
 //! directory, a repeated command goes on with it.
 
-use super::choices::{Choices, Options};
-use super::derive::{self, Ending, Stage};
-use super::files::{self, at, typed};
-use super::members;
-use super::places::{CONFIG, Old};
-use super::plan_file::Plan;
+use super::choices::Options;
+use super::new_nodes::{self, GENESIS};
+use super::places::CONFIG;
 use super::report::Report;
-use super::rivals::Rivals;
 use super::settings::{Settings, missing_certificate};
-use super::signing::{self, GENESIS, KEYS, NewNode, RECORD};
 use super::stopped::check_stopped;
+use super::{asking, members, now, plan_file};
+use crate::commands::operate::genesis::refuse_slips;
 use crate::commands::operate::key::MemberFile;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::output::to_stderr;
+use crate::reopen::files::{self, at, typed};
+use crate::reopen::signing::{KEYS, NewNode, RECORD};
+use crate::reopen::{Choices, Ending, Old, Plan, Rivals, Stage, check_ledger};
 use quorate_crypto::{Ed25519Signer, KeyError, Signer};
 use quorate_custody::SigningKey;
 use quorate_node::{FileConfig, NodeError};
@@ -107,13 +107,19 @@ impl Whole<'_> {
             }
         };
         // Like any signer, believe only the sources as they are now.
-        let ending =
-            Ending::find(context, old, choices, (Stage::Sealed(Some(plan.opening.ledger)), &scratch))?;
-        let find =
-            || Rivals::find(context, &ending, (&plan.members, Some(plan.opening.ledger)), self.options.again);
+        let ending = Ending::find(
+            &context.output,
+            old,
+            choices,
+            (Stage::Sealed(Some(plan.opening.ledger)), &scratch),
+        )?;
+        let find = || {
+            asking::rivals(context, &ending, (&plan.members, Some(plan.opening.ledger)), self.options.again)
+        };
         let rivals = rivals.map_or_else(find, Ok)?;
-        let successor =
-            ending.confirm(&plan, &rivals).map_err(|failure| failure.only_fix(self.begin_again()))?;
+        let successor = ending
+            .confirm((&plan, now()), &rivals, refuse_slips)
+            .map_err(|failure| failure.only_fix(self.begin_again()))?;
         let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, self.options)?;
         if is_repeated {
             report.show(context);
@@ -121,15 +127,16 @@ impl Whole<'_> {
         let open = |member: &GenesisMember| {
             let dir = self.directory_of(member)?;
             let config = FileConfig::load(&dir.join(CONFIG), std::iter::empty()).map_err(NodeError::from)?;
-            NewNode::with_config(context, (&dir, config), &plan, old)
+            new_nodes::open(context, (&dir, config), &plan, old)
         };
         let nodes = plan.members.iter().map(open).collect::<Result<Vec<_>>>()?;
         for (at, node) in nodes.iter().enumerate() {
-            node.sign(context, &ending, &successor, &mut plan, nodes[..at].last())?;
+            new_nodes::configure(context, node)?;
+            node.sign(&context.output, &ending, &successor, &mut plan, nodes[..at].last())?;
         }
         plan.write(&file)?;
         let signers = successor.signers(&plan)?;
-        signing::name_successor(context, old, &plan);
+        new_nodes::name_successor(context, old, &plan);
         nodes.iter().try_for_each(|node| node.finish(&successor, &signers))?;
         let genesis = self.out.join(GENESIS);
         let existed = genesis.exists();
@@ -150,10 +157,10 @@ impl Whole<'_> {
 
     /// The plan of an earlier run, if that had the same arguments.
     fn earlier_plan(&self, old: &Old, choices: &Choices, asked: &[GenesisMember]) -> Result<Plan> {
-        let plan = Plan::read(&self.out.join(PLAN))?;
+        let plan = plan_file::read(&self.out.join(PLAN))?;
         let keyless = |member: &GenesisMember| members::keyless(&member.name, &member.peer, &member.api);
         let has_members = asked.is_empty() || plan.members.iter().map(keyless).eq(asked.iter().cloned());
-        if derive::check_ledger(old, &plan).is_err() || *choices != plan.choices || !has_members {
+        if check_ledger(old, &plan).is_err() || *choices != plan.choices || !has_members {
             return Err(self
                 .taken()
                 .why("it holds a reopening of another ledger, or with other members or options"));
@@ -174,7 +181,7 @@ impl Whole<'_> {
         if passphrase.as_ref().is_some_and(|words| words.is_empty()) {
             return Err(KeyError::EmptyPassphrase(self.out.display().to_string()).into());
         }
-        let ending = Ending::find(context, old, choices, (Stage::Preview, &scratch))?;
+        let ending = Ending::find(&context.output, old, choices, (Stage::Preview, &scratch))?;
         let last = members::last(&ending);
         if !self.is_testnet {
             check_stopped(context, &ending)?;
@@ -190,8 +197,8 @@ impl Whole<'_> {
             (member.vote, member.transport) = (pair[0].public_key(), pair[1].public_key());
             keys.push(pair);
         }
-        let rivals = Rivals::find(context, &ending, (&members, None), self.options.again)?;
-        let successor = ending.first_successor(members, &rivals)?;
+        let rivals = asking::rivals(context, &ending, (&members, None), self.options.again)?;
+        let successor = ending.first_successor((members, now()), &rivals, refuse_slips)?;
         let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, self.options)?;
         report.show(context);
         self.warn(context, old, choices);
@@ -222,7 +229,8 @@ impl Whole<'_> {
             Settings { member, model, genesis, passphrase_file }.write(&dir)?;
         }
         let plan = successor.plan();
-        plan.write(&self.out.join(PLAN)).map(|()| (plan, rivals))
+        plan.write(&self.out.join(PLAN))?;
+        Ok((plan, rivals))
     }
 
     fn warn(&self, context: &Context, old: &Old, choices: &Choices) {

@@ -5,11 +5,11 @@
 
 use super::up::{self, UpTestnet};
 use super::{Directory, absolute, resolve, wait_until_free};
-use crate::commands::operate::reopen::files::{self, at};
 use crate::commands::operate::reopen::{Options, Whole};
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
 use crate::options::duration;
+use crate::reopen::files::{self, at};
 use clap::Args;
 use quorate_testnet::Testnet;
 use quorate_testnet::control::{self, Request, ask};

@@ -3,18 +3,15 @@
 //! Seals name such a *rival*, [`notes`] give its opening, and it may answer at a member's address.
 
 use super::derive::Ending;
+use super::error::{Error, Mismatch, Result};
+use super::notes;
 use super::plan_file::Plan;
-use super::{members, notes, stopped};
-use crate::context::Context;
-use crate::failure::{Failure, Result};
 use crate::names::word;
-use crate::runtime::online;
-use futures_util::future::join_all;
-use quorate_client::{Client, v1};
+use quorate_client::v1;
 use quorate_ledger::reopen::GAP;
 use quorate_storage::reopen::Loss;
-use quorate_types::{ErrorCode, GenesisMember, LedgerId};
-use std::collections::{BTreeMap, BTreeSet};
+use quorate_types::LedgerId;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// How far above the end the word of a gateway or a planner can move an opening. That covers two years of
@@ -30,7 +27,7 @@ struct Rival {
 }
 
 #[derive(Default)]
-pub(super) struct Rivals {
+pub(crate) struct Rivals {
     known: BTreeMap<LedgerId, Rival>,
     /// Whether the user has said that there is a rival.
     again: bool,
@@ -41,15 +38,15 @@ pub(super) struct Rivals {
 }
 
 impl Rivals {
-    /// `new` are the members that the user has named, and `own` is the new ledger, if a plan exists.
-    pub(super) fn find(
-        context: &Context,
+    /// `statuses` are the answers at the members' addresses, and `own` is the new ledger, if a plan exists.
+    pub(crate) fn find(
         ending: &Ending<'_>,
-        (new, own): (&[GenesisMember], Option<LedgerId>),
+        statuses: Vec<(String, v1::Status)>,
+        own: Option<LedgerId>,
         again: bool,
-    ) -> Result<Self> {
+    ) -> Self {
         if ending.choices.clone.is_some() {
-            return Ok(Self::default());
+            return Self::default();
         }
         let (mut known, end) = (BTreeMap::<LedgerId, Rival>::new(), ending.end.header.height.get());
         for loss in &ending.end.losses {
@@ -64,7 +61,7 @@ impl Rivals {
             rival.noted_in.get_or_insert(file);
         }
         let noted = own.and_then(|own| known.remove(&own)?.height);
-        for (address, status) in statuses(context, ending, new)? {
+        for (address, status) in statuses {
             let ledger = status.ledger_id.as_slice().try_into().ok().map(LedgerId);
             if let Some(ledger) = ledger.filter(|ledger| Some(*ledger) != own && is_rival(&status, ending)) {
                 let rival = known.entry(ledger).or_default();
@@ -72,7 +69,7 @@ impl Rivals {
                 (rival.height, rival.answers_at) = (rival.height.max(height), Some(address));
             }
         }
-        Ok(Self { known, again, own: noted, end })
+        Self { known, again, own: noted, end }
     }
 
     fn highest(&self) -> Option<u64> {
@@ -95,19 +92,12 @@ impl Rivals {
     /// planner may know other rivals than this signer, so their heights need not agree.
     pub(super) fn floor_of(&self, plan: &Plan, asked: u64) -> Result<Option<u64>> {
         let (planned, highest) = (plan.opening.height.get(), self.highest());
-        let differs = |why: String| {
-            Failure::new(ErrorCode::LedgerInvalid).what("the plan does not match the sources").why(why)
-        };
         if self.own == Some(planned) {
             return Ok(Some(planned - 1));
         }
         // A rival may have grown since the plan was made, so half of the gap is enough.
         if let Some(highest) = highest.filter(|highest| planned < highest + GAP / 2) {
-            return Err(differs(format!(
-                "it opens at block {planned}, but an earlier reopening has reached block {highest}, so fencing \
-                 tokens could go back"
-            ))
-            .fix(format!("ask for a new plan with: --above {}", highest + GAP)));
+            return Err(Error::Plan(Mismatch::BelowRival { planned, highest }));
         }
         if planned <= asked {
             return Ok(None);
@@ -115,24 +105,23 @@ impl Rivals {
         if self.exist() && planned <= asked.max(highest.unwrap_or(0)) + CREDIBLE {
             return Ok(Some(planned - 1));
         }
-        Err(differs(format!("its opening has another height than {asked}, which follows from its end and options"))
-            .fix("if the ledger was reopened before, add --again, or ask for a plan with --above; otherwise do not sign"))
+        Err(Error::Plan(Mismatch::Above(asked)))
     }
 
     /// Whether the opening lies higher for a rival's sake.
-    pub(super) fn exist(&self) -> bool {
+    pub(crate) fn exist(&self) -> bool {
         self.again || !self.known.is_empty()
     }
 
     /// A sentence for each rival that answers.
-    pub(super) fn running(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn running(&self) -> impl Iterator<Item = String> {
         self.known.iter().filter_map(|(ledger, rival)| {
             let address = word(rival.answers_at.as_ref()?);
             Some(format!("this ledger was reopened before, and the ledger {ledger} answers at {address}"))
         })
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let noted = self.known.iter().filter_map(|(ledger, rival)| {
             let file = rival.noted_in.as_ref()?.display();
             Some(format!(
@@ -163,19 +152,4 @@ fn is_rival(status: &v1::Status, ending: &Ending<'_>) -> bool {
     let is_related = before.is_some_and(|old| old.ledger_id == end.ledger.0)
         || (status.ledger_name == ending.old.trust.genesis().name && status.executed >= GAP);
     is_related && status.ledger_id != end.ledger.0 && !is_clone && !is_older_archive
-}
-
-/// What answers at the addresses of the old members and of the `new` ones, whichever ledger it runs.
-fn statuses(
-    context: &Context,
-    ending: &Ending<'_>,
-    new: &[GenesisMember],
-) -> Result<Vec<(String, v1::Status)>> {
-    let context = stopped::asking(context, ending, &[&members::last(ending)[..], new].concat());
-    // `check_stopped` warns if the files for TLS cannot be used.
-    let builder = &context.with_tls(Client::builder()).unwrap_or_else(|_| Client::builder());
-    let addresses = BTreeSet::from_iter(context.global.endpoint.clone());
-    let ask =
-        |address: String| async move { builder.status_of(&address).await.map(|status| (address, status)) };
-    online(async { Ok(join_all(addresses.into_iter().map(ask)).await.into_iter().flatten().collect()) })
 }

@@ -18,7 +18,7 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A sentence for each decision that the ledger with the genesis `new` lacks.
-pub(super) fn decisions(ending: &Ending<'_>, new: &Genesis) -> Vec<String> {
+pub(crate) fn decisions(ending: &Ending<'_>, new: &Genesis) -> Vec<String> {
     let end = ending.end.state.read();
     let later = ending.latest.as_ref().map(|latest| latest.state.read());
     let (last, mut found) = (later.as_deref().unwrap_or(&end), Vec::new());

@@ -1,7 +1,7 @@
 //! The operations on files and folders that a reopening needs, with errors that name the path.
 
+use super::error::{Error, Result};
 use crate::escape::shell_word;
-use crate::failure::{Failure, Result};
 use crate::safe_files;
 use quorate_storage::directory::sync_parent;
 use std::io;
@@ -15,7 +15,7 @@ pub(crate) fn typed(path: &Path) -> String {
 }
 
 pub(crate) fn at<T>(path: &Path, result: io::Result<T>) -> Result<T> {
-    result.map_err(|error| Failure::io(path, &error))
+    result.map_err(|error| Error::Io(path.to_owned(), error))
 }
 
 pub(crate) fn make_folder(path: &Path) -> Result {
@@ -27,7 +27,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result {
 }
 
 /// Removes those of the files `names` that exist in `folder`.
-pub(super) fn remove<'a>(folder: &Path, names: impl IntoIterator<Item = &'a str>) -> Result {
+pub(crate) fn remove<'a>(folder: &Path, names: impl IntoIterator<Item = &'a str>) -> Result {
     let paths = names.into_iter().map(|name| folder.join(name));
     paths
         .filter(|path| path.symlink_metadata().is_ok())
@@ -40,7 +40,7 @@ pub(crate) fn write(path: &Path, text: &str) -> Result {
 }
 
 /// Copies a small file. The copy of a secret is a secret too.
-pub(super) fn copy(from: &Path, to: &Path) -> Result {
+pub(crate) fn copy(from: &Path, to: &Path) -> Result {
     let (bytes, about) = (at(from, std::fs::read(from))?, at(from, from.metadata())?);
     at(
         to,
@@ -50,7 +50,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> Result {
 }
 
 /// Where `path` leads once links are followed. Its last parts need not exist.
-pub(super) fn resolved(path: &Path) -> PathBuf {
+pub(crate) fn resolved(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let below = |known: &Path| {
         let (real, rest) = (known.canonicalize().ok()?, path.strip_prefix(known).ok()?);

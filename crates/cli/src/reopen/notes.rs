@@ -3,10 +3,9 @@
 //! The notes lie in each sealed source, and in the user's state directory. The second place serves
 //! backups, copies, and disks that turn up later.
 
+use super::error::Result;
 use super::files::{self, at};
-use super::places::Old;
-use crate::context::{Context, state_dir};
-use crate::failure::Result;
+use super::inputs::Old;
 use crate::text_files;
 use quorate_ledger::reopen::{GAP, MAX_HEIGHT};
 use quorate_storage::reopen::seal_of;
@@ -63,7 +62,7 @@ fn add(folder: &Path, notes: &[Note]) -> Result {
 
 /// The notes on all ledgers that some chain of reopenings links to `old`, each with its file.
 pub(super) fn related(old: &Old) -> Vec<(Note, PathBuf)> {
-    let folders = old.places.iter().map(|place| place.data.clone()).chain(state_dir());
+    let folders = old.places.iter().map(|place| place.data.clone()).chain(old.state_dir.clone());
     let in_file = |file: PathBuf| read(&file).into_iter().map(move |note| (note, file.clone()));
     let mut others: Vec<_> = folders.map(|folder| folder.join(NAME)).flat_map(in_file).collect();
     let (mut found, mut waiting) = (Vec::new(), vec![old.trust.ledger()]);
@@ -82,17 +81,19 @@ pub(super) fn related(old: &Old) -> Vec<(Note, PathBuf)> {
     found
 }
 
-/// Writes `note` and the related ones to each sealed source, and to the state directory.
-pub(super) fn keep(context: &Context, old: &Old, note: Note) {
+/// Writes `note` and the related ones to each sealed source, and to the state directory. Returns a warning
+/// if none of them can be written.
+pub(super) fn keep(old: &Old, note: Note) -> Option<String> {
     let notes: Vec<Note> = related(old).into_iter().map(|(note, _)| note).chain([note]).collect();
     let sealed =
         old.places.iter().map(|place| place.data.clone()).filter(|data| quorate_node::is_sealed(data));
-    let results: Vec<Result> = sealed.chain(state_dir()).map(|folder| add(&folder, &notes)).collect();
-    if results.iter().all(Result::is_err) {
-        context.output.note(format!(
-            "warning: there is no place to note this reopening; if you ever abandon the new ledger, add: --again \
+    let results: Vec<Result> =
+        sealed.chain(old.state_dir.clone()).map(|folder| add(&folder, &notes)).collect();
+    results.iter().all(Result::is_err).then(|| {
+        format!(
+            "there is no place to note this reopening; if you ever abandon the new ledger, add: --again \
              --above {}",
             note.height + GAP
-        ));
-    }
+        )
+    })
 }

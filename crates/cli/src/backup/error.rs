@@ -1,0 +1,55 @@
+//! Why a backup cannot be made, or cannot restore a node.
+
+use crate::ledger_files::{AuditError, LedgerFiles};
+use quorate_client::ClientError;
+use quorate_storage::backup::BackupError;
+use quorate_types::{LedgerId, Seq};
+use std::path::PathBuf;
+
+pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// A path is that of the backup, unless a comment names another.
+#[derive(Debug)]
+pub(crate) enum Error {
+    Backup(BackupError),
+    Files(AuditError),
+    Download(ClientError),
+    /// This program cannot use the genesis.
+    Genesis(String),
+    /// The node has set its blocks up to this one aside.
+    Repairing(Seq),
+    /// The ledger of the node in this directory differs from what the members signed.
+    NotAsSigned(PathBuf, String),
+    /// The inherited topic entries cannot be copied.
+    OldEntries(PathBuf, std::io::Error),
+    OtherLedger {
+        backup: PathBuf,
+        found: LedgerId,
+        expected: LedgerId,
+    },
+    StateNotClosed(PathBuf),
+    /// The certificate of the state is not valid.
+    StateUnproven(PathBuf, String),
+}
+
+impl Error {
+    pub(super) fn not_as_signed(files: &LedgerFiles, why: String) -> Self {
+        Self::NotAsSigned(files.named.clone(), why)
+    }
+
+    pub(super) fn io(path: impl Into<PathBuf>, error: std::io::Error) -> Self {
+        Self::Backup(BackupError::Io(path.into(), error))
+    }
+}
+
+impl From<BackupError> for Error {
+    fn from(error: BackupError) -> Self {
+        Self::Backup(error)
+    }
+}
+
+impl From<AuditError> for Error {
+    fn from(error: AuditError) -> Self {
+        Self::Files(error)
+    }
+}
